@@ -59,7 +59,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
   );
 
-it('a certificate is a login', async () => {
+it('a client certificate authenticates the user in its common name', async () => {
   const alice = await as('alice');
   expect(await codeOf(alice.kv.put('a1', 'v'))).toBe('done');
   expect(await codeOf(alice.kv.put('b1', 'v'))).toBe('PERMISSION_DENIED');
@@ -72,11 +72,11 @@ it('a certificate is a login', async () => {
   await lease.revoke();
 });
 
-it('one of a name that no user has is none', async () => {
+it('connect rejects a client certificate whose common name is not a user', async () => {
   expect(await codeOf(as('mallory'))).toBe('AUTHENTICATION_FAILED');
 });
 
-it('the environment says where members are, and who asks', async () => {
+it('connect reads its endpoints and credentials from QUORATE_* environment variables', async () => {
   const { certFile, keyFile } = authority.issue('alice');
   const [QUORATE_ENDPOINTS = ''] = server.clientUrls;
   vi.stubEnv('QUORATE_ENDPOINTS', QUORATE_ENDPOINTS);

@@ -310,7 +310,7 @@ const rows = Object.entries(tables).flatMap(([subject, table]) =>
   ),
 );
 
-describe('closing a client', () => {
+describe('client.close', () => {
   let server: RunningServer;
   let holder: Client;
 
@@ -331,7 +331,7 @@ describe('closing a client', () => {
     ['while the cluster answers', false],
     ['while the cluster is silent', true],
   ])('%s', (_name, isSilent) => {
-    it.each(rows)('ends %s', async (_method, row) => {
+    it.each(rows)('settles a pending %s, and leaks no timer or call', async (_method, row) => {
       const clock = new CountingClock();
       const transport = new SilenceableTransport(server.door);
       const client = await connect('m:1', { clock, transport });

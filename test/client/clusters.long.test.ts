@@ -12,7 +12,7 @@ import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, startMember, useMembers } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
 
-describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => {
+describe.each(['etcd 3.4', 'quorate'] as const)('the client against a 3-member cluster of %s', (program) => {
   if (!requirePeer(program)) return;
   const cluster = useMembers(program, 3);
   let client: Client;
@@ -22,7 +22,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
   });
   afterAll(() => client.close());
 
-  it('keeps sessions, or is told from those that do', () => {
+  it('sets isExactlyOnce only for Quorate', () => {
     expect(client.isExactlyOnce).toBe(program === 'quorate');
   });
 
@@ -52,7 +52,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     expect(await client.kv.count({ prefix: '' })).toBe(1);
   });
 
-  it('adds, expires keys, and mirrors them', async () => {
+  it('increments a counter with a TTL, and a mirror sees the key expire', async () => {
     const value = {
       '~standard': { version: 1, vendor: 'test', validate: (given: unknown) => ({ value: given }) },
     } as const;
@@ -65,13 +65,16 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     mirror.close();
   });
 
-  it.each(['session', 'serializable', { maxStalenessMs: 100 }] as const)('reads %j', async (consistency) => {
-    await client.kv.put('read', 'v');
-    if (consistency !== 'serializable') expect((await client.kv.get('read', { consistency }))?.text()).toBe('v');
-    else await client.kv.get('read', { consistency });
-  });
+  it.each(['session', 'serializable', { maxStalenessMs: 100 }] as const)(
+    'reads with consistency %j',
+    async (consistency) => {
+      await client.kv.put('read', 'v');
+      if (consistency !== 'serializable') expect((await client.kv.get('read', { consistency }))?.text()).toBe('v');
+      else await client.kv.get('read', { consistency });
+    },
+  );
 
-  it('swaps and updates', async () => {
+  it('runs compareAndSwap and concurrent updates', async () => {
     expect(await client.kv.compareAndSwap('swap', 'absent', '1')).toMatchObject({ ok: true });
     expect(await client.kv.compareAndSwap('swap', 'absent', '2')).toMatchObject({
       ok: false,
@@ -84,7 +87,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     expect(await client.kv.update('sum', () => undefined)).toMatchObject({ isWritten: false });
   });
 
-  it('runs transactions, typed by place', async () => {
+  it('runs either branch of a transaction, and returns one result per operation', async () => {
     await client.kv.put('t', 'old');
     const done = await client
       .txn()
@@ -103,7 +106,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     expect(other.results[0]?.text()).toBe('new');
   });
 
-  it('says what is wrong', async () => {
+  it('rejects invalid requests with specific error codes', async () => {
     const { kv } = client;
     await expect(kv.put('', 'v')).rejects.toMatchObject({ code: 'EMPTY_KEY', outcome: 'notApplied' });
     await expect(kv.put('k', 'v', { lease: '00000000000000ff' as never })).rejects.toMatchObject({
@@ -130,7 +133,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     await expect(kv.put('k', new Uint8Array(2_000_000))).rejects.toMatchObject({ outcome: expect.any(String) });
   });
 
-  it('watches: the state, the mark, the events, and on when members are killed', async () => {
+  it("delivers a watch's snapshot and every event while members are killed", async () => {
     await client.kv.put('w/a', '1');
     const seen: string[] = [];
     const writes = (async () => {
@@ -164,7 +167,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     expect(client.stats().watches).toBe(0);
   });
 
-  it('watches over a compaction', async () => {
+  it('yields `resync` for a watch from a compacted revision', async () => {
     const { revision } = await client.kv.put('c', '1');
     for (let count = 0; count < 5; count += 1) await client.kv.put('c', String(count));
     const now = await client.kv.put('c', 'last');
@@ -184,7 +187,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     expect(batches).toEqual(['resync', 'events']);
   });
 
-  it('keeps leases alive, and lets go of them', async () => {
+  it('keeps a lease alive beyond its TTL, and revokes it', async () => {
     const lease = await client.lease.grant({ ttl: 2_000 });
     await client.kv.put('lease', 'v', { lease });
     const deletions = (async () => {
@@ -211,20 +214,20 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     await client.lease.revoke(lease.id);
   });
 
-  it('tells a lease lost before its members end it', async () => {
+  it('aborts the signal of a lease that is revoked by ID', async () => {
     const lease = await client.lease.grant({ ttl: 2_000 });
     await client.lease.revoke(lease.id);
     await new Promise((done) => lease.signal.addEventListener('abort', done));
     expect(lease.signal.reason).toMatchObject({ code: 'LEASE_LOST' });
   });
 
-  it('goes on when a member is killed', async () => {
+  it('keeps writing after a member is killed and restarted', async () => {
     await cluster().restart(0);
     await Promise.all(Array.from({ length: 20 }, () => client.kv.put('k', 'v')));
     expect(client.stats().inFlight).toBe(0);
   });
 
-  it('keeps namespaces apart', async () => {
+  it('isolates the keys of different namespaces', async () => {
     const other = await connect(cluster().endpoints.join(','), { namespace: 'other/' });
     await other.kv.put('k', 'theirs');
     await client.kv.put('k', 'ours');
@@ -236,7 +239,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
   });
 });
 
-describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
+describe.skipIf(!requirePeer('etcd 3.4'))('the client on a broken connection to etcd', () => {
   const cluster = useMembers('etcd 3.4', 1);
   let proxy: FaultProxy;
   let client: Client;
@@ -254,7 +257,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
 
   const later = (ms: number): Promise<void> => new Promise((done) => setTimeout(done, ms));
 
-  it('leaves the outcome unknown, and the write is not sent again: it happened once', async () => {
+  it('reports an unknown outcome and does not resend a write whose response is lost', async () => {
     await client.kv.put('warm', '');
     proxy.dropsResponses = true;
     const put = client.kv.put('once', 'v').catch((error: unknown) => error);
@@ -265,7 +268,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
     expect((await direct.kv.get('once'))?.version).toBe(1);
   });
 
-  it('leaves the outcome unknown also of a write that never happened', async () => {
+  it('reports an unknown outcome for a write whose request is lost', async () => {
     await client.kv.put('warm', '');
     proxy.dropsRequests = true;
     const put = client.kv.put('never', 'v').catch((error: unknown) => error);
@@ -276,7 +279,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
     expect(await direct.kv.get('never')).toBeNull();
   });
 
-  it('of a read costs another request', async () => {
+  it('retries a read whose response is lost', async () => {
     await client.kv.put('read', 'v');
     proxy.dropsResponses = true;
     const got = client.kv.get('read');
@@ -285,7 +288,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
     expect((await got)?.text()).toBe('v');
   });
 
-  it('does not happen to what never left', async () => {
+  it('retries an unsent write until its timeout, and then reports `notApplied`', async () => {
     await proxy.refuse();
     // Give the client time to notice.
     await later(200);
@@ -299,7 +302,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
   });
 });
 
-describe.skipIf(!requirePeer('etcd 3.4'))('users of plain etcd', () => {
+describe.skipIf(!requirePeer('etcd 3.4'))('the client against etcd with authentication', () => {
   const cluster = useMembers('etcd 3.4', 1);
   const root = { user: 'root', password: 'secret' };
 
@@ -319,7 +322,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('users of plain etcd', () => {
     raw.close();
   });
 
-  it('are let in with their password, also to watches and leases', async () => {
+  it('logs in with a password for writes, watches and leases', async () => {
     const client = await connect(cluster().endpoints, { auth: root });
     await client.kv.put('k', 'v');
     const lease = await client.lease.grant({ ttl: 2_000 });
@@ -328,7 +331,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('users of plain etcd', () => {
     await client.close();
   });
 
-  it('are told when it is wrong, or missing', async () => {
+  it('rejects with AUTHENTICATION_FAILED for a wrong or missing password', async () => {
     await expect(connect(cluster().endpoints, { auth: { ...root, password: 'wrong' } })).rejects.toMatchObject({
       code: 'AUTHENTICATION_FAILED',
     });
@@ -337,7 +340,7 @@ describe.skipIf(!requirePeer('etcd 3.4'))('users of plain etcd', () => {
     await nobody.close();
   });
 
-  it('get a new token when their member has forgotten the old one', async () => {
+  it('logs in again after a restart has invalidated its token', async () => {
     const client = await connect(cluster().endpoints, { auth: root });
     await client.kv.put('k', 'v');
     const [member] = cluster().members;
@@ -351,15 +354,15 @@ describe.skipIf(!requirePeer('etcd 3.4'))('users of plain etcd', () => {
   });
 });
 
-describe('nobody', () => {
-  it('is there', async () => {
+describe('connect to a closed port', () => {
+  it('rejects with UNAVAILABLE after connectTimeout', async () => {
     await expect(connect('127.0.0.1:1', { connectTimeout: 300 })).rejects.toMatchObject({
       code: 'UNAVAILABLE',
       outcome: 'notApplied',
     });
   });
 
-  it('is asked once the signal is aborted', async () => {
+  it('rejects with CANCELED when its signal is aborted', async () => {
     const signal = AbortSignal.timeout(100);
     await expect(connect('127.0.0.1:1', { signal })).rejects.toMatchObject({ code: 'CANCELED' });
   });

@@ -69,7 +69,7 @@ async function failureOf(connecting: Promise<unknown>): Promise<QuorateError> {
   );
 }
 
-describe('connect names the endpoint and the reason', () => {
+describe('the error of a failed connect', () => {
   it.each([
     ['a port nobody listens on', freeAddress, '', 'connection refused'],
     ['a web server', () => listening(createHttp1Server()), '', 'does not speak HTTP/2: another service'],
@@ -78,7 +78,7 @@ describe('connect names the endpoint and the reason', () => {
     ['https against plain text', () => listening(createHttp2Server()), 'HTTPS://', 'use http://'],
     // The label is too long for DNS, so the lookup fails without a query.
     ['an unknown host', async () => `${'x'.repeat(64)}.invalid:2379`, 'Http://', 'the host name was not found'],
-  ])('%s', async (_name, start, scheme, reason) => {
+  ])('names the endpoint and the reason for %s', async (_name, start, scheme, reason) => {
     const address = await start();
     const error = await failureOf(connect(`${scheme}${address}`, untilFailed(1)));
     expect(error).toMatchObject({ name: 'QuorateError', code: 'UNAVAILABLE', outcome: 'notApplied' });
@@ -86,13 +86,13 @@ describe('connect names the endpoint and the reason', () => {
     expect(error.detail).toContain(reason);
   });
 
-  it('a proxy that is not there', async () => {
+  it('reports an unreachable proxy', async () => {
     const proxy = `http://${await freeAddress()}`;
     const error = await failureOf(connect('a:1', { ...untilFailed(1), proxy }));
     expect(error.detail).toContain('a:1: the proxy did not connect to it');
   });
 
-  it('another gRPC service', async () => {
+  it('reports a gRPC server that is neither Quorate nor etcd', async () => {
     const address = await otherGrpcService();
     const clock = new CountingClock();
     const error = await failureOf(connect(address, { clock, connectTimeout: 3_600_000 }));
@@ -100,7 +100,7 @@ describe('connect names the endpoint and the reason', () => {
     expect(clock.pending.size).toBe(0);
   });
 
-  it('a server that says nothing, among others', async () => {
+  it('lists a separate reason for each endpoint', async () => {
     const silent = createServer();
     const addresses = [await listening(silent), await freeAddress()];
     const random = { below: () => 1 };
@@ -109,7 +109,7 @@ describe('connect names the endpoint and the reason', () => {
     expect(error.detail).toMatch(/: no answer; .*: connection refused/);
   });
 
-  it('with credentials as well', async () => {
+  it('reports a refused connection when credentials are set', async () => {
     const address = await freeAddress();
     const auth = { user: 'u', password: 'p' };
     // The timeout is only checked between attempts.
@@ -123,7 +123,7 @@ describe('connect names the endpoint and the reason', () => {
     });
   });
 
-  it('with credentials, in no more time, when a server says nothing', async () => {
+  it('arrives within connectTimeout if the server does not respond to the login', async () => {
     const address = await listening(createServer());
     const clock = new VirtualClock();
     const connecting = failureOf(
@@ -137,7 +137,7 @@ describe('connect names the endpoint and the reason', () => {
   });
 });
 
-it('connect that is given up leaves no timer that would keep the process running', async () => {
+it('an aborted connect leaves no timer that would keep the process running', async () => {
   const silent = await listening(createServer());
   const clock = new CountingClock();
   const controller = new AbortController();
@@ -147,7 +147,7 @@ it('connect that is given up leaves no timer that would keep the process running
   await expect.poll(() => clock.pending.size).toBe(0);
 });
 
-describe('connect refuses arguments that make no sense', () => {
+describe('connect argument validation', () => {
   it.each([
     [undefined, {}, 'set QUORATE_ENDPOINTS'],
     [null, {}, 'null is not an endpoint'],
@@ -159,13 +159,13 @@ describe('connect refuses arguments that make no sense', () => {
     ['a:1', { logger: null }, 'logger has no method debug'],
     ['a:1', { logger: { warn: () => undefined } }, 'logger has no method debug'],
     ['a:1', { name: 5 }, 'name must be text'],
-  ])('%j, %j', async (target, options, detail) => {
+  ])('rejects the endpoints %j with the options %j', async (target, options, detail) => {
     const error = await failureOf(connect(target as string, options as ConnectOptions));
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(detail) });
   });
 });
 
-it('a client that has lost its members says where and why', async () => {
+it('a call that times out with no reachable member names the endpoint and the connection error', async () => {
   const listen = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   const server = await startServer(createConfig({ 'data-dir': ':memory:', ...listen }));
   const [url = ''] = server.clientUrls;

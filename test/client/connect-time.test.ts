@@ -5,7 +5,7 @@ import { VirtualClock } from '../server/node/virtual-clock.js';
 
 const ignore = (): void => undefined;
 
-it('the error says all of the time for connecting, though a login has taken most of it', async () => {
+it('the timeout error of connect states the full connectTimeout, even if the login used most of it', async () => {
   const clock = new VirtualClock();
   const unary: Connection['unary'] = (_method, _request, _options, done) => {
     const status = {

@@ -14,7 +14,7 @@ async function withoutItsMember(prepare: (client: Client, cluster: SdkCluster) =
   return cluster;
 }
 
-it('keeps its locks', async () => {
+it('a client keeps its locks through discovered members when its only endpoint crashes', async () => {
   const states: string[] = [];
   await withoutItsMember(async (client, cluster) => {
     const lock = await cluster.run(client.mutex('m').acquire());
@@ -23,7 +23,7 @@ it('keeps its locks', async () => {
   expect(states).toEqual(['held']);
 });
 
-it('goes on with its watches', async () => {
+it('a client resumes its watches on discovered members when its only endpoint crashes', async () => {
   const seen: string[] = [];
   let writer: Client | undefined;
   const cluster = await withoutItsMember(async (client) => {

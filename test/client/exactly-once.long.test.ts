@@ -206,15 +206,17 @@ function expectEnough({ calls, verdict: { endings, moved }, injected, kills, ret
   if (isExploring) expect(endings.applied, 'applied').toBeGreaterThan(0);
 }
 
-describe.skipIf(!requirePeer('quorate'))('writes through connections that break, while leaders die', () => {
-  it('happen once, or never, as the client was told', { timeout: isExploring ? 3_000_000 : 500_000 }, async () => {
+describe.skipIf(!requirePeer('quorate'))('writes under broken connections and leader kills', () => {
+  it('are applied at most once, in agreement with the outcome that the SDK reports', {
+    timeout: isExploring ? 3_000_000 : 500_000,
+  }, async () => {
     const outcome = await run('sdk', size);
     report('sdk', outcome);
     expect(outcome.verdict.violations.slice(0, violationsShown)).toEqual([]);
     expectEnough(outcome);
   });
 
-  it('happen twice when they are just sent again: the judge sees it', { timeout: 300_000 }, async () => {
+  it('are detected as duplicates by the checker when a naive client resends them', { timeout: 300_000 }, async () => {
     const outcome = await run('naive', controlSize);
     report('naive', outcome);
     const { twice = 0, miscounted = 0 } = countsBy(outcome.verdict.violations.map(({ kind }) => kind));

@@ -80,7 +80,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     await build({ entryPoints: [join(project, '*.ts')], outdir: project, target: 'node20' });
   }, 600_000);
 
-  it('of five instances one runs each migration, and all see it done', async (context) => {
+  it('migration-lock: one of five instances runs each migration, and all see the final schema', async (context) => {
     const programs = start(context, 'migration-lock.js', ['a', 'b', 'c', 'd', 'e']);
     for (const program of programs) expect(await program.ended()).toEqual({ code: 0, stderr: '' });
     const lines = programs.flatMap((program) => program.lines);
@@ -90,7 +90,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     expect(lines.filter((line) => line.endsWith('serves schema 3'))).toHaveLength(5);
   });
 
-  it('of two workers one works, the other one when it has died, and nobody when both were told to end', async (context) => {
+  it('singleton-worker: one of two workers is active, and the other takes over after a kill', async (context) => {
     const programs = start(context, 'singleton-worker.ts', ['a', 'b']);
     const said = programs.map((program) => program.untilSaid(/works, term (\d+)/));
     const [first] = await Promise.race(said.map(async (one, place) => [place, await one] as const));
@@ -112,7 +112,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     expect(done?.version).toBeGreaterThan(0);
   });
 
-  it('each report is made once, also when the one that reports has died', async (context) => {
+  it('nightly-report: each report runs once, even after the reporting instance is killed', async (context) => {
     const programs = start(context, 'nightly-report.js', ['a', 'b', 'c']);
     const reported = /(\w) reports for (\S+), token \d+\n.*\n/s;
     const first = await Promise.race(programs.map((program) => program.untilSaid(reported)));
@@ -152,7 +152,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     expect(programs.flatMap(({ lines }) => lines.filter((line) => line.includes('charges first')))).toHaveLength(1);
   });
 
-  it.sequential('everybody finds the leader where it proclaims to be, and the next one when it has died', async (context) => {
+  it.sequential("leader-address: all instances see the leader's address, and the new one after a kill", async (context) => {
     const programs = start(context, 'leader-address.js', ['a', 'b', 'c']);
     const seen = await Promise.all(programs.map((program) => program.untilSaid(/sees (\S+), term (\d+)/)));
     expect(new Set(seen.map(([, address]) => address)).size).toBe(1);

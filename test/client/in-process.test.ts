@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, cmp, connect, get, put, type StandardSchema } from '../../client/index.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 
-describe('a member in this process', () => {
+describe('a client of an in-process member', () => {
   let server: RunningServer;
   let client: Client;
 
@@ -19,7 +19,7 @@ describe('a member in this process', () => {
     expect(await server.done).toBe('stopped');
   });
 
-  it('listens nowhere, and keeps sessions', () => {
+  it('has exactly-once writes without any listening port', () => {
     expect(server.clientUrls).toEqual([]);
     expect(client.isExactlyOnce).toBe(true);
   });
@@ -34,7 +34,7 @@ describe('a member in this process', () => {
     expect(await client.kv.delete({ prefix: 'a/' })).toMatchObject({ deleted: 25 });
   });
 
-  it('gives text back as it was, with its byte order mark', async () => {
+  it('preserves a byte order mark in keys and values', async () => {
     await client.kv.put('\ufeffmarked', '\ufeff{"a":1}');
     const { entries } = await client.kv.list({ prefix: '\ufeff' });
     expect(entries.map((entry) => [entry.key, entry.text(), entry.json()])).toEqual([
@@ -43,7 +43,7 @@ describe('a member in this process', () => {
   });
 
   it.each(['linearizable', 'session', 'serializable', { maxStalenessMs: 10_000 }] as const)(
-    'reads %j what it has written',
+    'reads its own write with consistency %j',
     async (consistency) => {
       const { revision } = await client.kv.put('fresh', 'v');
       expect((await client.kv.get('fresh', { consistency }))?.modRevision).toBe(revision);
@@ -51,7 +51,7 @@ describe('a member in this process', () => {
     },
   );
 
-  it('runs transactions, swaps and updates', async () => {
+  it('runs transactions and concurrent updates', async () => {
     const done = await client.txn().if(cmp('t').absent()).then(put('t', '1'), get('t')).commit();
     expect(done.ok && done.results[1]?.text()).toBe('1');
     await Promise.all(
@@ -65,7 +65,7 @@ describe('a member in this process', () => {
     expect(reads.ok && reads.results[0]?.text()).toBe('6');
   });
 
-  it('watches', async () => {
+  it("delivers a watch's snapshot, then put and delete events", async () => {
     await client.kv.put('w/1', 'v');
     const told: string[] = [];
     for await (const batch of client.watch({ prefix: 'w/' }, { initial: true })) {
@@ -80,7 +80,7 @@ describe('a member in this process', () => {
     expect(told).toEqual(['w/1', 'put', 'delete']);
   });
 
-  it('tells why a key is gone', async () => {
+  it('reports a revoked lease as the cause of a delete event', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     await client.kv.put('leased', 'v', { lease });
     const watch = client.watch('leased');
@@ -92,7 +92,7 @@ describe('a member in this process', () => {
     }
   });
 
-  it('tells the keys of a lease that are its own, and none of others', async () => {
+  it('lists only the keys in its namespace in lease.timeToLive', async () => {
     const other = await connect(server);
     const lease = await client.lease.grant({ ttl: 30_000 });
     await client.kv.put('own', 'v', { lease });
@@ -103,7 +103,7 @@ describe('a member in this process', () => {
     await other.close();
   });
 
-  it('says what is wrong', async () => {
+  it('rejects with LEASE_NOT_FOUND and REQUEST_TOO_LARGE, and stays usable', async () => {
     await expect(client.kv.put('k', 'v', { lease: '00000000000000ff' as never })).rejects.toMatchObject({
       code: 'LEASE_NOT_FOUND',
       outcome: 'notApplied',
@@ -117,7 +117,7 @@ describe('a member in this process', () => {
     await client.kv.put('k', 'v');
   });
 
-  it('refuses what makes no sense, and sends nothing', async () => {
+  it('rejects invalid arguments without sending a request', async () => {
     const { sent } = client.stats();
     const nonsense = [
       client.kv.put('', 'v'),
@@ -157,7 +157,7 @@ describe('a member in this process', () => {
     }
   });
 
-  it('is told to whoever measures, without keys and values', async () => {
+  it('publishes requests and leases on diagnostics channels, without keys or values', async () => {
     const traced: unknown[] = [];
     const leases: unknown[] = [];
     const onStart = (message: unknown): void => void traced.push(['start', message]);
@@ -189,7 +189,7 @@ describe('a member in this process', () => {
   });
 
   it.each(['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const)(
-    'tells who listens to %s alone',
+    'publishes to a tracing channel whose only subscriber is on %s',
     async (name) => {
       const traced: unknown[] = [];
       const listen = (message: unknown): void => void traced.push(message);
@@ -203,7 +203,7 @@ describe('a member in this process', () => {
     },
   );
 
-  it('takes one signal for any number of calls, and leaves nothing at it', async () => {
+  it('shares one abort listener among the calls on a signal, and removes it afterward', async () => {
     const { signal } = new AbortController();
     const calls = Array.from({ length: 20 }, () => client.kv.get('a', { signal }));
     const watching = client.watch('a', { signal })[Symbol.asyncIterator]();
@@ -214,7 +214,7 @@ describe('a member in this process', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
-  it('tells an observer at once that nobody leads, also where nobody ever has', async () => {
+  it('yields null at once from observe() for an election that never had a leader', async () => {
     const fresh = await startServer({ dataDir: ':memory:' });
     const observer = await connect(fresh);
     const leaders = observer.election('first').observe();
@@ -223,7 +223,7 @@ describe('a member in this process', () => {
     await fresh.stop();
   });
 
-  it('tells what happens to it', async () => {
+  it('ends status() with `closed`, and marks its leases as lost, on close', async () => {
     const other = await connect(server);
     const heard: string[] = [];
     const listening = (async () => {
@@ -239,7 +239,7 @@ describe('a member in this process', () => {
     for await (const _status of other.status()) throw new Error('a closed client has nothing to tell');
   });
 
-  it('keeps typed values', async () => {
+  it('validates the values of a keyspace against its schema', async () => {
     const value: StandardSchema<{ readonly name: string }> = {
       '~standard': {
         version: 1,
@@ -264,7 +264,7 @@ describe('a member in this process', () => {
     }
   });
 
-  it('takes more clients, and goes on when one closes', async () => {
+  it('keeps working when another client closes', async () => {
     const other = await connect(server);
     await other.kv.put('other', 'v');
     await other.close();
@@ -273,8 +273,8 @@ describe('a member in this process', () => {
   });
 });
 
-describe('a member that stops', () => {
-  it('leaves its clients without an answer, and they say so', async () => {
+describe('a stopped in-process member', () => {
+  it('makes writes fail as `notApplied`, and connect fail with UNAVAILABLE', async () => {
     const server = await startServer({ dataDir: ':memory:' });
     const client = await connect(server);
     await client.kv.put('k', 'v');

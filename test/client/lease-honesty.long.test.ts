@@ -66,7 +66,7 @@ function count(verdicts: readonly Verdict[], name: PolicyName): { readonly lies:
 describe.skipIf(!requirePeer('quorate'))('a lease', () => {
   const cluster = useMembers('quorate', 1);
 
-  it('is never relied on once it has expired, whatever happens to its holder', async () => {
+  it('is never reported as alive after it has expired, under random faults of its holder', async () => {
     const [endpoint = ''] = cluster().endpoints;
     const witness = await LeaseWitness.start(endpoint, PREFIX);
     const startedAt = monotonicMs();

@@ -12,7 +12,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-it('of a member whose clock is a day behind', async () => {
+it('the client estimates the time of a member whose clock is a day behind', async () => {
   vi.spyOn(memberClock, 'wallTime').mockImplementation(() => Date.now() - DAY_MS);
   const heard = vi.spyOn(MemberTime.prototype, 'update');
   const server = await startServer({ dataDir: ':memory:' });

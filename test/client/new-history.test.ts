@@ -19,7 +19,7 @@ import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 
 const KEYS = 5;
 
-describe('a cluster that was started anew', () => {
+describe('a client whose cluster is replaced by an empty one', () => {
   let server: RunningServer;
   const clients: Client[] = [];
   const warnings: string[] = [];
@@ -51,7 +51,7 @@ describe('a cluster that was started anew', () => {
     await server.stop();
   });
 
-  it('is noticed: watches resync, reads answer, and the client says so', async () => {
+  it('resyncs its watches, keeps reading, and reports historyReplaced', async () => {
     const client = await connected();
     for (let count = 0; count < KEYS; count += 1) await client.kv.put(`old/${count}`, '1');
     const heard: unknown[] = [];
@@ -78,7 +78,7 @@ describe('a cluster that was started anew', () => {
     channel('quorate:history').unsubscribe(listen);
   });
 
-  it('resyncs a watch from a revision that it has not reached, unless allowFuture is set', async () => {
+  it('resyncs a watch from a future revision, unless allowFuture is set', async () => {
     const client = await connected();
     const waiting = client
       .watch('k', { from: revision(4), allowFuture: true })
@@ -98,7 +98,7 @@ describe('a cluster that was started anew', () => {
     expect(warnings).toEqual([expect.stringContaining('from revision 3, but the newest revision of the cluster is 1')]);
   });
 
-  it('gives no client the session of another, though it gives the same ids again', async () => {
+  it("does not resume another client's session that has the same session ID", async () => {
     const client = await connected();
     await client.kv.put('a', 'old');
     const anew = await startServer({ dataDir: ':memory:' });
@@ -115,7 +115,7 @@ describe('a cluster that was started anew', () => {
     expect(await client.kv.count({ prefix: '' })).toBe(1 + 2 * KEYS);
   });
 
-  it('is noticed by a user who may read few keys', async () => {
+  it('detects the replacement even if its user may read only one prefix', async () => {
     await letIn('alice', server);
     const client = await connected({ auth: { user: 'alice', password: 'secret' } });
     for (let count = 0; count < KEYS; count += 1) await client.kv.put(`a/${count}`, '1');

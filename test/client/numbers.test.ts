@@ -37,8 +37,8 @@ const times: readonly (readonly [name: string, ask: Ask])[] = [
   ['stopTimeout', (stopTimeout) => client.election('e').lead(() => undefined, { stopTimeout })],
 ];
 
-describe('times', () => {
-  it.each(times)('%s', async (name, ask) => {
+describe('duration options', () => {
+  it.each(times)('%s accepts very large values, and rejects NaN, strings and null', async (name, ask) => {
     for (const value of [2 ** 31, 2 ** 32 + 1, 2 ** 53, Infinity]) await ask(value);
     for (const value of [NaN, '5000', null]) {
       const refusal = {
@@ -51,18 +51,18 @@ describe('times', () => {
 });
 
 describe('the ttl of a lease', () => {
-  it.each([2 ** 31, 2 ** 33])('%d ms', async (ttl) => {
+  it.each([2 ** 31, 2 ** 33])('can be %d ms', async (ttl) => {
     const lease = await client.lease.grant({ ttl });
     expect(lease.ttlMs).toBe(Math.ceil(ttl / 1_000) * 1_000);
     await lease.revoke();
   });
 
-  it.each([2 ** 53, 1e25, Infinity])('%d ms is more than the cluster grants', async (ttl) => {
+  it.each([2 ** 53, 1e25, Infinity])('is rejected with LEASE_TTL_TOO_LARGE at %d ms', async (ttl) => {
     await expect(client.lease.grant({ ttl })).rejects.toMatchObject({ code: 'LEASE_TTL_TOO_LARGE' });
     await expect(client.mutex('m').acquire({ ttl })).rejects.toMatchObject({ code: 'LEASE_TTL_TOO_LARGE' });
   });
 
-  it.each([0, -1, NaN])('%d ms is none', async (ttl) => {
+  it.each([0, -1, NaN])('is rejected with INVALID_ARGUMENT at %d ms', async (ttl) => {
     const refusal = { code: 'INVALID_ARGUMENT', detail: `ttl must be above 0, in milliseconds, not ${ttl}` };
     await expect(client.lease.grant({ ttl })).rejects.toMatchObject(refusal);
     await expect(client.mutex('m').acquire({ ttl })).rejects.toMatchObject(refusal);
@@ -81,8 +81,8 @@ const counts: readonly (readonly [name: string, ask: Ask, max: string])[] = [
   ['count', (count) => client.barrier('b').enter({ count }), ''],
 ];
 
-describe('counts', () => {
-  it.each(counts)('%s', async (name, ask, max) => {
+describe('integer options', () => {
+  it.each(counts)('%s rejects non-integers and values out of range', async (name, ask, max) => {
     const bad = [NaN, Infinity, 0.5, 2 ** 53, ...(max === '' ? [] : [2 ** 32 + 1])];
     for (const value of bad) {
       const detail = expect.stringMatching(
@@ -92,7 +92,7 @@ describe('counts', () => {
     }
   });
 
-  it('beyond a limit of the members are refused by them, with the limit', async () => {
+  it("lockDelay above the server's limit is rejected with an error that states the limit", async () => {
     const asked = client.mutex('m').acquire({ lockDelay: 3_600_001 });
     await expect(asked).rejects.toMatchObject({
       code: 'INVALID_GRANT',

@@ -83,7 +83,7 @@ const refused = `
   export { at };
 `;
 
-describe('the packages', () => {
+describe('the npm packages', () => {
   let folder = '';
 
   beforeAll(async () => {
@@ -113,14 +113,14 @@ describe('the packages', () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it.each(['quorate', '@quorate/client'])('%s is well-formed for publint and attw', async (name) => {
+  it.each(['quorate', '@quorate/client'])('%s passes publint and attw', async (name) => {
     const archive = join(folder, archiveOf(name));
     expect((await run(bin('publint'), ['run', archive, '--strict'])).stdout).toContain('All good!');
     // The worker thread's entry point is never loaded with `require`.
     await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer'], { env });
   });
 
-  it('would not pass for them if something of it led nowhere', async () => {
+  it('control: a package with a missing export target fails publint and attw', async () => {
     const broken = join(folder, 'broken');
     await mkdir(broken);
     const manifest = { name: 'broken', version: '0.1.0', type: 'module', license: 'Apache-2.0' };
@@ -134,7 +134,7 @@ describe('the packages', () => {
     await expect(run(bin('attw'), [archive, '--profile', 'esm-only'], { env })).rejects.toMatchObject({ code: 1 });
   });
 
-  it('have nothing in the tree of the client that must be built', async () => {
+  it('@quorate/client has no native dependency', async () => {
     const names = await dependenciesOf('@quorate/client');
     expect(names.size).toBeGreaterThan(5);
     for (const name of names) expect(await nativePartsOf(name), name).toEqual([]);
@@ -142,7 +142,7 @@ describe('the packages', () => {
     for (const name of ['rocksdb', 'classic-level']) expect(await nativePartsOf(name), name).not.toEqual([]);
   });
 
-  it('let the client depend on gRPC and our protocols alone', async () => {
+  it('@quorate/client depends only on @grpc/grpc-js and @quorate/proto', async () => {
     const { dependencies } = JSON.parse(await readFile(join(root, 'client/package.json'), 'utf8'));
     expect(Object.keys(dependencies)).toEqual(['@grpc/grpc-js', '@quorate/proto']);
   });
@@ -153,7 +153,7 @@ describe('the packages', () => {
     const refusal = await fencedRedis({}, unnamed, []).catch((reason) => reason);
     console.log(isQuorateError(error, 'UNAVAILABLE'), isQuorateError(refusal, 'INVALID_ARGUMENT'));`;
 
-  it.each(['quorate', '@quorate/client'])('run: %s', async (name) => {
+  it.each(['quorate', '@quorate/client'])('%s runs as an ES module', async (name) => {
     const imports = `
       import { connect, isQuorateError } from '${name}';
       import { fencedRedis } from '${name}/fence';`;
@@ -162,7 +162,7 @@ describe('the packages', () => {
   });
 
   // This is the case in Jest, and in Node.js before 20.19.
-  it.each(['quorate', '@quorate/client'])('run where no ES module can be required: %s', async (name) => {
+  it.each(['quorate', '@quorate/client'])('%s runs as CommonJS without require(esm)', async (name) => {
     const imports = `
       const { connect, isQuorateError } = require('${name}');
       const { fencedRedis } = require('${name}/fence');`;
@@ -171,7 +171,7 @@ describe('the packages', () => {
     expect((await run(process.execPath, args, { cwd: folder })).stdout).toBe('true true\n');
   });
 
-  it('know what another copy of them has made', async () => {
+  it('accept transaction operations created by another copy of the package', async () => {
     const program = `
       const { startServer } = require('quorate/server');
       const { connect, put } = require('quorate');
@@ -192,50 +192,55 @@ describe('the packages', () => {
   });
 
   describe.each(compilers)('under $name', ({ tsc, resolutions }) => {
-    it.each(resolutions)('compile as $name, with every example of the documents', async ({ name, options }) => {
-      const project = join(folder, name);
-      await mkdir(project, { recursive: true });
-      const blocks = await runnableBlocks();
-      expect(blocks.length).toBeGreaterThan(5);
-      for (const [place, { code }] of blocks.entries()) {
-        // The empty export makes each block a module with its own scope.
-        await writeFile(join(project, `block-${place}.ts`), `${code}\nexport {};\n`);
-      }
-      await writeFile(join(project, 'refused.ts'), refused);
-      // The fence examples need database drivers, so only check that the module compiles without them.
-      await writeFile(join(project, 'fence.ts'), "export * from 'quorate/fence';\n");
-      const config = {
-        compilerOptions: {
-          ...options,
-          target: 'es2023',
-          lib: ['es2023', 'esnext.disposable'],
-          types: ['node'],
-          strict: true,
-          exactOptionalPropertyTypes: true,
-          noUncheckedIndexedAccess: true,
-          isolatedModules: true,
-          skipLibCheck: false,
-          skipDefaultLibCheck: true,
-          noEmit: true,
-        },
-        include: ['*.ts'],
-      };
-      await writeFile(join(project, 'package.json'), '{ "type": "module" }');
-      await writeFile(join(project, 'tsconfig.json'), JSON.stringify(config));
-      const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project, env }).catch(
-        (error: { code: unknown; stdout: string }) => {
-          // Compile errors give a numeric exit code. A missing compiler gives a string code.
-          if (typeof error.code !== 'number') throw error;
-          return error;
-        },
-      );
-      // The Node.js type definitions do not compile with these settings.
-      const complaints = stdout.split('\n').filter((line) => line.includes('error') && !line.includes('/@types/node/'));
-      expect(complaints).toEqual([]);
-    });
+    it.each(resolutions)(
+      'type-check with every docs example under the module resolution $name',
+      async ({ name, options }) => {
+        const project = join(folder, name);
+        await mkdir(project, { recursive: true });
+        const blocks = await runnableBlocks();
+        expect(blocks.length).toBeGreaterThan(5);
+        for (const [place, { code }] of blocks.entries()) {
+          // The empty export makes each block a module with its own scope.
+          await writeFile(join(project, `block-${place}.ts`), `${code}\nexport {};\n`);
+        }
+        await writeFile(join(project, 'refused.ts'), refused);
+        // The fence examples need database drivers, so only check that the module compiles without them.
+        await writeFile(join(project, 'fence.ts'), "export * from 'quorate/fence';\n");
+        const config = {
+          compilerOptions: {
+            ...options,
+            target: 'es2023',
+            lib: ['es2023', 'esnext.disposable'],
+            types: ['node'],
+            strict: true,
+            exactOptionalPropertyTypes: true,
+            noUncheckedIndexedAccess: true,
+            isolatedModules: true,
+            skipLibCheck: false,
+            skipDefaultLibCheck: true,
+            noEmit: true,
+          },
+          include: ['*.ts'],
+        };
+        await writeFile(join(project, 'package.json'), '{ "type": "module" }');
+        await writeFile(join(project, 'tsconfig.json'), JSON.stringify(config));
+        const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project, env }).catch(
+          (error: { code: unknown; stdout: string }) => {
+            // Compile errors give a numeric exit code. A missing compiler gives a string code.
+            if (typeof error.code !== 'number') throw error;
+            return error;
+          },
+        );
+        // The Node.js type definitions do not compile with these settings.
+        const complaints = stdout
+          .split('\n')
+          .filter((line) => line.includes('error') && !line.includes('/@types/node/'));
+        expect(complaints).toEqual([]);
+      },
+    );
   });
 
-  it('can be read by typedoc, every word of its promise', async () => {
+  it('produce API documentation with typedoc', async () => {
     const typedoc = join(root, 'scripts/api-docs/node_modules/.bin/typedoc');
     const out = join(folder, 'api');
     await run(typedoc, ['--options', 'typedoc.json', '--out', out], { cwd: join(root, 'scripts/api-docs'), env });

@@ -59,12 +59,12 @@ async function connected(endpoints: readonly string[], options: ConnectOptions =
 
 const endpointsOf = ({ members }: Cluster): string[] => members.map(({ spec }) => spec.endpoint);
 
-describe.runIf(requirePeer('quorate'))('a holder', () => {
+describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect', () => {
   it.each([
     ['builtin', 'worker'],
     ['grpc-js', 'loop'],
   ] as const)(
-    'keeps its lock when stopped and frees it when killed: TLS, login, %s, %s',
+    'keeps its lock on SIGSTOP and loses it on SIGKILL: TLS, login, %s, %s',
     async (grpcServer, leaseRenewer) => {
       const authority = new Authority();
       const { certFile, keyFile } = authority.issue('member');
@@ -148,7 +148,7 @@ describe.runIf(requirePeer('quorate'))('a holder', () => {
     }));
 });
 
-describe('the client warns that the TTL applies', () => {
+describe('the client warns that releaseOnDisconnect has no effect', () => {
   async function expectWarning(endpoint = ''): Promise<void> {
     const warnings: string[] = [];
     const client = await connected([endpoint], {
@@ -164,15 +164,17 @@ describe('the client warns that the TTL applies', () => {
     withCluster({ program: 'etcd 3.4', size: 1 }, (cluster) => expectWarning(endpointsOf(cluster)[0])),
   );
 
-  it.runIf(requirePeer('quorate') && needsHistory())('on an older member, and in front of an older leader', async () =>
-    withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
-      const [upgraded] = cluster.members;
-      do {
-        await upgraded?.stop();
-        await cluster.untilLeadership();
-        await upgraded?.start(quorateMain);
-      } while ((await cluster.untilSettled()).leader === upgraded);
-      for (const endpoint of endpointsOf(cluster)) await expectWarning(endpoint);
-    }),
+  it.runIf(requirePeer('quorate') && needsHistory())(
+    'on a member of an older release, and on a follower of such a leader',
+    async () =>
+      withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
+        const [upgraded] = cluster.members;
+        do {
+          await upgraded?.stop();
+          await cluster.untilLeadership();
+          await upgraded?.start(quorateMain);
+        } while ((await cluster.untilSettled()).leader === upgraded);
+        for (const endpoint of endpointsOf(cluster)) await expectWarning(endpoint);
+      }),
   );
 });

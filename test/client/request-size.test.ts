@@ -17,22 +17,25 @@ afterAll(() => server.stop());
 describe.each([
   ['over gRPC', () => server.clientUrls],
   ['in this process', () => server],
-])('%s', (_, target) => {
+])('the request size limit %s', (_, target) => {
   let client: Client;
   beforeAll(async () => {
     client = await connect(target(), { timeout: 60_000, connectTimeout: 60_000 });
   });
   afterAll(() => client.close());
 
-  it.each([LIMIT, 5 * 2 ** 20, 40 * 2 ** 20])('a value of %d bytes', async (length) => {
-    const value = Buffer.alloc(length);
-    const detail = expect.stringMatching(new RegExp(`^${String(length).slice(0, 4)}\\d+ bytes, at most ${LIMIT}$`));
-    await expect(client.kv.put('k', value)).rejects.toMatchObject({ code: 'REQUEST_TOO_LARGE', detail });
-    await expect(client.txn().then().commit()).resolves.toMatchObject({ ok: true });
-    expect(client.stats()).toMatchObject({ reconnects: 0 });
-  });
+  it.each([LIMIT, 5 * 2 ** 20, 40 * 2 ** 20])(
+    'rejects a value of %d bytes with REQUEST_TOO_LARGE, without a reconnect',
+    async (length) => {
+      const value = Buffer.alloc(length);
+      const detail = expect.stringMatching(new RegExp(`^${String(length).slice(0, 4)}\\d+ bytes, at most ${LIMIT}$`));
+      await expect(client.kv.put('k', value)).rejects.toMatchObject({ code: 'REQUEST_TOO_LARGE', detail });
+      await expect(client.txn().then().commit()).resolves.toMatchObject({ ok: true });
+      expect(client.stats()).toMatchObject({ reconnects: 0 });
+    },
+  );
 
-  it('many that are just small enough, at once', async () => {
+  it('allows concurrent requests that are each just below the limit', async () => {
     const value = Buffer.alloc(LIMIT - 100);
     await Promise.all(Array.from({ length: 8 }, (_unused, at) => client.kv.put(`k${at}`, value)));
     expect(client.stats()).toMatchObject({ reconnects: 0 });

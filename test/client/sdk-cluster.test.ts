@@ -33,10 +33,10 @@ async function killTheLeader(cluster: SdkCluster): Promise<void> {
   await cluster.start(id);
 }
 
-describe('exactly once', patient, () => {
+describe('exactly-once writes', patient, () => {
   const seeds = Array.from({ length: runs({ always: 1, exploring: 3 }) }, (_, index) => index + 1);
 
-  it.each(seeds)('puts on hot keys, while leaders die and connections break (seed %i)', async (seed) => {
+  it.each(seeds)('apply no put twice under leader crashes and broken connections (seed %i)', async (seed) => {
     const { cluster, client } = await started(seed);
     const random = seededRandom(seed);
     breakThings(cluster, random, 40);
@@ -80,7 +80,7 @@ describe('exactly once', patient, () => {
     await cluster.run(client.close());
   });
 
-  it('moves between accounts: what one loses another gets, and nothing twice', async () => {
+  it('preserve the total balance of concurrent transfers under faults', async () => {
     const { cluster, client } = await started(7);
     const random = seededRandom(7);
     const accounts = ['a', 'b', 'c', 'd'];
@@ -121,7 +121,7 @@ describe('exactly once', patient, () => {
     await cluster.run(client.close());
   });
 
-  it('goes on in a new session when the old one is over, and says what is in doubt', async () => {
+  it('continue in a new session after a disconnection longer than the session TTL', async () => {
     const { cluster, client } = await started(9, SLOW_TICKS);
     await cluster.run(client.kv.put('k', 'v'));
     // Disconnect the client for longer than the session TTL.
@@ -138,7 +138,7 @@ describe('exactly once', patient, () => {
   });
 });
 
-describe('a session read', patient, () => {
+describe('reads with a lagging follower', patient, () => {
   /** Counts the reads that return an older state than the client wrote or saw, with one lagging member. */
   async function violations(consistency: 'session' | 'serializable'): Promise<number> {
     const { cluster, client } = await started(4);
@@ -157,18 +157,18 @@ describe('a session read', patient, () => {
     return found;
   }
 
-  it('shows what this client has written, and never goes back, on every member', async () => {
+  it("are monotonic and see the client's own writes with consistency: 'session'", async () => {
     expect(await violations('session')).toBe(0);
   });
 
-  it('is checked by what would find out: serializable reads do both', async () => {
+  it("return stale data with consistency: 'serializable' (control)", async () => {
     expect(await violations('serializable')).toBeGreaterThan(5);
   });
 });
 
 describe('a watch', patient, () => {
   it.each([1, 2])(
-    'tells every event once and in order while leaders die and connections break (seed %i)',
+    'delivers every event once and in order under leader crashes and broken connections (seed %i)',
     async (seed) => {
       const { cluster, client } = await started(seed);
       const random = seededRandom(seed);
@@ -203,7 +203,7 @@ describe('a watch', patient, () => {
     },
   );
 
-  it('begins with the state, and tells it anew after a compaction', async () => {
+  it('delivers a new snapshot if it reconnects after a compaction', async () => {
     const { cluster, client } = await started(5);
     await cluster.run(client.kv.put('w/1', 'v'));
     const batches: WatchBatch[] = [];
@@ -234,7 +234,7 @@ describe('a watch', patient, () => {
 });
 
 describe('a lease', patient, () => {
-  it('lives through the death of leaders, and never longer than its members let it', async () => {
+  it('survives leader crashes, and is reported lost before it expires when the client is cut off', async () => {
     const { cluster, client } = await started(6);
     const lease = await cluster.run(client.lease.grant({ ttl: 5_000 }));
     await cluster.run(client.kv.put('held', 'v', { lease }));

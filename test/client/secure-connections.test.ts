@@ -53,7 +53,7 @@ async function failureOf(url: string, options: ConnectOptions): Promise<string> 
   return failure;
 }
 
-it('calls, watches and keeps leases as without TLS', async () => {
+it('the client writes, watches and renews leases over mutual TLS', async () => {
   const url = await serve();
   const { cert, key } = alice;
   const client = await connect(url, { tls: { ca: authority.cert, cert, key }, timeout: 60_000 });
@@ -68,7 +68,7 @@ it('calls, watches and keeps leases as without TLS', async () => {
   await expect.poll(() => lease.remainingMs, { interval: 50 }).toBeGreaterThan(5_400);
 });
 
-it('reads its files for each new connection', async () => {
+it('the client rereads its certificate files for each new connection', async () => {
   const url = await serve({ 'client-cert-allowed-cn': 'alice' });
   const [certFile, keyFile] = ['own.pem', 'own.key'].map((file) => join(authority.folder, file)) as [string, string];
   const use = (issued: Issued): void => {
@@ -86,7 +86,7 @@ it('reads its files for each new connection', async () => {
   expect(await failureOf(url, { tls })).toContain(`cannot read tls.keyFile: Error: ENOENT`);
 });
 
-it('goes on with its former files while the new ones do not fit together, and says so', async () => {
+it('the client warns and keeps its previous certificate while the new files are unusable', async () => {
   const url = await serve({ 'client-cert-allowed-cn': 'alice' });
   const [certFile, keyFile] = ['new.pem', 'new.key'].map((file) => join(authority.folder, file)) as [string, string];
   copyFileSync(alice.certFile, certFile);
@@ -110,7 +110,7 @@ it('goes on with its former files while the new ones do not fit together, and sa
   expect(await failureOf(url, { transport })).toContain('has the common name "member"');
 });
 
-describe('an error of connect names the cause', () => {
+describe('the TLS error of connect', () => {
   const own = (): object => ({ ca: authority.cert, cert: alice.cert, key: alice.key });
 
   it.each<[name: string, server: () => object, tls: () => object, reason: string]>([
@@ -134,14 +134,14 @@ describe('an error of connect names the cause', () => {
       own,
       "127.0.0.1 is not in the cert's list",
     ],
-  ])('%s', async (_, server, tls, reason) => {
+  ])('names the cause for %s', async (_, server, tls, reason) => {
     const url = await serve(server());
     const failure = await failureOf(url, { tls: tls() });
     expect(failure).toMatch(/^UNAVAILABLE: no member answered within (500|3000|20000) ms: 127\.0\.0\.1:/);
     expect(failure).toContain(reason);
   });
 
-  it('plain text for TLS, and TLS for plain text', async () => {
+  it('suggests the right scheme when http and https are confused', async () => {
     const secure = await serve();
     expect(await failureOf(secure.replace('https', 'http'), {})).toContain('use https://');
     const plain = await serve({}, 'http');
@@ -149,7 +149,7 @@ describe('an error of connect names the cause', () => {
   });
 });
 
-it('another name can be asked for than that of the endpoint', async () => {
+it('tls.serverName overrides the host name that the server certificate must match', async () => {
   const { certFile, keyFile } = authority.issue('else', { san: 'DNS:else.test' });
   const url = await serve({ 'cert-file': certFile, 'key-file': keyFile });
   const { cert, key } = alice;

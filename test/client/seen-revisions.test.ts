@@ -20,7 +20,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-it('a lock that was waited for shows what its holder before has written', async () => {
+it("acquiring a contended lock advances seenRevision past the previous holder's writes", async () => {
   const held = await first.mutex('m').acquire();
   const waiting = second.mutex('m').acquire();
   // Writes are applied in call order, so the acquire request is queued once these have completed.
@@ -32,14 +32,14 @@ it('a lock that was waited for shows what its holder before has written', async 
   await lock.release();
 });
 
-describe('what was refused, released or told of a lease shows the state that this was so in', () => {
+describe("the client's seenRevision", () => {
   const missing = (error: unknown): void => expect(error).toMatchObject({ code: 'KEY_NOT_FOUND' });
 
   it.each<[string, () => Promise<unknown>]>([
     ['a write that was refused', () => second.kv.put('missing', '', { keepLease: true }).catch(missing)],
     ['a lease that has ended', () => second.lease.timeToLive(leaseIdFrom(1n))],
     ['a release', () => lock.release()],
-  ])('%s', async (_name, ask) => {
+  ])('advances to the current revision after %s', async (_name, ask) => {
     const { revision } = await first.kv.put('before', '');
     expect(second.stats().seenRevision).toBeLessThan(revision);
     await ask();
@@ -47,7 +47,7 @@ describe('what was refused, released or told of a lease shows the state that thi
   });
 });
 
-it('an event shows the state after it', async () => {
+it('a watch event advances seenRevision to the revision of the event', async () => {
   for await (const batch of second.watch('watched', { initial: true })) {
     if (batch.kind === 'synced') await first.kv.put('watched', 'new');
     if (batch.kind !== 'events') continue;
@@ -56,7 +56,7 @@ it('an event shows the state after it', async () => {
   }
 });
 
-it('a leader that is observed shows what it wrote before', async () => {
+it("election.observe advances seenRevision past the leader's earlier writes", async () => {
   await first.election('e').lead(async (term) => {
     const { revision } = await first.kv.put('address', 'here');
     await term.proclaim(String(revision));

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig, startServer } from '../../server/index.js';
 
-it('client.close ends its own session and releases the kept replies', async () => {
+it("client.close ends its session and frees the server's cached replies", async () => {
   const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   const server = await startServer(createConfig({ 'data-dir': ':memory:', ...anyPort }));
   onTestFinished(() => server.stop());

@@ -95,8 +95,8 @@ function report({ reads, broken, writes, counts, lags, seconds }: Run): void {
   );
 }
 
-describe.skipIf(!requirePeer('quorate'))('reads on members that lag, stand still and restart', () => {
-  it('of a session show what it wrote and never go back; others do', {
+describe.skipIf(!requirePeer('quorate'))('reads on members that lag, pause and restart', () => {
+  it("are monotonic and see the client's writes with session consistency, unlike serializable reads", {
     timeout: isExploring ? 3_000_000 : 400_000,
   }, async () => {
     const links = new DelayedLinks();

@@ -5,7 +5,7 @@ import { startServer, TestClock } from '../../server/index.js';
 
 const LONG_MS = 600_000;
 
-describe('on the time of a test', () => {
+describe('a member and client on a TestClock', () => {
   let clock: TestClock;
   let server: Awaited<ReturnType<typeof startServer>>;
   let client: Client;
@@ -22,7 +22,7 @@ describe('on the time of a test', () => {
   /** Connects a client whose clock never advances, like a frozen process. */
   const connectStuck = (): Promise<Client> => connect(server, { clock: new TestClock() });
 
-  it('a lock that somebody uses is kept, and is free once its holder stands still', async () => {
+  it('expire the lock of a frozen holder, and keep the lock of a live one', async () => {
     const stuck = await connectStuck();
     const lost = await stuck.mutex('m').acquire({ ttl: 10_000 });
     const next = client.mutex('m').acquire();
@@ -38,7 +38,7 @@ describe('on the time of a test', () => {
     await stuck.close();
   });
 
-  it('keys go with their lease, at the same moment in every run', async () => {
+  it('expire a leased key after the same virtual time in every run', async () => {
     const moments = [];
     for (const _ of [1, 2]) {
       const stuck = await connectStuck();
@@ -54,7 +54,7 @@ describe('on the time of a test', () => {
     expect(moments[1]).toBe(moments[0]);
   });
 
-  it('a schedule runs when its hour comes', async () => {
+  it('run a cron job when the clock reaches its time', async () => {
     const runs: string[] = [];
     await client.cron('nightly', { rule: '0 3 * * *', timezone: 'UTC' }, async ({ scheduledAt }) => {
       runs.push(scheduledAt.toISOString());
@@ -65,7 +65,7 @@ describe('on the time of a test', () => {
     expect(runs).toEqual(['2030-01-01T03:00:00.000Z']);
   });
 
-  it.each(['after', 'while'])('a client closes %s its member stops, though no time passes', async (order) => {
+  it.each(['after', 'while'])('close the client %s the member stops, without advancing the clock', async (order) => {
     await client.mutex('m').acquire();
     const stopped = server.stop();
     if (order === 'after') await stopped;
@@ -73,7 +73,7 @@ describe('on the time of a test', () => {
     expect(clock.now()).toBe(0);
   });
 
-  it('a member stops while somebody waits for a lock, though no time passes', async () => {
+  it('stop while a lock request is waiting, without advancing the clock', async () => {
     await client.mutex('m').acquire();
     const waiting = client
       .mutex('m')
@@ -88,7 +88,7 @@ describe('on the time of a test', () => {
     expect(await waiting).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('a call that gets no answer runs out of time when the test says so', async () => {
+  it('time out a call only when the clock passes its deadline', async () => {
     const held = await client.mutex('m').acquire();
     const late = client
       .mutex('m')

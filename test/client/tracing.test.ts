@@ -50,10 +50,10 @@ async function told<Message>(name: string, work: () => Promise<unknown>): Promis
   return messages;
 }
 
-describe('requests', () => {
+describe('the quorate:request tracing channel', () => {
   const ended = 'tracing:quorate:request:asyncEnd';
 
-  it('are told with what they did, where, and what came of it', async () => {
+  it('publishes the operation, member and result of each request, without keys', async () => {
     const requests = await told<RequestTrace>(ended, async () => {
       await client.kv.put('secret', 'v');
       await client.kv.get('secret');
@@ -77,14 +77,14 @@ describe('requests', () => {
     expect(JSON.stringify(first)).not.toContain('secret');
   });
 
-  it('that were never sent say so', async () => {
+  it('publishes zero attempts for a request that was never sent', async () => {
     const signal = AbortSignal.abort();
     const requests = await told<RequestTrace>(ended, () => client.kv.put('k', 'v', { signal }).catch(() => undefined));
     expect(requests).toMatchObject([{ attempts: 0, member: undefined, revision: undefined, outcome: 'notApplied' }]);
   });
 
   it.each(['not a span', 7, spanOf(1)])(
-    'are made whatever a subscriber says their span is: %j',
+    'does not fail a request if a subscriber sets the traceparent %j',
     async (traceparent) => {
       const { start } = tracingChannel('quorate:request');
       const listen = (message: unknown): void => void Object.assign(message as object, { traceparent });
@@ -95,10 +95,10 @@ describe('requests', () => {
   );
 });
 
-describe('grants', () => {
+describe('the quorate:grant diagnostics channel', () => {
   const events = (work: () => Promise<unknown>): Promise<readonly GrantEvent[]> => told('quorate:grant', work);
 
-  it('are told from the request to the release, also where the client keeps them in between', async () => {
+  it('publishes requested, granted and released for each lock, even a cached one', async () => {
     const mutex = client.mutex('kept', { keepFor: 1_000 });
     const heard = await events(async () => {
       await mutex.run(() => undefined);
@@ -115,7 +115,7 @@ describe('grants', () => {
     ]);
   });
 
-  it('are lost with their lease', async () => {
+  it("publishes `lost` when a lock's lease is revoked", async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     const heard = await events(async () => {
       const grant = await client.mutex('lost').acquire({ lease });
@@ -126,7 +126,7 @@ describe('grants', () => {
     expect(heard[2]?.grant.error).toMatchObject({ code: 'GRANT_LOST' });
   });
 
-  it('tell whoever waits, or does so in vain, in which span the holder got it', async () => {
+  it("publishes the holder's traceparent for a waiter, whether it acquires or aborts", async () => {
     let spans = 0;
     const trace = (message: unknown): void => {
       const { kind, grant } = message as GrantEvent;
@@ -162,8 +162,8 @@ describe('grants', () => {
   });
 });
 
-describe('watches', () => {
-  it('are told when they begin, fall behind and lose events', async () => {
+describe('the quorate:watch diagnostics channel', () => {
+  it('publishes when a watch starts, falls behind and misses compacted events', async () => {
     const heard = await told<WatchTrace>('quorate:watch', async () => {
       const batches = client.watch('w')[Symbol.asyncIterator]();
       await batches.next();
@@ -204,7 +204,7 @@ const grant: Fields<GrantTrace> = {
 const watch: Fields<WatchTrace> = { kind: true, watch: true, revision: true };
 const history: Fields<HistoryChange> = { kind: true, revision: true, seenRevision: true };
 
-it('is listed in the documents, every field of every channel', async () => {
+it('the tracing guide lists every field of every diagnostics channel', async () => {
   const page = await readFile(resolve(import.meta.dirname, '../../docs/guides/tracing.md'), 'utf8');
   const rows = [...page.matchAll(/^\| `(?:tracing:)?(quorate:\w+)[^|]*\|[^|]*\|([^|]*)\|$/gm)];
   const listed = rows.map(([, name = '', fields = '']) => [

@@ -45,7 +45,7 @@ const codeOf = (cluster: SdkCluster, work: Promise<unknown>): Promise<string> =>
     ),
   );
 
-it('goes on through the moment in which users begin to count, and every write happens once', async () => {
+it('a client applies every write exactly once while authentication is being enabled', async () => {
   const { cluster, change } = await started();
   const client = await cluster.connect(as('alice'));
   const counted: Promise<unknown>[] = [];
@@ -63,7 +63,7 @@ it('goes on through the moment in which users begin to count, and every write ha
   await cluster.run(client.close());
 });
 
-it('is told what it may not do, and what is wrong with its password', async () => {
+it('a client gets PERMISSION_DENIED outside its role, and AUTHENTICATION_FAILED for a bad password', async () => {
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
@@ -77,7 +77,7 @@ it('is told what it may not do, and what is wrong with its password', async () =
   await cluster.run(alice.close());
 });
 
-it('is told which permission is missing', async () => {
+it('PERMISSION_DENIED names the user, the operation and the key range', async () => {
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
@@ -95,7 +95,7 @@ it('is told which permission is missing', async () => {
   await cluster.run(alice.close());
 });
 
-it('takes locks of names that its role covers, and no others', async () => {
+it('a user can acquire only the locks whose names its role covers', async () => {
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
@@ -104,7 +104,7 @@ it('takes locks of names that its role covers, and no others', async () => {
   await cluster.run(alice.close());
 });
 
-it('watches only as long as it may, and hears of it within a second', async () => {
+it('a watch fails with PERMISSION_DENIED within a second after its role is revoked', async () => {
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
@@ -122,7 +122,7 @@ it('watches only as long as it may, and hears of it within a second', async () =
   await cluster.run(alice.close());
 });
 
-it('keeps its other leases when it may no longer renew one', async () => {
+it('a client keeps its other leases when it loses the permission to renew one', async () => {
   const { cluster, change } = await started();
   await change(
     { kind: 'addRole', name: 'cs' },
@@ -143,7 +143,7 @@ it('keeps its other leases when it may no longer renew one', async () => {
   await cluster.run(alice.close());
 });
 
-it('reads at every member, also after its token has ended', async () => {
+it('a client still reads from every member after its auth token has expired', async () => {
   const { cluster, change } = await started({ heartbeatMs: 250 });
   await change(enable);
   const client = await cluster.connect(as('alice'));
@@ -162,7 +162,7 @@ it('reads at every member, also after its token has ended', async () => {
   await cluster.run(client.close());
 });
 
-it('follows the leader, also after its token has ended', async () => {
+it('a client follows a leader change after its auth token has expired', async () => {
   const { cluster, change } = await started({ heartbeatMs: 250 });
   await change(enable);
   const client = await cluster.connect(as('alice'));
@@ -179,7 +179,7 @@ it('follows the leader, also after its token has ended', async () => {
   await cluster.run(client.close());
 });
 
-it('says that its password is wrong, once that was changed, and goes on when it is right again', async () => {
+it('a client gets AUTHENTICATION_FAILED after a password change, and recovers when it is reverted', async () => {
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
@@ -197,7 +197,7 @@ it('says that its password is wrong, once that was changed, and goes on when it 
   await cluster.run(alice.close());
 });
 
-it('goes on without a password as soon as users do not count any more', async () => {
+it('a client without credentials works again after authentication is disabled', async () => {
   const { cluster, change } = await started();
   const nobody = await cluster.connect();
   expect(await codeOf(cluster, nobody.kv.put('a1', 'v'))).toBe('done');
@@ -209,7 +209,7 @@ it('goes on without a password as soon as users do not count any more', async ()
   await cluster.run(nobody.close());
 });
 
-it('logs in again by itself: after its token has ended, and with nobody the wiser', async () => {
+it('a client logs in again transparently after its auth token has expired', async () => {
   const { cluster, change } = await started(SLOW_TICKS);
   await change(enable);
   const client: Client = await cluster.connect(as('alice'));

@@ -51,7 +51,7 @@ const readers: readonly ReaderOptions[] = [
   { params: { name: 'slow, with the state', ...everything, from: 0, initial: true, prevKv: true }, slowMs: 40 },
 ];
 
-describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
+describe.skipIf(!requirePeer('quorate'))('client watches', () => {
   // Advertise an unusable address, so that a client cannot bypass the proxies.
   const cluster = useMembers('quorate', 3, ['--advertise-client-urls', 'http://127.0.0.1:1']);
   let proxies: readonly FaultProxy[] = [];
@@ -96,7 +96,7 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
     await until('a reader to go on', PATIENCE_MS, async () => ((reader?.revision ?? 0) > before ? true : undefined));
   }
 
-  it('tell everything once, in order and whole, whatever happens to their connections', {
+  it('deliver every revision once, in order and complete, under broken connections and member kills', {
     timeout: 500_000,
   }, async () => {
     const random = seededRandom(SEED);

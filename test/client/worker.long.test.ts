@@ -39,7 +39,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a blocked main 
     return JSON.parse(stdout);
   };
 
-  it('loses a lease that it has to renew itself, and knows at once', async () => {
+  it("loses a lease with leaseRenewer: 'loop', and reports the loss at once", async () => {
     expect(await afterBlock('loop', 6_600)).toEqual({
       rightAfter: 'lost',
       later: 'lost',
@@ -48,7 +48,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a blocked main 
     });
   });
 
-  it('keeps a lease that a thread renews', async () => {
+  it("keeps a lease with leaseRenewer: 'worker'", async () => {
     expect(await afterBlock('worker', 5_400)).toEqual({
       rightAfter: 'held',
       later: 'held',
@@ -57,7 +57,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a blocked main 
     });
   });
 
-  it('loses also that when it is blocked for too long, and knows at once', async () => {
+  it("loses a lease even with leaseRenewer: 'worker' if it is blocked for too long", async () => {
     expect(await afterBlock('worker', 14_000)).toEqual({
       rightAfter: 'lost',
       later: 'lost',

@@ -18,13 +18,13 @@ afterEach(async () => {
 const events = (cluster: TestCluster) => cluster.timeline.map((line) => line.replace(/^.*? s {2}/, ''));
 const realDelay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-describe('requests', () => {
+describe('requests to a testCluster', () => {
   it('reject unknown options on a client with strictOptions', async () => {
     const client = await (await start({ members: 1 })).connect('a', { strictOptions: true });
     await expect(client.kv.get('k', { timeOut: 1 } as object)).rejects.toThrow('has no option "timeOut"');
   });
 
-  it.each([1, 3, 7])('complete without advance on %i members', async (members) => {
+  it.each([1, 3, 7])('complete without a call of advance() on %i members', async (members) => {
     const cluster = await start({ members });
     const client = await cluster.connect('a');
     const watch = client.watch('k', { initial: true })[Symbol.asyncIterator]();
@@ -78,7 +78,7 @@ describe('requests', () => {
   });
 });
 
-describe('a client', () => {
+describe('a testCluster client', () => {
   it('that is paused loses its lock, and notices that from its clock', async () => {
     const cluster = await start();
     const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
@@ -167,7 +167,7 @@ describe('a client', () => {
   });
 });
 
-describe('members', () => {
+describe('testCluster members', () => {
   it('elect a new leader after a crash, and keep a held lock', async () => {
     const cluster = await start();
     const a = await cluster.connect('a');
@@ -227,7 +227,7 @@ describe('members', () => {
   });
 });
 
-describe('a test that cannot continue', () => {
+describe('a testCluster test that cannot continue', () => {
   it('fails with an explanation if it awaits a lock, an election or a sleep', async () => {
     const cluster = await start({ stallTimeout: 50 });
     const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
@@ -244,7 +244,7 @@ describe('a test that cannot continue', () => {
     await expect(cluster.advanceUntil(never, { timeLimit: 1_000 })).rejects.toMatchObject({ code: 'TIME_LIMIT' });
   });
 
-  it('receives the error of an instance from advance, or else from close', async () => {
+  it('receives the error of a spawned process from advance(), or else from close()', async () => {
     const [first, second] = [await start(), await start()];
     const client = await first.connect('b');
     first.spawn('a', () => Promise.reject(new Error('boom')));
@@ -268,7 +268,7 @@ describe('a test that cannot continue', () => {
   });
 });
 
-describe('track', () => {
+describe('cluster.track', () => {
   it('holds back advance, and the stall check, until real I/O has finished', async () => {
     const cluster = await start({ stallTimeout: 20 });
     const before = cluster.now;
@@ -297,7 +297,7 @@ describe('track', () => {
   });
 });
 
-describe('explore', () => {
+describe('explore() of quorate/testing', () => {
   const workers = async (cluster: TestCluster) => {
     for (const name of ['a', 'b'])
       cluster.spawn(name, async (client, { sleep, random }) => {
@@ -330,13 +330,13 @@ describe('explore', () => {
       expect(timeline).toMatch(new RegExp(fault));
   });
 
-  it('injects only the listed kinds', async () => {
+  it('injects only the listed kinds of faults', async () => {
     const timeline = await timelineOf({ seeds: 1, faults: ['killClient'] });
     expect(timeline).toContain('is killed');
     expect(timeline).not.toMatch(/paused|cut off|crashes|reply/);
   });
 
-  it('reports the seed and a short timeline', async () => {
+  it('reports the seed and a short timeline when a scenario fails', async () => {
     const cause = new Error('two\nlines');
     const error = await explore({ seeds: [5] }, async (cluster) => {
       await workers(cluster);
@@ -367,7 +367,7 @@ it.each<[string, (cluster: TestCluster) => unknown]>([
   ['no client or member is named "x"', (cluster) => cluster.pause('x')],
   ['not NaN', (cluster) => cluster.advance(Number.NaN)],
   ['expected a promise', (cluster) => cluster.track((() => undefined) as never)],
-])('rejects bad input: %s', async (message, call) => {
+])('quorate/testing rejects bad input: %s', async (message, call) => {
   const cluster = await start({ members: 1 });
   const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };
   await expect((async () => call(cluster))()).rejects.toMatchObject(expected);

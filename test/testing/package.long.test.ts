@@ -72,7 +72,7 @@ describe('the example service', () => {
   });
 });
 
-describe('a test runner', () => {
+describe('the packed quorate/testing', () => {
   /** Two tests that pass, and two that must fail with an explanation. */
   const tests = (fakeTimers: string): string => `
     const start = async (options) => {
@@ -98,7 +98,7 @@ describe('a test runner', () => {
     test('awaits its own promise', () => start({ stallTimeout: 300 }).then(() => new Promise(() => {})), ...limit);`;
   const explanations = /only virtual time can deliver/g;
 
-  it('node:test', async () => {
+  it('runs tests and explains stalled ones under node:test', async () => {
     const imports = `const { mock, test } = require('node:test'), { testCluster } = require('quorate/testing'), limit = [];`;
     await writeFile(join(project, 'node.test.cjs'), imports + tests('mock.timers.enable()'));
     const { output } = await node(['--no-experimental-require-module', '--test-reporter=tap', 'node.test.cjs']);
@@ -107,7 +107,7 @@ describe('a test runner', () => {
   });
 
   // CI covers Vitest with cluster.test.ts.
-  it.runIf(needsExplore())('Vitest', async () => {
+  it.runIf(needsExplore())('runs tests and explains stalled ones under Vitest', async () => {
     const imports = `import { testCluster } from 'quorate/testing'; const limit = [3000];`;
     await writeFile(join(project, 'vi.test.js'), imports + tests('vi.useFakeTimers()'));
     const { output } = await node([join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', 'vi.test.js']);
@@ -116,17 +116,20 @@ describe('a test runner', () => {
   });
 
   // Jest has about 300 packages, so CI does not install it.
-  it.runIf(needsExplore())('Jest, also with fake timers that are installed before the import', async () => {
-    const prefix = join(project, 'jest');
-    await mkdir(prefix);
-    await promisify(execFile)('npm', ['install', '--no-audit', '--prefix', prefix, JEST], { env: npmEnvironment() });
-    const imports = `const { testCluster } = require('quorate/testing'), limit = [];`;
-    await writeFile(join(project, 'jest.test.cjs'), imports + tests('jest.useFakeTimers()'));
-    for (const enableGlobally of [false, true]) {
-      const config = { testMatch: ['<rootDir>/jest.test.cjs'], transform: {}, fakeTimers: { enableGlobally } };
-      const { output } = await node(['jest/node_modules/jest/bin/jest.js', '--config', JSON.stringify(config)]);
-      expect(output).toContain('2 failed, 2 passed');
-      expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
-    }
-  });
+  it.runIf(needsExplore())(
+    'runs tests and explains stalled ones under Jest, even with global fake timers',
+    async () => {
+      const prefix = join(project, 'jest');
+      await mkdir(prefix);
+      await promisify(execFile)('npm', ['install', '--no-audit', '--prefix', prefix, JEST], { env: npmEnvironment() });
+      const imports = `const { testCluster } = require('quorate/testing'), limit = [];`;
+      await writeFile(join(project, 'jest.test.cjs'), imports + tests('jest.useFakeTimers()'));
+      for (const enableGlobally of [false, true]) {
+        const config = { testMatch: ['<rootDir>/jest.test.cjs'], transform: {}, fakeTimers: { enableGlobally } };
+        const { output } = await node(['jest/node_modules/jest/bin/jest.js', '--config', JSON.stringify(config)]);
+        expect(output).toContain('2 failed, 2 passed');
+        expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
+      }
+    },
+  );
 });

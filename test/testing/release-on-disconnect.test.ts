@@ -30,7 +30,7 @@ const RECIPES: Readonly<Record<string, Hold>> = {
   feed: (client, work, options) => client.feed('a', { prefix: 'k' }).consume(work, options),
 };
 
-describe.each(Object.entries(RECIPES))('a %s', (_, hold) => {
+describe.each(Object.entries(RECIPES))('a %s with releaseOnDisconnect', (_, hold) => {
   it('moves to another process one grace period after a kill', async () => {
     const { cluster, other } = await start();
     await other.queue('a', { value: z.string() }).add('job');
@@ -51,13 +51,13 @@ describe.each(Object.entries(RECIPES))('a %s', (_, hold) => {
     expect(started).toEqual(['first', 'second']);
   });
 
-  it('rejects an invalid grace', async () => {
+  it('rejects an invalid grace period', async () => {
     const { holder } = await start({ members: 1 });
     await expect(hold(holder, forever, { releaseOnDisconnect: { grace: 5 } })).rejects.toThrow('100 to 60000, not 5');
   });
 });
 
-it('a kill right after the calls ends only the leases that have the option, each after its own grace', async () => {
+it('killing a client ends only its releaseOnDisconnect leases, each after its own grace period', async () => {
   const { cluster, holder, other, isFree } = await start();
   await holder.registry('api').register({ id: '1', address: 'api:1', ...ON });
   await holder.mutex('plain').acquire();
@@ -83,23 +83,26 @@ const FAULTS: Readonly<Record<string, (cluster: TestCluster) => unknown>> = {
   'a shutdown of all members': (cluster) => Promise.all(cluster.members.map((member) => member.stop())),
 };
 
-it.each(Object.entries(FAULTS))('a lock survives %s, and is still released after a later kill', async (_, inject) => {
-  for (let seed = 1; seed <= 6; seed += 1) {
-    const { cluster, holder, isFree } = await start({ seed });
-    const lock = await holder.mutex('a').acquire({ ttl: 60_000, ...ON });
-    await inject(cluster);
-    await cluster.advance(3_000);
-    await cluster.recover();
-    await cluster.advance(2_000);
-    expect([seed, lock.state, await isFree()]).toEqual([seed, 'held', false]);
-    cluster.kill(holder);
-    await cluster.advance(600);
-    expect([seed, await isFree()]).toEqual([seed, true]);
-    await cluster.close();
-  }
-});
+it.each(Object.entries(FAULTS))(
+  'a releaseOnDisconnect lock survives %s, and is still released after a later kill',
+  async (_, inject) => {
+    for (let seed = 1; seed <= 6; seed += 1) {
+      const { cluster, holder, isFree } = await start({ seed });
+      const lock = await holder.mutex('a').acquire({ ttl: 60_000, ...ON });
+      await inject(cluster);
+      await cluster.advance(3_000);
+      await cluster.recover();
+      await cluster.advance(2_000);
+      expect([seed, lock.state, await isFree()]).toEqual([seed, 'held', false]);
+      cluster.kill(holder);
+      await cluster.advance(600);
+      expect([seed, await isFree()]).toEqual([seed, true]);
+      await cluster.close();
+    }
+  },
+);
 
-it('a holder whose connection breaks is in jeopardy, and loses the lock if it cannot renew', async () => {
+it('a releaseOnDisconnect lock enters `jeopardy` on a broken connection, and is lost unless renewed', async () => {
   const { cluster, holder } = await start({ members: 1 });
   const lock = await holder.mutex('a').acquire({ releaseOnDisconnect: { grace: 5_000 } });
   await cluster.leader.crash();
@@ -109,7 +112,7 @@ it('a holder whose connection breaks is in jeopardy, and loses the lock if it ca
   expect(lock.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
 });
 
-it('rejects a malformed option, and one that the given lease does not have', async () => {
+it('releaseOnDisconnect is rejected if it is malformed, or if the given lease lacks it', async () => {
   const { holder } = await start({ members: 1 });
   for (const releaseOnDisconnect of [500, 'true', null, {}, { grace: 60_001 }, { grace: 500, ms: 1 }] as never[])
     await expect(holder.lease.grant({ ttl: 5_000, releaseOnDisconnect })).rejects.toMatchObject({
@@ -119,7 +122,7 @@ it('rejects a malformed option, and one that the given lease does not have', asy
   await expect(holder.mutex('a').acquire({ lease, ...ON })).rejects.toThrow('pass it to client.lease.grant');
 });
 
-it('a grant that is canceled while its lease is being bound rejects and revokes the lease', async () => {
+it('lease.grant with releaseOnDisconnect revokes the new lease if it is aborted before it returns', async () => {
   const { cluster, holder } = await start();
   const aborter = new AbortController();
   let id: LeaseId | undefined;
@@ -135,10 +138,13 @@ it('a grant that is canceled while its lease is being bound rejects and revokes 
   expect(await holder.lease.timeToLive(id ?? expect.unreachable())).toMatchObject({ grantedMs: 0 });
 });
 
-it.each(['election', 'rwLock', 'registry'] as const)('client.%s reports the option as misplaced', async (method) => {
-  const { holder } = await start();
-  expect(() => Reflect.apply(holder[method], holder, ['a', ON])).toThrow('has no option "releaseOnDisconnect"');
-});
+it.each(['election', 'rwLock', 'registry'] as const)(
+  'client.%s rejects releaseOnDisconnect as a misplaced option',
+  async (method) => {
+    const { holder } = await start();
+    expect(() => Reflect.apply(holder[method], holder, ['a', ON])).toThrow('has no option "releaseOnDisconnect"');
+  },
+);
 
 it('the warning of a disconnected holder names the grace period', async () => {
   const { cluster } = await start();

@@ -23,7 +23,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-it('describes the member with plain values', async () => {
+it('client.admin returns member IDs as hex strings, and status and events as plain objects', async () => {
   const { members, maintenance, diagnosis } = client.admin;
   const id = (await members.list({ consistency: 'linearizable' }))[0]?.id ?? '';
   const { revision } = await client.kv.put('key', 'value');
@@ -34,7 +34,7 @@ it('describes the member with plain values', async () => {
   expect(await members.moveLeader(id)).toBe(false);
 });
 
-it('hashes, defragments and backs up the store', async () => {
+it('admin.maintenance hashes, defragments and backs up the store', async () => {
   const {
     maintenance,
     alarms,
@@ -53,7 +53,7 @@ it('hashes, defragments and backs up the store', async () => {
   expect(createHash('sha256').update(bytes.subarray(0, -32)).digest()).toEqual(bytes.subarray(-32));
 });
 
-it('manages users and roles, and logs in once authentication is enabled', async () => {
+it('the admin client manages users and roles, and logs in once authentication is enabled', async () => {
   const admin = createAdmin(server.clientUrls, { auth: { user: 'root', password: 'secret' }, timeout: 60_000 });
   await admin.users.add('root', 'secret');
   await admin.users.grantRole('root', 'root');

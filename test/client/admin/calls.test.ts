@@ -83,26 +83,32 @@ async function download(admin: AdminClient): Promise<string> {
 /** Failures after which a call is known to have had no effect. */
 const NO_EFFECT = [REFUSED, rejection('NO_LEADER'), rejection('TOO_MANY_REQUESTS')];
 
-it.each<Reply>([...NO_EFFECT, RESET, 'hang', rejection('TIMEOUT')])('a read fails over after %j', async (failure) => {
-  const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
-  expect((await admin.maintenance.status()).endpoint).toBe('b:1');
-  await admin.users.list();
-  expect(members(sent)).toEqual(['a:1', 'b:1', 'b:1']);
-});
+it.each<Reply>([...NO_EFFECT, RESET, 'hang', rejection('TIMEOUT')])(
+  'an admin read fails over to the next member after %j',
+  async (failure) => {
+    const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
+    expect((await admin.maintenance.status()).endpoint).toBe('b:1');
+    await admin.users.list();
+    expect(members(sent)).toEqual(['a:1', 'b:1', 'b:1']);
+  },
+);
 
-it.each(NO_EFFECT)('a write fails over after %j, which had no effect', async (failure) => {
+it.each(NO_EFFECT)('an admin write fails over after %j, which had no effect', async (failure) => {
   const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
   await admin.roles.add('billing');
   expect(members(sent)).toEqual(['a:1', 'b:1']);
 });
 
-it.each<Reply>([RESET, 'hang', rejection('OUTCOME_UNKNOWN')])('a write is not resent after %j', async (failure) => {
-  const { admin, sent } = scripted(() => failure);
-  await expect(admin.members.add(['http://c:2380'])).rejects.toMatchObject({ outcome: 'unknown', member: 'a:1' });
-  expect(sent).toHaveLength(1);
-});
+it.each<Reply>([RESET, 'hang', rejection('OUTCOME_UNKNOWN')])(
+  'an admin write is not resent after %j',
+  async (failure) => {
+    const { admin, sent } = scripted(() => failure);
+    await expect(admin.members.add(['http://c:2380'])).rejects.toMatchObject({ outcome: 'unknown', member: 'a:1' });
+    expect(sent).toHaveLength(1);
+  },
+);
 
-it('a refused write is not resent when too little time is left for the response', async () => {
+it('a rejected admin write is not resent when too little time is left for the response', async () => {
   const { admin, sent } = scripted(() => rejection('UNHEALTHY_CLUSTER'), { timeout: 1_000 });
   await expect(admin.members.remove('a')).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER', outcome: 'notApplied' });
   // Sent to both members at 0, 200 and 400 ms. At 600 ms less than 500 ms would be left.
@@ -123,7 +129,7 @@ it('without a leader, local reads succeed and a write reports NO_LEADER with the
   await expect(admin.members.moveLeader('a')).rejects.toMatchObject({ code: 'NO_LEADER' });
 });
 
-it('a call with an endpoint goes to that member only, once', async () => {
+it('an admin call with an endpoint option is sent once, and only to that member', async () => {
   const { admin, sent } = scripted(() => REFUSED);
   await expect(admin.maintenance.status({ endpoint: 'http://c:2' })).rejects.toMatchObject({ member: 'c:2' });
   expect(members(sent)).toEqual(['c:2']);
@@ -140,7 +146,7 @@ it('moveLeader calls the leader at its advertised address', async () => {
   expect(sent.at(-1)).toMatchObject({ method: 'MoveLeader', member: 'c:2' });
 });
 
-it('logs in at a reachable member, and again when the token has expired', async () => {
+it('the admin client logs in at a reachable member, and again when its token has expired', async () => {
   let valid = 'first';
   const chunk = SnapshotResponse.encode(SnapshotResponse.fromPartial({ blob: Buffer.from('data') })).finish();
   const { admin, sent } = scripted(
@@ -181,15 +187,18 @@ it('a call with an unreachable endpoint reports that member and logs in nowhere 
   expect(members(sent)).toEqual(['b:1']);
 });
 
-it.each(['NOT_ON_LEARNER', 'NO_LEADER'])('logs in elsewhere if the endpoint refuses logins with %s', async (code) => {
-  const { admin, sent } = scripted(
-    ({ member, method }) => (method !== 'Authenticate' ? EMPTY : member === 'b:1' ? rejection(code) : token('t')),
-    { auth },
-  );
-  await admin.maintenance.status({ endpoint: 'b:1' });
-  expect(members(sent)).toEqual(['b:1', 'a:1', 'b:1']);
-  expect(sent.at(-1)?.token).toBe('t');
-});
+it.each(['NOT_ON_LEARNER', 'NO_LEADER'])(
+  'the admin client logs in at another member if the endpoint rejects logins with %s',
+  async (code) => {
+    const { admin, sent } = scripted(
+      ({ member, method }) => (method !== 'Authenticate' ? EMPTY : member === 'b:1' ? rejection(code) : token('t')),
+      { auth },
+    );
+    await admin.maintenance.status({ endpoint: 'b:1' });
+    expect(members(sent)).toEqual(['b:1', 'a:1', 'b:1']);
+    expect(sent.at(-1)?.token).toBe('t');
+  },
+);
 
 it("a call to a learner uses a concurrent call's token while its own login waits for a frozen member", async () => {
   const logins: Record<string, Reply> = { 'a:1': 'hang', 'b:1': token('t'), 'c:1': rejection('NOT_ON_LEARNER') };
@@ -203,7 +212,7 @@ it("a call to a learner uses a concurrent call's token while its own login waits
 it.each([
   [{}, 1],
   [{ auth }, 4],
-])('gives up on a token that a new login does not cure, with %j', async (options, calls) => {
+])('an admin call fails with INVALID_AUTH_TOKEN if a new login does not help, with %j', async (options, calls) => {
   const { admin, sent } = scripted(
     ({ method }) => (method === 'Authenticate' ? token('t') : rejection('INVALID_AUTH_TOKEN')),
     options,
@@ -212,13 +221,13 @@ it.each([
   expect(sent).toHaveLength(calls);
 });
 
-it('reports every member once when none accepts the login', async () => {
+it('the admin client lists the error of each member once when no member accepts the login', async () => {
   const { admin } = scripted(() => REFUSED, { auth });
   const detail = 'a:1: connection refused; b:1: connection refused';
   await expect(admin.users.list()).rejects.toMatchObject({ code: 'UNAVAILABLE', detail });
 });
 
-it.each(['CANCELED', 'CLOSED'])('a write in flight ends with %s and an unknown outcome', async (code) => {
+it.each(['CANCELED', 'CLOSED'])('an interrupted admin write rejects with %s and an unknown outcome', async (code) => {
   const controller = new AbortController();
   const { admin, sent } = scripted(() => {
     queueMicrotask(() => (code === 'CLOSED' ? admin.close() : controller.abort()));
@@ -230,7 +239,7 @@ it.each(['CANCELED', 'CLOSED'])('a write in flight ends with %s and an unknown o
   expect(sent).toHaveLength(1);
 });
 
-it('reports a malformed response and an interrupted backup', async () => {
+it('the admin client rejects on a malformed response and on an interrupted backup', async () => {
   const { admin } = scripted(({ method }) => ({ Snapshot: RESET, Status: EMPTY })[method] ?? Uint8Array.of(0x12, 0xff));
   await expect(admin.users.list()).rejects.toMatchObject({ code: 'UNRECOGNIZED' });
   await expect(download(admin)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
@@ -252,7 +261,7 @@ it.each<[string, (admin: AdminClient) => Promise<unknown>]>([
   ['range must be', (admin) => admin.roles.revokePermission('r', {} as never)],
   ['alarm.type must be', (admin) => admin.alarms.disarm({ member: 'a', type: 7 })],
   ['to 1000, not 1001', (admin) => admin.diagnosis.renewals(Array.from({ length: 1_001 }, () => '1'))],
-])('refuses before sending: %s', async (detail, call) => {
+])('the admin client rejects an invalid argument without a request: %s', async (detail, call) => {
   const { admin, sent } = scripted(() => EMPTY);
   await expect(call(admin)).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',

@@ -9,7 +9,7 @@ describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
     return { cluster, client: await cluster.another(server === 'etcd' ? { transport: plain(cluster.quiet) } : {}) };
   };
 
-  it('gives each concurrent caller its own sum, up to the bound', async () => {
+  it('returns a distinct value to each concurrent caller, and stops at `min`', async () => {
     const { cluster, client } = await open();
     const results = await cluster.run(Promise.all([1, 2, 3, 4].map(() => client.kv.add('n', -1, { min: -3 }))));
     expect(results.map(({ ok, value }) => [ok, value])).toEqual([
@@ -53,7 +53,7 @@ describe('a transaction', () => {
     expect(await cluster.errorOf(countIs(100_001))).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  it('with a new operation or comparison is not sent to etcd', async () => {
+  it('rejects add, append and count comparisons with UNSUPPORTED on etcd, without a request', async () => {
     const { cluster } = await DataCluster.open();
     const client = await cluster.another({ transport: plain(cluster.quiet) });
     const { sent } = client.stats();
@@ -72,7 +72,7 @@ describe('a transaction', () => {
   });
 });
 
-it('falls back for add and rejects append while the feature level cannot be raised', async () => {
+it('kv.add works and kv.append is UNSUPPORTED while a down member blocks enabling new features', async () => {
   const { cluster, other } = await DataCluster.open(3);
   const { revision } = await cluster.run(other.kv.put('k', ''));
   const follower = cluster.nodes.ids.find((id) => cluster.nodes.member(id).node.core.role !== 'leader') ?? 0n;

@@ -60,8 +60,8 @@ class Setup {
   }
 }
 
-describe('a keyspace', () => {
-  it('writes JSON that fits, under its prefix', async () => {
+describe('Keyspace', () => {
+  it('writes a valid value as JSON under its prefix, and rejects an invalid value', async () => {
     const setup = new Setup();
     await setup.users().put('a', { name: 'ann' });
     expect(setup.puts).toEqual([['users/a', '{"name":"ann"}']]);
@@ -73,7 +73,7 @@ describe('a keyspace', () => {
     expect(setup.puts.length).toBe(1);
   });
 
-  it('reads what fits, as its schema makes it', async () => {
+  it('returns values as transformed by the schema', async () => {
     const setup = new Setup();
     setup.stored = [kv('users/a', '{"name":"ann"}')];
     expect(await setup.users().get('a')).toEqual({
@@ -95,7 +95,7 @@ describe('a keyspace', () => {
     expect(await setup.users().delete('a')).toMatchObject({ deleted: 1 });
   });
 
-  it('refuses what does not fit, and what is no JSON', async () => {
+  it('rejects with INVALID_VALUE when a stored value fails the schema or is not JSON', async () => {
     const setup = new Setup();
     setup.stored = [kv('users/a', '{}')];
     await expect(setup.users().get('a')).rejects.toMatchObject({ code: 'INVALID_VALUE' });
@@ -103,7 +103,7 @@ describe('a keyspace', () => {
     await expect(setup.users().get('a')).rejects.toMatchObject({ code: 'INVALID_VALUE' });
   });
 
-  it('reports what does not fit beside what does, when asked to', async () => {
+  it("returns invalid entries separately from valid ones with invalid: 'report'", async () => {
     const setup = new Setup();
     setup.stored = [kv('users/a', '{"name":"a"}'), kv('users/b', '{}'), kv('users/c', 'no json')];
     setup.batches = [{ kind: 'initial', entries: setup.stored, revision: revision(5) }];
@@ -128,7 +128,7 @@ describe('a keyspace', () => {
     expect(told).toMatchObject([[entries, invalid]]);
   });
 
-  it('tells of a good value that takes the place of a bad one', async () => {
+  it('delivers a put event when a valid value replaces an invalid one', async () => {
     const setup = new Setup();
     const put = { kind: 'put', kv: kv('users/a', '{"name":"a"}'), prev: kv('users/a', '{}') } as const;
     setup.batches = [{ kind: 'events', events: [put], revision: revision(5) }];
@@ -137,7 +137,7 @@ describe('a keyspace', () => {
     }
   });
 
-  it('updates', async () => {
+  it('passes the parsed value to the update callback and writes its result', async () => {
     const setup = new Setup();
     setup.stored = [kv('users/a', '{"name":"ann"}')];
     await setup.users().update('a', (current) => ({ name: `${current?.value.name} B.` }));
@@ -145,7 +145,7 @@ describe('a keyspace', () => {
     expect(setup.puts).toEqual(['{"name":"ANN B."}', undefined]);
   });
 
-  it('watches, and tells what does not fit for what it is', async () => {
+  it('delivers parsed watch events, and an `invalid` event for a value that fails the schema', async () => {
     const setup = new Setup();
     const at = revision(5);
     setup.batches = [
@@ -179,7 +179,7 @@ describe('a keyspace', () => {
     ]);
   });
 
-  it('takes a schema or a codec that throws for a value that does not fit', async () => {
+  it('reports an exception from the schema or codec as INVALID_VALUE', async () => {
     const setup = new Setup();
     setup.stored = [kv('users/a', '{"name":"a"}')];
     const fail = (): never => {
@@ -193,7 +193,7 @@ describe('a keyspace', () => {
     expect(await users.list({ invalid: 'report' })).toMatchObject({ entries: [], invalid: [{ error: invalid }] });
   });
 
-  it('makes keys and values as it is told', async () => {
+  it('encodes and decodes keys and values with custom codecs', async () => {
     const setup = new Setup();
     const users = setup.users({
       key: {

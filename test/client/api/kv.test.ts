@@ -33,7 +33,7 @@ describe('the lease of a key', () => {
 
   const leaseOf = async (key: string): Promise<string | undefined> => (await client.kv.get(key))?.lease;
 
-  it('stays when the key is updated', async () => {
+  it('is kept by kv.update', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     const texts = client.keyspace('kept/', { value: text });
     await client.kv.put('kept/1', '"a"', { lease });
@@ -45,7 +45,7 @@ describe('the lease of a key', () => {
     expect(await client.kv.get('kept/1')).toBeNull();
   });
 
-  it('is another one, or none, when an update says so', async () => {
+  it('is replaced by kv.update with `lease`, and detached with keepLease: false', async () => {
     const [first, second] = await Promise.all([
       client.lease.grant({ ttl: 30_000 }),
       client.lease.grant({ ttl: 30_000 }),
@@ -61,7 +61,7 @@ describe('the lease of a key', () => {
     });
   });
 
-  it('may end between the read and the write: then the update begins anew with a key that is gone', async () => {
+  it('makes kv.update retry with an absent key if it is revoked between the read and the write', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     await client.kv.put('ended', '1', { lease });
     const seen: (string | undefined)[] = [];
@@ -74,7 +74,7 @@ describe('the lease of a key', () => {
     expect(await client.kv.get('ended')).toBeNull();
   });
 
-  it('stays in a swap that keeps it, and goes in any other', async () => {
+  it('is kept by compareAndSwap only with keepLease', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     const texts = client.keyspace('swapped/', { value: text });
     const { revision } = await texts.put('1', 'a', { lease });
@@ -87,7 +87,7 @@ describe('the lease of a key', () => {
   });
 });
 
-it('a scan fetches fewer keys at a time where the values are too large for more', async () => {
+it('kv.scan reduces its page size after RESPONSE_TOO_LARGE', async () => {
   const limits: bigint[] = [];
   const call = async <Answer>({ body, decode }: Request<Answer>): Promise<Answer> => {
     const { limit } = RangeRequest.decode(body);
@@ -117,15 +117,18 @@ it('a scan fetches fewer keys at a time where the values are too large for more'
   ]);
 });
 
-it.each([{ by: 'key', order: 'desc' }, { by: 'created' }])('%j is no sort', (sort) => {
-  const requests = new Requests(undefined);
-  const wanted = { sort: sort as Sort };
-  const refusal = expect.objectContaining({ code: 'INVALID_ARGUMENT' });
-  expect(() => requests.range({ prefix: '' }, 'linearizable', wanted)).toThrow(refusal);
-  expect(() => requests.txn([], [get({ prefix: '' }, wanted).wire], [])).toThrow(refusal);
-});
+it.each([{ by: 'key', order: 'desc' }, { by: 'created' }])(
+  'a range request rejects the invalid sort option %j',
+  (sort) => {
+    const requests = new Requests(undefined);
+    const wanted = { sort: sort as Sort };
+    const refusal = expect.objectContaining({ code: 'INVALID_ARGUMENT' });
+    expect(() => requests.range({ prefix: '' }, 'linearizable', wanted)).toThrow(refusal);
+    expect(() => requests.txn([], [get({ prefix: '' }, wanted).wire], [])).toThrow(refusal);
+  },
+);
 
-it('a deletion whose end is undefined is refused, and one without an end goes on to the last key', () => {
+it('a range delete rejects `end: undefined`, but accepts an omitted `end`', () => {
   const requests = new Requests(undefined);
   const refusal = expect.objectContaining({ code: 'INVALID_ARGUMENT' });
   // The compiler accepts this without a cast when `exactOptionalPropertyTypes` is off, which is the default.

@@ -5,7 +5,7 @@ import { connect } from '../../../client/index.js';
 import { createWarningLogger } from '../../../client/lib/logger.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
-describe('without a logger', () => {
+describe('the default logger', () => {
   const warnings: string[] = [];
   const onWarning = ({ name, message }: Error): void => void warnings.push(`${name}: ${message}`);
 
@@ -17,7 +17,7 @@ describe('without a logger', () => {
     process.off('warning', onWarning);
   });
 
-  it('a client warns of a lease that is lost, and of a ttl that is likely meant in seconds', async () => {
+  it('emits process warnings for a lost lease, and for a ttl that was probably meant in seconds', async () => {
     const cluster = new SdkCluster(1);
     await cluster.startAll();
     const ports = { clock: cluster.clock, transport: cluster.network };
@@ -34,7 +34,7 @@ describe('without a logger', () => {
     ]);
   });
 
-  it('a minute has a limited number of warnings', async () => {
+  it('emits at most 20 warnings per minute', async () => {
     const logger = createWarningLogger();
     for (let count = 1; count <= 30; count += 1) logger.warn(`warning ${count}`);
     logger.info('no warning');

@@ -6,7 +6,7 @@ import { type RunningServer, startServer } from '../../../server/index.js';
 
 const inJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-describe('as JSON', () => {
+describe('JSON.stringify of SDK objects', () => {
   let server: RunningServer;
   let client: Client;
 
@@ -19,7 +19,7 @@ describe('as JSON', () => {
     await server.stop();
   });
 
-  it('an entry has its key and its value as text, or as base64 where they are none', async () => {
+  it('prints the key and value of an entry as text, or as base64 if they are not UTF-8', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     const { revision } = await client.kv.put('kéy', 'text', { lease });
     const entry = await client.kv.get('kéy');
@@ -32,7 +32,7 @@ describe('as JSON', () => {
     expect(inJson(await client.lease.timeToLive(lease.id, { keys: true }))).toMatchObject({ keys: ['kéy'] });
   });
 
-  it('a batch of a watch has keys and values', async () => {
+  it('prints the keys and values of a watch batch as text', async () => {
     await client.kv.put('watched', 'old');
     const batches: WatchBatch[] = [];
     for await (const batch of client.watch('watched', { initial: true, prevKv: true })) {
@@ -48,7 +48,7 @@ describe('as JSON', () => {
     expect(JSON.stringify(batches)).not.toContain('keyBytes');
   });
 
-  it('a lease, a grant and a term say how they are', async () => {
+  it('prints the state of a lease, a lock and a leadership term', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     expect(inJson(lease)).toMatchObject({ id: lease.id, state: 'held', ttlMs: 30_000 });
     expect(inspect(lease)).toMatch(/^Lease \{/);
@@ -71,7 +71,7 @@ describe('as JSON', () => {
     expect(inJson(seen)).toMatchObject([{ leader: { value: 'host-1' } }]);
   });
 
-  it('an error has its message, and that of its cause', () => {
+  it('prints the message and cause of a QuorateError', () => {
     const error = new QuorateError('UNAVAILABLE', { member: 'a:1', cause: new Error('inner') });
     expect(inJson(error)).toEqual({
       name: 'QuorateError',

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SdkCluster } from '../sdk-cluster.js';
 
-it('a lease that its caller did not get is given back', async () => {
+it('lease.grant revokes the new lease when it rejects with LEASE_AT_RISK after a clock jump', async () => {
   const cluster = new SdkCluster(3, { seed: 3 });
   await cluster.startAll();
   const { clock } = cluster;

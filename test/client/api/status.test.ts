@@ -3,8 +3,8 @@ import { type Status, StatusEmitter } from '../../../client/api/status.js';
 
 const connected = (member: string): Status => ({ kind: 'connected', member });
 
-describe('the status of a client', () => {
-  it('is told to all who listen, from then on, until it is closed', async () => {
+describe('StatusEmitter', () => {
+  it('delivers each later status to every listener until it is closed', async () => {
     const board = new StatusEmitter();
     board.emit(connected('early'));
     const first = board.listen(undefined);
@@ -21,7 +21,7 @@ describe('the status of a client', () => {
     for await (const _status of board.listen(undefined)) throw new Error('a closed board tells nothing');
   });
 
-  it('is not told to those who have left', async () => {
+  it('ends the iterator of a listener that aborts or returns', async () => {
     const board = new StatusEmitter();
     const controller = new AbortController();
     const listener = board.listen(controller.signal);
@@ -34,7 +34,7 @@ describe('the status of a client', () => {
     expect((await waiting).done).toBe(true);
   });
 
-  it('costs a bounded amount for whoever does not listen, and says what was missed', async () => {
+  it('bounds the buffer of a slow listener, and reports the number of dropped statuses', async () => {
     const board = new StatusEmitter();
     const listener = board.listen(undefined);
     const first = listener.next();

@@ -35,13 +35,13 @@ const txn = (isExactlyOnce = true): Txn =>
     releases: new TxnReleases(ports),
   });
 
-describe('a transaction', () => {
-  it('with a release is not sent to etcd, which has no such locks', async () => {
+describe('client.txn()', () => {
+  it('rejects a lock release operation with UNSUPPORTED on etcd', async () => {
     const release = new Op({ kind: 'release', name: Buffer.from('mutex/x'), attempt: 'a' });
     await expect(txn(false).then(release).commit()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
 
-  it('has results typed by place', () => {
+  it('types its results as a tuple that matches the operations', () => {
     const built = txn()
       .if(cmp('k').exists())
       .then(put('k', 'v'), get('x'), get({ prefix: 'a/' }), del('y'))
@@ -56,12 +56,12 @@ describe('a transaction', () => {
     expectTypeOf<Empty['results']>().toEqualTypeOf<[]>();
   });
 
-  it('that is awaited without being committed says so', async () => {
+  it('rejects with INVALID_ARGUMENT if it is awaited without commit()', async () => {
     const careless = async (): Promise<unknown> => txn().then(put('k', 'v')) as unknown;
     await expect(careless()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  it('refuses what is no operation, and keys that are none', async () => {
+  it('rejects an invalid operation, an empty key and an invalid value', async () => {
     expect(() => txn().then({} as Op<unknown>)).toThrow('INVALID_ARGUMENT');
     await expect(txn().then(put('', 'v')).commit()).rejects.toMatchObject({ code: 'EMPTY_KEY' });
     await expect(txn().if(cmp('').exists()).commit()).rejects.toMatchObject({ code: 'EMPTY_KEY' });
@@ -74,7 +74,7 @@ describe('a transaction', () => {
 });
 
 describe('a keyspace', () => {
-  it('is typed by its schema', () => {
+  it('infers its value types from the schema', () => {
     interface User {
       readonly name: string;
     }

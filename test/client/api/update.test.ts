@@ -13,8 +13,8 @@ async function started(): Promise<{ readonly cluster: SdkCluster; readonly clien
 }
 
 /** The tests use virtual time. The long timeout only allows for a busy machine. */
-describe('updates of one key', { timeout: 120_000 }, () => {
-  it('of one client take turns: none is in the way of another', async () => {
+describe('concurrent kv.update calls on one key', { timeout: 120_000 }, () => {
+  it('run one at a time within a client, so none has to retry', async () => {
     const { cluster, client } = await started();
     let calls = 0;
     const add = (current: KeyValue | null): string => {
@@ -27,7 +27,7 @@ describe('updates of one key', { timeout: 120_000 }, () => {
     await cluster.run(client.close());
   });
 
-  it('of many clients all come through', async () => {
+  it('all succeed when 30 clients compete', async () => {
     const { cluster, client } = await started();
     const clients = await Promise.all(
       Array.from({ length: 30 }, (_, index) => cluster.connect({ random: seededRandom(index) })),
@@ -37,7 +37,7 @@ describe('updates of one key', { timeout: 120_000 }, () => {
     await cluster.run(Promise.all([client, ...clients].map((each) => each.close())));
   });
 
-  it('wait for one that takes too long until its time is over', async () => {
+  it('proceed after an update with a hanging callback times out', async () => {
     const { cluster, client } = await started();
     const stuck = client.kv.update('sum', () => new Promise<string>(() => undefined), { timeout: 1_000 });
     const next = client.kv.update('sum', addOne);
@@ -46,7 +46,7 @@ describe('updates of one key', { timeout: 120_000 }, () => {
     await cluster.run(client.close());
   });
 
-  it('may be made by each other', async () => {
+  it("do not deadlock when their callbacks update each other's keys", async () => {
     const { cluster, client } = await started();
     const { kv } = client;
     const both = (one: string, other: string): Promise<unknown> =>

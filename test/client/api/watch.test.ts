@@ -81,27 +81,27 @@ class Setup {
   }
 }
 
-describe('a watch', () => {
-  it('from now on, begins with the mark and goes on with what happens', async () => {
+describe('Watch', () => {
+  it('yields `synced` and then events when no start revision is given', async () => {
     const setup = new Setup([[began(7), events(8, 'a', 'b'), events(9, 'c')]]);
     expect(await setup.all({})).toEqual(['synced @7', 'a b', 'c']);
     expect(setup.opened).toEqual(['undefined']);
     expect([setup.ended > 0, setup.isOver]).toEqual([true, true]);
   });
 
-  it('from a revision, has no mark, and tells of a compaction on the way', async () => {
+  it('omits `synced` with `from`, and yields `resync` after a compaction', async () => {
     const setup = new Setup([[began(7), events(5, 'a'), compacted(20), events(20, 'b')]]);
     expect(await setup.all({ from: revision(5) })).toEqual(['a', 'resync @20', 'b']);
     expect(setup.opened).toEqual(['5']);
   });
 
-  it('from revision 0, asks for everything: on the wire that means from now on', async () => {
+  it('requests revision 1 for from: 0, because etcd treats 0 as the current revision', async () => {
     const setup = new Setup([[began(7), events(2, 'a')]]);
     expect(await setup.all({ from: revision(0) })).toEqual(['a']);
     expect(setup.opened).toEqual(['1']);
   });
 
-  it('takes a revision as other clients write it, and refuses what is none before a member is asked', async () => {
+  it('accepts `from` as a string or bigint, and rejects an invalid revision without a request', async () => {
     const from = (value: unknown): WatchOptions => ({ from: value as Revision });
     for (const [value, asked] of [
       ['7', '7'],
@@ -123,7 +123,7 @@ describe('a watch', () => {
     }
   });
 
-  it('with the state, tells all of it as of one moment, then what came after', async () => {
+  it('yields a snapshot at one revision and then later events with initial: true', async () => {
     const setup = new Setup([[began(9), events(8, 'z')]], [page(['a', 'b'], 7, true), page(['c'], 9)]);
     expect(await setup.all({ initial: true })).toEqual(['initial a b @7', 'initial c @7', 'synced @7', 'z']);
     expect(setup.read).toEqual([
@@ -133,11 +133,11 @@ describe('a watch', () => {
     expect(setup.opened).toEqual(['8']);
   });
 
-  it('with a state of nothing, begins with the mark', async () => {
+  it('yields only `synced` for an empty range with initial: true', async () => {
     expect(await new Setup([[]], [page([], 7)]).all({ initial: true })).toEqual(['synced @7']);
   });
 
-  it('with the state, tells it anew after a compaction', async () => {
+  it('yields a new snapshot after a compaction with initial: true', async () => {
     const setup = new Setup([[events(8, 'x'), compacted(20)], [events(31, 'y')]], [page(['a'], 7), page(['b'], 30)]);
     expect(await setup.all({ initial: true })).toEqual([
       'initial a @7',
@@ -151,7 +151,7 @@ describe('a watch', () => {
     expect(setup.opened).toEqual(['8', '31']);
   });
 
-  it('with the state, begins anew when a compaction comes between its pages', async () => {
+  it('restarts the initial snapshot if a compaction occurs between its pages', async () => {
     const pages = [page(['a'], 7, true), new QuorateError('COMPACTED'), page(['b'], 30)];
     expect(await new Setup([[]], pages).all({ initial: true })).toEqual([
       'initial a @7',
@@ -161,13 +161,13 @@ describe('a watch', () => {
     ]);
   });
 
-  it('ends with what its state cannot be read for', async () => {
+  it('rejects if reading the initial snapshot fails permanently', async () => {
     const setup = new Setup([], [new QuorateError('PERMISSION_DENIED')]);
     await expect(setup.all({ initial: true })).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
     expect(setup.isOver).toBe(true);
   });
 
-  it('goes on when no member could be asked for the state for a while', async () => {
+  it('retries a page of the initial snapshot with backoff after a transient error', async () => {
     const late = new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true });
     const pages = [late, late, page(['a'], 7, true), new QuorateError('UNAVAILABLE'), page(['b'], 7)];
     const setup = new Setup([[]], pages);
@@ -177,7 +177,7 @@ describe('a watch', () => {
     expect(setup.read[4]).toBe(setup.read[3]);
   });
 
-  it('reads its state in smaller pages where one is too large, or takes too long', async () => {
+  it('halves the snapshot page size after RESPONSE_TOO_LARGE or a timeout', async () => {
     const tooLarge = new QuorateError('RESPONSE_TOO_LARGE');
     const late = new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true });
     const setup = new Setup([[]], [tooLarge, late, page(['a'], 7, true), page(['b'], 7, true), page(['c'], 7)]);
@@ -192,7 +192,7 @@ describe('a watch', () => {
     expect(single.limits.at(-1)).toBe(1);
   });
 
-  it('tells nothing more once it was ended while its state was told', async () => {
+  it('yields no more batches after an abort during the initial snapshot', async () => {
     const setup = new Setup([[]], [page(['a'], 7)]);
     const controller = new AbortController();
     const batches: string[] = [];
@@ -203,7 +203,7 @@ describe('a watch', () => {
     expect(batches).toEqual(['initial a @7']);
   });
 
-  it('ends when its loop is left, its signal aborted, or it is closed', async () => {
+  it('ends on break, on abort and on close()', async () => {
     const notifications = [began(7), events(8, 'a'), events(9, 'b')];
     const left = new Setup([notifications]);
     for await (const batch of left.watch({})) if (batch.kind === 'events') break;
@@ -222,7 +222,7 @@ describe('a watch', () => {
     expect(closed.opened).toEqual([]);
   });
 
-  it('ends quietly when it is closed in the middle of a read', async () => {
+  it('ends without an error when it is closed during a snapshot read', async () => {
     const setup = new Setup([], [new QuorateError('CANCELED')]);
     const watch = setup.watch({ initial: true });
     const batches = watch[Symbol.asyncIterator]();
@@ -231,7 +231,7 @@ describe('a watch', () => {
     expect((await next).done).toBe(true);
   });
 
-  it('can be left while it waits', async () => {
+  it("resolves a pending next() when the iterator's return() is called", async () => {
     const setup = new Setup([]);
     let wake = (): void => undefined;
     const watch = new Watch(
@@ -259,7 +259,7 @@ describe('a watch', () => {
     expect(setup.isOver).toBe(true);
   });
 
-  it('is iterated once', () => {
+  it('throws on a second iteration, and if both `initial` and `from` are set', () => {
     const watch = new Setup([]).watch({});
     watch[Symbol.asyncIterator]();
     expect(() => watch[Symbol.asyncIterator]()).toThrow('only once');

@@ -22,7 +22,7 @@ function authenticator(credentials: Credentials, answers: ReadonlyMap<string, re
   return new Authenticator(credentials, new MemberRotation([...answers.keys()], { below: () => 0 }), connectionTo);
 }
 
-it('a member whose answer makes no sense is left for the next one', async () => {
+it('Authenticator tries the next member after a malformed response', async () => {
   const token = Buffer.from(AuthenticateResponse.encode(AuthenticateResponse.fromPartial({ token: 'good' })).finish());
   const answers = new Map([
     ['a:1', [OK, Buffer.from([10, 9])] as const],
@@ -34,7 +34,7 @@ it('a member whose answer makes no sense is left for the next one', async () => 
 });
 
 it.each([{}, { user: 'u' }, { username: 'u', password: 'p' }])(
-  'a login that lacks something is refused by name, and only where users count: %j',
+  'Authenticator rejects the incomplete credentials %j only if authentication is enabled',
   async (given) => {
     const asked = (text: string): Promise<void> => {
       const status: CallStatus = { name: 'INVALID_ARGUMENT', text, wasSent: true };

@@ -60,7 +60,7 @@ class Setup {
   }
 }
 
-it('a healthy cluster gets one probe per endpoint, however many calls follow', async () => {
+it('the client checks the cluster ID of each healthy endpoint once, however many calls follow', async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   for (let count = 0; count < 3; count += 1) {
@@ -106,7 +106,7 @@ it('a leader election does not send a write to another cluster', async () => {
   expect(setup.calls).not.toContain('Put b');
 });
 
-it('a write that times out while it waits for a survey is never sent', async () => {
+it('a write that times out while the cluster IDs of the endpoints are checked is never sent', async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   Object.assign(setup, { a: { state: 'leaderless' }, b: { clusterId: 2n } });

@@ -32,8 +32,8 @@ class Setup {
   }
 }
 
-describe('turns', () => {
-  it('come in the order in which they were asked for, and for each name alone', async () => {
+describe('KeyedQueue', () => {
+  it('runs the tasks of one key in FIFO order, independently of other keys', async () => {
     const setup = new Setup();
     for (const text of ['a', 'b', 'c']) void setup.run(text);
     void setup.run('other', patient, 'other name');
@@ -44,7 +44,7 @@ describe('turns', () => {
     expect(setup.told).toEqual(['a', 'other', 'b', 'c']);
   });
 
-  it('are passed on by work that fails', async () => {
+  it('runs the next task after a task fails', async () => {
     const { turns } = new Setup();
     const failed = turns.run('name', () => Promise.reject(new Error('failed')), patient);
     const next = turns.run('name', async () => 'done', patient);
@@ -52,7 +52,7 @@ describe('turns', () => {
     expect(await next).toBe('done');
   });
 
-  it('are for those that still wait', async () => {
+  it('rejects and skips a waiting task that times out or is aborted', async () => {
     const setup = new Setup();
     const abort = new AbortController();
     void setup.run('a');
@@ -67,7 +67,7 @@ describe('turns', () => {
     expect(setup.told).toEqual(['a', 'late left', 'aborted left', 'b']);
   });
 
-  it('leave nothing behind at the clock or the signal of one that has left', async () => {
+  it('removes the timer and abort listener of a task that stops waiting', async () => {
     const setup = new Setup();
     const { signal } = new AbortController();
     const abort = new AbortController();
@@ -80,7 +80,7 @@ describe('turns', () => {
     expect([setup.clock.pendingTimers, getEventListeners(signal, 'abort')]).toEqual([0, []]);
   });
 
-  it('are not lost with one that leaves in the moment in which its turn comes', async () => {
+  it('runs the next task if a waiting task is aborted just before it would start', async () => {
     const setup = new Setup();
     const abort = new AbortController();
     const done = setup.turns.run('name', async () => abort.abort(), patient);
@@ -92,7 +92,7 @@ describe('turns', () => {
     expect(setup.told.toSorted()).toEqual(['aborted left', 'b']);
   });
 
-  it('are waited for by a limited number', async () => {
+  it('rejects with TOO_MANY_WAITING beyond its limit of waiting tasks', async () => {
     const setup = new Setup(2);
     void setup.run('a');
     for (const text of ['b', 'c']) void setup.run(text, patient);

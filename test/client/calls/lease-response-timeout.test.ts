@@ -67,18 +67,18 @@ async function lossesOf({
   return losses;
 }
 
-describe('a lease lives on', () => {
+describe('lease renewal with slow members', () => {
   it.each([
     [2_000, 400],
     [5_000, 900],
     [10_000, 1_800],
-  ])('with a ttl of %i ms where every member takes %i ms to renew it', async (ttlMs, delayMs) => {
+  ])('keeps a lease with a ttl of %i ms when every response takes %i ms', async (ttlMs, delayMs) => {
     const slow = { members: ['a:1', 'b:1', 'c:1'], ttls: [ttlMs], untilMs: 30_000, delayMs: () => delayMs };
     expect(await lossesOf(slow)).toEqual([]);
   });
 
   it.each([[[2_000]], [[2_000, 10_000]], [[3_000, 15_000]]])(
-    'beside others, with ttls of %j ms, whenever a member begins to hang',
+    'keeps leases with ttls of %j ms, at whatever time one member starts to hang',
     async (ttls) => {
       for (let hangsAt = 500; hangsAt < 6_000; hangsAt += 250) {
         const delayMs = (member: string, now: number): number => (member === 'a:1' && now >= hangsAt ? Infinity : 0);
@@ -87,7 +87,7 @@ describe('a lease lives on', () => {
     },
   );
 
-  it('after an outage, at whichever member is well again', async () => {
+  it('keeps all leases when only one member recovers from an outage', async () => {
     const ttls = [60_000, ...Array.from({ length: 10 }, () => 1_000)];
     const grantedAt = (place: number): number => (place === 0 ? 0 : 30_000 + place * 1_000);
     const delayMs = (member: string, now: number): number => (now < 30_000 || member !== 'a:1' ? Infinity : 0);

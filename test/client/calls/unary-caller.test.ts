@@ -130,8 +130,8 @@ async function failureOf(setup: Setup, call: Promise<unknown>, ms = 10_000): Pro
   return error;
 }
 
-describe('calls one by one', () => {
-  it('are answered', async () => {
+describe('UnaryCaller', () => {
+  it('sends Put and Range with their timeouts, and decodes the responses', async () => {
     const setup = new Setup(putAnswer, getAnswer);
     const done = setup.put();
     await setup.clock.settle();
@@ -144,7 +144,7 @@ describe('calls one by one', () => {
     expect(setup.stats).toMatchObject({ sent: 2, retries: 0, seenRevision: 8 });
   });
 
-  it('that are writes are never sent again once they may have happened', async () => {
+  it('never retries a write that may have been applied', async () => {
     const setup = new Setup(lost);
     expect(await failureOf(setup, setup.put())).toMatchObject({
       code: 'UNAVAILABLE',
@@ -155,7 +155,7 @@ describe('calls one by one', () => {
     expect(setup.members).toEqual(['a:1']);
   });
 
-  it('that are writes are sent again, elsewhere, while they surely did not happen', async () => {
+  it('retries a write on another member if it was certainly not applied', async () => {
     const setup = new Setup(notSent, noLeader, putAnswer);
     const done = setup.put();
     await setup.clock.advance(1_000);
@@ -167,7 +167,7 @@ describe('calls one by one', () => {
     ]);
   });
 
-  it('that are reads are asked again whatever happened', async () => {
+  it('retries a read on another member after a lost response', async () => {
     const setup = new Setup(lost, lost, getAnswer);
     const got = setup.get();
     await setup.clock.advance(1_000);
@@ -188,7 +188,7 @@ describe('calls one by one', () => {
       { code: 'COMPACTED' },
     ],
     ['the call is unknown', status('UNIMPLEMENTED', 'unknown method'), { code: 'UNIMPLEMENTED' }],
-  ])('end at once when %s', async (_name, refusal, expected) => {
+  ])('fails with outcome `notApplied` and no retry when %s', async (_name, refusal, expected) => {
     const setup = new Setup(refusal);
     expect(await failureOf(setup, setup.put())).toMatchObject({ ...expected, outcome: 'notApplied', attempts: 1 });
   });
@@ -198,17 +198,17 @@ describe('calls one by one', () => {
     ['loses its leader', status('UNAVAILABLE', 'etcdserver: leader changed'), { code: 'LEADER_CHANGED' }],
     ['says something new', status('DATA_LOSS', 'boom'), { code: 'UNRECOGNIZED' }],
     ['names doubt', status('UNAVAILABLE', 'x', { quorateCode: 'OUTCOME_UNKNOWN' }), { code: 'OUTCOME_UNKNOWN' }],
-  ])('leave the outcome of a write open when the member %s', async (_name, refusal, expected) => {
+  ])('reports an unknown outcome for a write when the member %s', async (_name, refusal, expected) => {
     const setup = new Setup(refusal);
     expect(await failureOf(setup, setup.put())).toMatchObject({ ...expected, outcome: 'unknown', attempts: 1 });
   });
 
-  it('carry a doubt through to the end', async () => {
+  it('reports an unknown outcome if the response to a retry is lost', async () => {
     const setup = new Setup(noLeader, lost);
     expect(await failureOf(setup, setup.put())).toMatchObject({ outcome: 'unknown', attempts: 2 });
   });
 
-  it('give up when their time is over, and say whether they were sent', async () => {
+  it('reports an unknown outcome on a timeout only for a write that was sent', async () => {
     const silent = new Setup('silence');
     expect(await failureOf(silent, silent.put({ timeout: 300 }))).toMatchObject({
       code: 'DEADLINE_EXCEEDED',
@@ -231,7 +231,7 @@ describe('calls one by one', () => {
     expect(error).toMatchObject({ outcome: 'notApplied', retryable: true, attempts: 0 });
   });
 
-  it('that are reads leave a member that says nothing', async () => {
+  it('retries a read on another member after a 2-second attempt timeout', async () => {
     const setup = new Setup(status('DEADLINE_EXCEEDED', 'late'), getAnswer);
     const got = setup.get();
     await setup.clock.advance(100);
@@ -242,7 +242,7 @@ describe('calls one by one', () => {
     ]);
   });
 
-  it('are given up by their signal', async () => {
+  it('rejects with CANCELED when the signal is aborted', async () => {
     const setup = new Setup('silence');
     const controller = new AbortController();
     const error = errorOf(setup.put({ signal: controller.signal }));
@@ -252,7 +252,7 @@ describe('calls one by one', () => {
     expect(await error).toMatchObject({ code: 'CANCELED', outcome: 'unknown', cause: 'enough' });
   });
 
-  it('stop retrying when there were too many retries', async () => {
+  it('stops retrying when the retry budget is exhausted', async () => {
     const setup = new Setup(lost);
     const errors = Array.from({ length: 100 }, () => errorOf(setup.get()));
     await setup.clock.advance(10_000);
@@ -260,7 +260,7 @@ describe('calls one by one', () => {
     expect(setup.stats.retries).toBeLessThanOrEqual(50 + 100 * 0.2);
   });
 
-  it('fetch a new token once for all that need it', async () => {
+  it('refreshes an invalid auth token and retries the call', async () => {
     const expired = status('UNAUTHENTICATED', 'etcdserver: invalid auth token');
     const setup = new Setup(expired, putAnswer);
     const done = setup.put();
@@ -269,14 +269,14 @@ describe('calls one by one', () => {
     expect(setup.seen.map(({ options }) => options.metadata)).toEqual([{ token: 'old' }, { token: 'new' }]);
   });
 
-  it('end with what became of the token', async () => {
+  it('rejects with the login error if the token refresh fails', async () => {
     const { QuorateError: Refused } = await import('../../../client/core/quorate-error.js');
     const setup = new Setup(status('UNAUTHENTICATED', 'etcdserver: invalid auth token'));
     setup.refresh = () => Promise.reject(new Refused('AUTHENTICATION_FAILED'));
     expect(await failureOf(setup, setup.put())).toMatchObject({ code: 'AUTHENTICATION_FAILED', outcome: 'notApplied' });
   });
 
-  it('finish before the client closes, and none begin after', async () => {
+  it('waits for pending calls on close() up to a timeout, and rejects new calls', async () => {
     const setup = new Setup(putAnswer);
     const done = setup.put();
     const closed = setup.caller.close(1_000);

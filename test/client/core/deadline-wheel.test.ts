@@ -8,8 +8,8 @@ function entryAt(deadlineAt: number): WheelEntry {
   return entry;
 }
 
-describe('the deadline wheel', () => {
-  it('says when to look next', () => {
+describe('DeadlineWheel', () => {
+  it('returns the earliest deadline as nextAt', () => {
     const wheel = new DeadlineWheel();
     expect(wheel.nextAt).toBe(Infinity);
     wheel.add(entryAt(1_000));
@@ -19,7 +19,7 @@ describe('the deadline wheel', () => {
     expect(wheel.nextAt).toBe(1_000);
   });
 
-  it('forgets what was taken out, and takes out twice without harm', () => {
+  it('does not expire a removed entry, and allows removing it twice', () => {
     const wheel = new DeadlineWheel();
     const entry = entryAt(100);
     wheel.add(entry);
@@ -29,7 +29,7 @@ describe('the deadline wheel', () => {
     expect(wheel.nextAt).toBe(Infinity);
   });
 
-  it('keeps no slot for what was taken out long before its deadline', () => {
+  it('frees a slot when its last entry is removed', () => {
     const wheel = new DeadlineWheel();
     const [first, second, later] = [entryAt(3_600_000), entryAt(3_600_000), entryAt(7_200_000)];
     for (const entry of [first, second, later]) wheel.add(entry);
@@ -40,13 +40,13 @@ describe('the deadline wheel', () => {
     expect(wheel.slots).toBe(0);
   });
 
-  it('never holds what has no deadline', () => {
+  it('ignores an entry with an infinite deadline', () => {
     const wheel = new DeadlineWheel();
     wheel.add(entryAt(Infinity));
     expect(wheel.nextAt).toBe(Infinity);
   });
 
-  it('finds each entry once, not before its deadline and within a slot after it', () => {
+  it('expires each entry once, never early and at most one slot late', () => {
     const random = seededRandom(3);
     const wheel = new DeadlineWheel();
     const waiting = new Set<WheelEntry>();

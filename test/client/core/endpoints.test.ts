@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { addressOf, parseEndpoints } from '../../../client/core/endpoints.js';
 
-describe('endpoints', () => {
+describe('endpoint parsing', () => {
   it.each([
     ['a:2379', ['a:2379'], undefined],
     ['a:2379, b:22379', ['a:2379', 'b:22379'], undefined],
@@ -15,11 +15,11 @@ describe('endpoints', () => {
     ['unix:///run/A.sock,unix:/run/A.sock', ['unix:///run/A.sock'], undefined],
     ['unixs://localhost:2379,unix:a/b', ['unix://localhost:2379', 'unix://a/b'], true],
     ['unix:2379', ['unix:2379'], undefined],
-  ])('%s', (text, addresses, isSecure) => {
+  ])('parses %s', (text, addresses, isSecure) => {
     expect(parseEndpoints(text)).toEqual({ addresses, isSecure });
   });
 
-  it('come as a list too', () => {
+  it('accepts an array', () => {
     expect(parseEndpoints(['a:1', 'b:2']).addresses).toEqual(['a:1', 'b:2']);
   });
 
@@ -37,11 +37,11 @@ describe('endpoints', () => {
     '::1:2379',
     'a b:1',
     'http://a,https://b',
-  ])('refuses %j', (text) => {
+  ])('rejects %j', (text) => {
     expect(() => parseEndpoints(text)).toThrow('INVALID_ARGUMENT');
   });
 
-  it('takes a hint that is no endpoint for none', () => {
+  it('ignores an advertised URL that is a Unix socket', () => {
     expect(addressOf('unix:///tmp/x')).toBeUndefined();
     expect(addressOf('http://10.0.0.1:2379')).toBe('10.0.0.1:2379');
   });

@@ -4,8 +4,8 @@ import { LeaseDeadline, type Moment } from '../../../client/core/lease-deadline.
 /** Returns a moment whose wall clock is ahead by `slept`, the time for which the machine was suspended. */
 const at = (now: number, slept = 0): Moment => ({ now, wall: 1_000_000 + now + slept });
 
-describe('the deadline of a lease', () => {
-  it('counts from the sending, and leaves what clocks may drift', () => {
+describe('LeaseDeadline', () => {
+  it('counts the TTL from the send time, minus a margin for clock drift', () => {
     const deadline = new LeaseDeadline(at(100), 10_000);
     expect(deadline.remainingMs(at(100))).toBe(9_900);
     expect(deadline.lostAt).toBe(10_000);
@@ -13,21 +13,21 @@ describe('the deadline of a lease', () => {
     expect(deadline.state(at(10_000))).toBe('lost');
   });
 
-  it('does not come nearer by the time that the reply took', () => {
+  it('counts a renewal from its send time, however late the response is processed', () => {
     const deadline = new LeaseDeadline(at(0), 10_000);
     deadline.renewed(at(3_333), 10_000);
     // The response is processed six seconds later, after the old deadline.
     expect(deadline.remainingMs(at(12_000))).toBe(3_333 + 9_900 - 12_000);
   });
 
-  it('takes no older renewal for a newer one', () => {
+  it('ignores a renewal that was sent before the latest one', () => {
     const deadline = new LeaseDeadline(at(0), 10_000);
     deadline.renewed(at(5_000), 10_000);
     deadline.renewed(at(3_000), 10_000);
     expect(deadline.lostAt).toBe(14_900);
   });
 
-  it('is lost for good: a late answer does not bring it back', () => {
+  it('stays lost when a renewal response arrives after the deadline', () => {
     const deadline = new LeaseDeadline(at(0), 1_000);
     expect(deadline.state(at(990))).toBe('lost');
     deadline.renewed(at(980), 1_000);
@@ -35,14 +35,14 @@ describe('the deadline of a lease', () => {
     expect(deadline.remainingMs(at(991))).toBe(0);
   });
 
-  it('is over at once when the server says so', () => {
+  it('is lost immediately after end()', () => {
     const deadline = new LeaseDeadline(at(0), 1_000);
     deadline.end();
     expect(deadline.state(at(1))).toBe('lost');
     expect(deadline.lostAt).toBe(-Infinity);
   });
 
-  it('is at risk after a sleep that the monotonic clock did not see, until it is renewed', () => {
+  it('is at risk after a system suspend, until the next renewal', () => {
     const deadline = new LeaseDeadline(at(0), 10_000);
     expect(deadline.state(at(100, 20_000))).toBe('atRisk');
     expect(deadline.remainingMs(at(100, 20_000))).toBe(0);
@@ -50,15 +50,15 @@ describe('the deadline of a lease', () => {
     expect(deadline.state(at(200, 20_000))).toBe('held');
   });
 
-  it.each([50, 900, 2_000])('counts a sleep of %i ms', (slept) => {
+  it.each([50, 900, 2_000])('subtracts a system suspend of %i ms from the remaining time', (slept) => {
     expect(new LeaseDeadline(at(0), 10_000).remainingMs(at(100, slept))).toBe(9_800 - slept);
   });
 
-  it('does not mind when the wall clock is set back', () => {
+  it('ignores a backward step of the wall clock', () => {
     expect(new LeaseDeadline(at(0), 10_000).remainingMs(at(100, -3_600_000))).toBe(9_800);
   });
 
-  it('is renewed a third of the ttl after the last renewal that was answered', () => {
+  it('schedules the next renewal a third of the TTL after the last successful one', () => {
     const deadline = new LeaseDeadline(at(0), 9_000);
     expect(deadline.renewAt).toBe(3_000);
     deadline.renewed(at(3_000), 9_000);

@@ -12,20 +12,20 @@ function turnsOf(rotation: MemberRotation, count: number): readonly string[] {
   });
 }
 
-describe('members that the cluster has told of', () => {
-  it('are turned to once none of the named ones answers', () => {
+describe('MemberRotation with discovered members', () => {
+  it('tries them after all configured endpoints have failed', () => {
     const rotation = new MemberRotation(['a', 'b'], first);
     rotation.learn(['b', 'c', 'd', undefined]);
     expect(turnsOf(rotation, 6)).toEqual(['a', 'b', 'c', 'd', 'a', 'b']);
   });
 
-  it('are tried once each, also when all members tell the same one', () => {
+  it('deduplicates their addresses', () => {
     const rotation = new MemberRotation(['a'], first);
     rotation.learn(['b', 'b', 'b']);
     expect(turnsOf(rotation, 4)).toEqual(['a', 'b', 'a', 'b']);
   });
 
-  it('are left alone as long as a named one answers', () => {
+  it('does not use them while a configured endpoint responds', () => {
     const rotation = new MemberRotation(['a', 'b'], first);
     rotation.learn(['c']);
     rotation.failed('a', 'refused');
@@ -36,7 +36,7 @@ describe('members that the cluster has told of', () => {
     expect(rotation.prefer(['c'])).toBeUndefined();
   });
 
-  it('lead the client on when it is with them', () => {
+  it('follows a leader hint once it is connected to a discovered member', () => {
     const rotation = new MemberRotation(['a'], first);
     rotation.learn(['b', 'c']);
     turnsOf(rotation, 1);
@@ -46,7 +46,7 @@ describe('members that the cluster has told of', () => {
     expect(rotation.current).toBe('a');
   });
 
-  it('are the same for all rotations of a client', () => {
+  it('shares them with the other rotations of the client', () => {
     const told = { addresses: [] };
     const [one, other] = [new MemberRotation(['a'], first, told), new MemberRotation(['a'], first, told)];
     one.learn(['b']);
@@ -54,7 +54,7 @@ describe('members that the cluster has told of', () => {
   });
 });
 
-describe('a sole endpoint, which may be a load balancer', () => {
+describe('MemberRotation: a single endpoint, such as a load balancer,', () => {
   it('is tried again after a dropped connection, before the advertised addresses', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);

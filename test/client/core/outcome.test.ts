@@ -3,7 +3,7 @@ import { type AttemptEnd, NOTHING_SENT, type Outcome, outcomeAfter } from '../..
 
 const afterAll = (ends: readonly AttemptEnd[]): Outcome => ends.reduce(outcomeAfter, NOTHING_SENT);
 
-describe('the outcome of all attempts', () => {
+describe('the outcome of a retried write', () => {
   it.each<[readonly AttemptEnd[], Outcome]>([
     [[], 'notApplied'],
     [['notSent'], 'notApplied'],
@@ -18,7 +18,7 @@ describe('the outcome of all attempts', () => {
     [['lost', 'refused', 'provedApplied'], 'applied'],
     [['provedApplied', 'lost'], 'applied'],
     [['provedApplied', 'refused'], 'applied'],
-  ])('%j: %s', (ends, outcome) => {
+  ])('for the attempts %j is %s', (ends, outcome) => {
     expect(afterAll(ends)).toBe(outcome);
   });
 });

@@ -4,23 +4,23 @@ import { isQuorateError, QuorateError } from '../../../client/core/quorate-error
 import { wireErrors } from '../../../server/rpc/call/errors.js';
 
 describe('QuorateError', () => {
-  it('says of every failure whether the write happened, by what its code tells', () => {
+  it('derives `outcome` and `retryable` from its code', () => {
     expect(new QuorateError('EMPTY_KEY')).toMatchObject({ outcome: 'notApplied', retryable: false });
     expect(new QuorateError('UNAVAILABLE')).toMatchObject({ outcome: 'unknown', retryable: true });
     expect(new QuorateError('REPLY_TOO_LARGE')).toMatchObject({ outcome: 'applied', retryable: false });
   });
 
-  it('takes what is known of the one failure over what is known of its code', () => {
+  it('lets explicit details override the defaults of its code', () => {
     const error = new QuorateError('UNAVAILABLE', { outcome: 'notApplied', attempts: 3, member: 'a:1', detail: 'why' });
     expect(error).toMatchObject({ outcome: 'notApplied', attempts: 3, member: 'a:1', message: 'UNAVAILABLE: why' });
   });
 
-  it('has a cause only when there is one', () => {
+  it('has a `cause` property only if a cause is given', () => {
     expect('cause' in new QuorateError('CLOSED')).toBe(false);
     expect(new QuorateError('CANCELED', { cause: 1 }).cause).toBe(1);
   });
 
-  it('is told from others by its code', () => {
+  it('is recognized by isQuorateError, optionally by code', () => {
     const error: unknown = new QuorateError('COMPACTED');
     expect(isQuorateError(error)).toBe(true);
     expect(isQuorateError(error, 'COMPACTED')).toBe(true);
@@ -30,14 +30,14 @@ describe('QuorateError', () => {
     }
   });
 
-  it('is known across copies of the package', () => {
+  it('is recognized across copies of the package', () => {
     const brand = Symbol.for('@quorate/client/QuorateError');
     expect(isQuorateError(Object.assign(new Error('x'), { code: 'CLOSED', [brand]: true }), 'CLOSED')).toBe(true);
   });
 });
 
-describe('the table of codes', () => {
-  it('ends no meaning without a full stop, and claims nothing of reads', () => {
+describe('the error code table', () => {
+  it('describes every code with a full sentence', () => {
     for (const { meaning } of Object.values(errorCodes)) expect(meaning).toMatch(/^[A-Z].*\.$/);
   });
 
@@ -45,7 +45,7 @@ describe('the table of codes', () => {
     expect(Object.keys(wireErrors).filter((code) => knownCode(code) === undefined)).toEqual([]);
   });
 
-  it('knows its own codes and no names that objects inherit', () => {
+  it('does not treat Object.prototype properties as codes', () => {
     expect(knownCode('NO_LEADER')).toBe('NO_LEADER');
     expect(knownCode('toString')).toBeUndefined();
     expect(knownCode('__proto__')).toBeUndefined();

@@ -10,26 +10,26 @@ describe('backoff', () => {
     [5, 800],
     [6, BACKOFF_CAP_MS],
     [1_000_000, BACKOFF_CAP_MS],
-  ])('after attempt %i waits at most %i ms, and as little as none', (attempt, most) => {
+  ])('after attempt %i is between 0 and %i ms', (attempt, most) => {
     expect(backoffMs(attempt, { below: (bound) => bound - 1 })).toBe(most);
     expect(backoffMs(attempt, { below: () => 0 })).toBe(0);
   });
 });
 
-describe('the retry budget', () => {
+describe('RetryBudget', () => {
   const withdrawals = (budget: RetryBudget): number => {
     let count = 0;
     while (budget.withdraw()) count += 1;
     return count;
   };
 
-  it('lets a quiet client through its reserve, then nothing', () => {
+  it('allows 50 retries initially', () => {
     const budget = new RetryBudget();
     expect(withdrawals(budget)).toBe(50);
     expect(budget.withdraw()).toBe(false);
   });
 
-  it('grants one retry for five calls, and saves up no more than its reserve', () => {
+  it('earns one retry per five calls, up to 50', () => {
     const budget = new RetryBudget();
     withdrawals(budget);
     for (let call = 0; call < 51; call += 1) budget.deposit();

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { SequenceWindow } from '../../../client/core/sequence-window.js';
 import { seededRandom } from '../../../server/lib/random.js';
 
-describe('the sequence window', () => {
-  it('numbers from 1 and settles in order, whatever the order of the ends', () => {
+describe('SequenceWindow', () => {
+  it('assigns numbers from 1, and advances `settled` only over consecutive completed writes', () => {
     const window = new SequenceWindow(8);
     expect([window.assign(), window.assign(), window.assign()]).toEqual([1, 2, 3]);
     window.applied(2);
@@ -12,7 +12,7 @@ describe('the sequence window', () => {
     expect(window.settled).toBe(2);
   });
 
-  it('is full at its size, and no sooner', () => {
+  it('is full exactly when its size is reached', () => {
     const window = new SequenceWindow(2);
     window.assign();
     expect(window.isFull).toBe(false);
@@ -23,7 +23,7 @@ describe('the sequence window', () => {
     expect(window.assign()).toBe(3);
   });
 
-  it('lets nothing follow a hole before the hole is settled', () => {
+  it('holds back the write after an abandoned one until all earlier writes have completed', () => {
     const window = new SequenceWindow(8);
     for (let count = 0; count < 3; count += 1) window.assign();
     window.abandoned(2);
@@ -34,14 +34,14 @@ describe('the sequence window', () => {
     expect(window.mayFollow(3)).toBe(true);
   });
 
-  it('lets a write follow one that is applied', () => {
+  it('allows a write whose predecessor is applied', () => {
     const window = new SequenceWindow(8);
     for (let count = 0; count < 3; count += 1) window.assign();
     window.applied(2);
     expect(window.mayFollow(3)).toBe(true);
   });
 
-  it('ends no number twice', () => {
+  it('throws when a sequence number that is not pending is completed', () => {
     const window = new SequenceWindow(4);
     window.assign();
     window.applied(1);
@@ -49,7 +49,7 @@ describe('the sequence window', () => {
     expect(() => window.abandoned(2)).toThrow('not open');
   });
 
-  it('agrees with a plain list over 5,000 random steps', () => {
+  it('matches a reference model over 5,000 random steps', () => {
     const random = seededRandom(7);
     const size = 5;
     const window = new SequenceWindow(size);

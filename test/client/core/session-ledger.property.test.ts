@@ -212,9 +212,9 @@ class World {
   }
 }
 
-describe('whatever happens', () => {
+describe('SessionLedger under random faults', () => {
   const seeds = Array.from({ length: runs({ always: 100, exploring: 300 }) }, (_, seed) => seed + 1);
-  it('nothing is applied twice, every caller is told once, and what it is told is true', () => {
+  it('applies no write twice, and reports one correct outcome to each caller', () => {
     const told = new Map<string, number>();
     for (const seed of seeds) {
       const world = new World(seed);

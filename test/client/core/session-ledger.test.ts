@@ -39,8 +39,8 @@ const sent = (ledger: SessionLedger<Entry>, now = 0, bytesMax = never): readonly
     .take(now, bytesMax)
     .map(({ name, number, sequence, isVoid }) => `${isVoid ? 'void of ' : ''}${name} #${number} s${sequence}`);
 
-describe('the session ledger', () => {
-  it('numbers requests, and writes in sequence', () => {
+describe('SessionLedger', () => {
+  it('assigns a request number to every request, and a sequence number to every write', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'r', 'b');
     expect(sent(ledger)).toEqual(['a #1 s1', 'b #2 s2', 'r #3 s0']);
@@ -51,7 +51,7 @@ describe('the session ledger', () => {
     expect(ledger.answered(1)).toBeUndefined();
   });
 
-  it('sends no more writes than the session keeps replies, and lets reads pass', () => {
+  it("limits in-flight writes to the size of the server's reply cache, without blocking reads", () => {
     const ledger = begun({ windowReplies: 2 });
     submitted(ledger, 'a', 'b', 'c', 'r');
     expect(sent(ledger)).toEqual(['a #1 s1', 'b #2 s2', 'r #3 s0']);
@@ -61,7 +61,7 @@ describe('the session ledger', () => {
     expect(sent(ledger)).toEqual(['c #4 s3']);
   });
 
-  it('sends no more requests than the member reads, and no larger frames than asked, but always one', () => {
+  it('respects the in-flight and frame size limits, but always sends one request', () => {
     const ledger = begun({ requestsInFlight: 3 });
     submitted(ledger, 'a', 'b', 'c', 'd');
     expect(sent(ledger, 0, 1)).toEqual(['a #1 s1']);
@@ -69,7 +69,7 @@ describe('the session ledger', () => {
     expect(sent(ledger)).toEqual([]);
   });
 
-  it('keeps half of the requests in flight free of those that may take as long as they like', () => {
+  it('lets long-polling requests use at most half of the in-flight limit', () => {
     const ledger = begun({ requestsInFlight: 4 });
     submitted(ledger, 'patient1', 'patient2', 'patient3', 'r');
     expect(sent(ledger)).toEqual(['r #1 s0', 'patient1 #2 s0', 'patient2 #3 s0']);
@@ -84,7 +84,7 @@ describe('the session ledger', () => {
     expect(sent(ledger)).toEqual(['patient2 #7 s0']);
   });
 
-  it('sends again what a broken stream left unanswered, under the same sequence numbers and in order', () => {
+  it('resends pending requests after a reconnect, in order and with the same sequence numbers', () => {
     const ledger = begun();
     const [a, b] = submitted(ledger, 'a', 'b', 'r');
     sent(ledger);
@@ -97,7 +97,7 @@ describe('the session ledger', () => {
     expect(b?.attempts).toBe(2);
   });
 
-  it('waits after a refusal, and lets nothing overtake', () => {
+  it('holds back all writes, but not reads, during the backoff after a retryable error', () => {
     const ledger = begun();
     submitted(ledger, 'a');
     sent(ledger);
@@ -116,7 +116,7 @@ describe('the session ledger', () => {
     expect(sent(ledger, 1_000)).toEqual(['a #2 s1']);
   });
 
-  it('counts a wave of refusals as one', () => {
+  it('increases the backoff once for a batch of rejected writes', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'b', 'c');
     sent(ledger);
@@ -127,7 +127,7 @@ describe('the session ledger', () => {
     expect(ledger.backoffUntil).toBe(150);
   });
 
-  it('sends a write that came too early when the one before it has been sent again', () => {
+  it('resends a write that was rejected as out of order after resending its predecessor', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'b');
     sent(ledger);
@@ -138,7 +138,7 @@ describe('the session ledger', () => {
     expect(sent(ledger, 50)).toEqual(['a #3 s1', 'b #4 s2']);
   });
 
-  it('lets a write follow a final refusal once everything before that is over', () => {
+  it('resends the write after a permanently rejected one once all earlier writes have completed', () => {
     const ledger = begun();
     const [, b] = submitted(ledger, 'a', 'b', 'c');
     sent(ledger);
@@ -151,14 +151,14 @@ describe('the session ledger', () => {
     expect(sent(ledger)).toEqual(['c #4 s3']);
   });
 
-  it('rejects reads without further ado', () => {
+  it('rejects a read immediately on a non-retryable error', () => {
     const ledger = begun();
     const [r] = submitted(ledger, 'r');
     sent(ledger);
     expect(ledger.refused(1, final, 0)).toEqual({ verdict: 'rejected', entry: r });
   });
 
-  it('tells what was applied though its reply is gone', () => {
+  it('records the outcome `applied` for REPLY_TOO_LARGE', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a');
     sent(ledger);
@@ -170,18 +170,18 @@ describe('the session ledger', () => {
   });
 });
 
-describe('giving up', () => {
+describe('SessionLedger.giveUp', () => {
   const outcomes = (ledger: SessionLedger<Entry>, ...entries: readonly Entry[]): readonly Outcome[] =>
     entries.map((entry) => ledger.giveUp(entry));
 
-  it('forgets what was never sent', () => {
+  it('drops an unsent request with the outcome `notApplied`', () => {
     const ledger = begun();
     expect(outcomes(ledger, ...submitted(ledger, 'a', 'r'))).toEqual(['notApplied', 'notApplied']);
     expect(sent(ledger)).toEqual([]);
     expect(ledger.takeCancels()).toEqual([]);
   });
 
-  it('puts a void in the place of a write that was sent', () => {
+  it('replaces a sent write with a no-op that has the same sequence number', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a', 'b') as [Entry, Entry];
     sent(ledger);
@@ -195,7 +195,7 @@ describe('giving up', () => {
     expect(ledger.settled).toBe(2);
   });
 
-  it('takes a late reply to the write itself as well', () => {
+  it('ignores a late error for the write, and completes on the reply to the no-op that replaces it', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -207,7 +207,7 @@ describe('giving up', () => {
     expect(ledger.inFlightCount).toBe(0);
   });
 
-  it('takes a refusal of the write for none of the void that is yet to be sent', () => {
+  it('still sends the replacing no-op if the write is rejected first', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -216,7 +216,7 @@ describe('giving up', () => {
     expect(sent(ledger)).toEqual(['void of a #2 s1']);
   });
 
-  it('sends the void on the next stream too', () => {
+  it('resends the replacing no-op after a reconnect', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -227,7 +227,7 @@ describe('giving up', () => {
     expect(sent(ledger)).toEqual(['void of a #3 s1']);
   });
 
-  it('needs no void for a write that every attempt surely failed', () => {
+  it('sends no replacing no-op if every attempt of the write was rejected', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -247,7 +247,7 @@ describe('giving up', () => {
     expect(ledger.inFlightCount).toBe(0);
   });
 
-  it('does not fill its queues with what was given up', () => {
+  it('does not let abandoned requests accumulate in the queues', () => {
     const ledger = begun();
     for (let count = 0; count < 5_000; count += 1) {
       ledger.giveUp(submitted(ledger, count % 2 === 0 ? 'a' : 'r')[0] as Entry);
@@ -256,7 +256,7 @@ describe('giving up', () => {
   });
 });
 
-describe('a doubt', () => {
+describe('SessionLedger: a write whose first attempt is lost and whose retry is rejected', () => {
   /** Returns a write whose first attempt was lost, and whose second attempt failed permanently. */
   function doubtful(): { readonly ledger: SessionLedger<Entry>; readonly a: Entry } {
     const ledger = begun();
@@ -270,34 +270,34 @@ describe('a doubt', () => {
     return { ledger, a };
   }
 
-  it('is settled by a void before the caller is told', () => {
+  it('fails only after a no-op has consumed its sequence number', () => {
     const { ledger, a } = doubtful();
     expect(ledger.answered(3)).toBe(a);
     expect(a.refusal).toEqual(final);
     expect(ledger.settled).toBe(1);
   });
 
-  it('is settled by the same refusal out of the log', () => {
+  it('is `notApplied` if the no-op that replaces it returns the same error', () => {
     const { ledger, a } = doubtful();
     expect(ledger.refused(3, final, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('notApplied');
   });
 
-  it('stays when the void is refused for another reason', () => {
+  it('stays `unknown` if the no-op that replaces it fails with another error', () => {
     const { ledger, a } = doubtful();
     expect(ledger.refused(3, { ...final, code: 'UNIMPLEMENTED' }, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('unknown');
   });
 
-  it('stays when the caller does not wait for the void', () => {
+  it('stays `unknown` if the caller stops waiting', () => {
     const { ledger, a } = doubtful();
     expect(ledger.giveUp(a)).toBe('unknown');
     expect(a.refusal).toBeUndefined();
   });
 });
 
-describe('an expired session', () => {
-  it('leaves every write that may have happened unknown, and takes the others along', () => {
+describe('SessionLedger.expired', () => {
+  it('marks possibly applied writes as `unknown`, and moves other requests to the new session', () => {
     const ledger = begun();
     const [a, b, c] = submitted(ledger, 'a', 'b', 'c', 'r') as [Entry, Entry, Entry, Entry];
     sent(ledger);
@@ -315,7 +315,7 @@ describe('an expired session', () => {
     expect(sent(ledger)).toEqual(['r #5 s0', 'c #6 s1', 'd #7 s2']);
   });
 
-  it('forgets voids', () => {
+  it('drops the pending no-ops of abandoned writes', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);

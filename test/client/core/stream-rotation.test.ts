@@ -4,7 +4,7 @@ import { StreamRotation } from '../../../client/core/stream-rotation.js';
 
 const first = { below: () => 0 };
 
-it('a stream goes from one named member to the next, once for each that fails', () => {
+it('StreamRotation moves to the next endpoint once per failed member', () => {
   const rotation = new StreamRotation(['a', 'b'], first);
   rotation.failed('a');
   rotation.failed('a');
@@ -13,7 +13,7 @@ it('a stream goes from one named member to the next, once for each that fails', 
   expect(rotation.current).toBe('a');
 });
 
-it('it goes where calls are answered, and back to the named ones in between', () => {
+it('StreamRotation alternates between a discovered working member and the configured endpoints', () => {
   const told: DiscoveredMembers = { addresses: ['x', 'y'] };
   const rotation = new StreamRotation(['a', 'b'], first, told);
   told.fallbackMember = 'x';

@@ -8,20 +8,20 @@ const recorded = `00-${trace}-${span}-01`;
 const id = '0123456789abcdef0123456789abcdef';
 
 it.each([undefined, 7, '', 'x', `${recorded} `, `01-${trace}-${span}-01`, `00-${'0'.repeat(32)}-${span}-01`])(
-  'takes %j for no traceparent',
+  'checkedTraceparent returns undefined for the invalid value %j',
   (text) => {
     expect(checkedTraceparent(text)).toBeUndefined();
   },
 );
 
-it('names the trace of an attempt in as many characters as members take', () => {
+it('tracedAttempt embeds a traceparent in a lock request ID within the length limit', () => {
   const attempt = tracedAttempt(id, recorded);
   expect(attempt).toBe(`0123456789abcd-${trace}-${span}`);
   expect(attempt).toHaveLength(ATTEMPT_LENGTH_MAX);
   expect(traceparentOf(attempt)).toBe(recorded);
 });
 
-it('does not name a trace that nobody records', () => {
+it('tracedAttempt does not embed an unsampled trace', () => {
   expect(tracedAttempt(id, `00-${trace}-${span}-00`)).toBe(id);
   for (const other of [id, '', 'my own name', `${id}${id}`]) expect(traceparentOf(other)).toBeUndefined();
 });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { WatchPosition } from '../../../client/core/watch-position.js';
 
-describe('the position of a watch', () => {
-  it('from now on, is where its first stream began, however many follow', () => {
+describe('WatchPosition', () => {
+  it('starts after the first creation revision, and ignores those of later streams', () => {
     const position = new WatchPosition(undefined);
     expect(position.next).toBeUndefined();
     position.began(41);
@@ -11,7 +11,7 @@ describe('the position of a watch', () => {
     expect(position.next).toBe(42);
   });
 
-  it('goes on behind what was told, and takes nothing twice', () => {
+  it('advances past delivered revisions, and treats them as duplicates', () => {
     const position = new WatchPosition(10);
     position.began(99);
     expect([9, 10, 11].map((revision) => position.isNew(revision))).toEqual([false, true, true]);
@@ -20,7 +20,7 @@ describe('the position of a watch', () => {
     expect(position.next).toBe(11);
   });
 
-  it('does not go back for a member that is behind', () => {
+  it('never moves backward', () => {
     const position = new WatchPosition(10);
     position.advanceTo(20);
     position.advanceTo(15);
@@ -28,7 +28,7 @@ describe('the position of a watch', () => {
     expect(position.next).toBe(21);
   });
 
-  it('goes on where history begins after a compaction', () => {
+  it('moves to the compact revision after a compaction', () => {
     const position = new WatchPosition(10);
     position.compactedTo(30);
     expect(position.next).toBe(30);

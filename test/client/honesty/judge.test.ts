@@ -25,14 +25,14 @@ function judgeOne(
   return verdict;
 }
 
-describe('what a holder relied on', () => {
-  it('is fine as long as an answered renewal covers it', () => {
+describe('the lease safety checker', () => {
+  it('accepts the use of a lease within the TTL of an acknowledged renewal', () => {
     const verdict = judgeOne({ passes: [1_001, 2_999, 4_399], signalledAt: 4_380 }, { goneAt: 4_600 });
     expect(verdict.results.client).toEqual({ passes: 3, lieMs: undefined, uncoveredMs: undefined });
     expect(verdict).toMatchObject({ isExpired: true, isSignalled: true, isEarly: false, lateTurns: 0 });
   });
 
-  it('is uncovered from the last moment on at which the member surely keeps the lease', () => {
+  it('flags a use at or after the earliest possible expiry', () => {
     expect(judgeOne({ passes: [4_400] }).results.client.uncoveredMs).toBe(0);
     expect(judgeOne({ passes: [4_400, 4_450] }, { goneAt: 4_600 }).results.client).toMatchObject({
       uncoveredMs: 50,
@@ -40,12 +40,12 @@ describe('what a holder relied on', () => {
     });
   });
 
-  it('is uncovered also before a renewal that came too late', () => {
+  it('flags a use between the earliest possible expiry and a late renewal', () => {
     const { results } = judgeOne({ passes: [3_010, 3_500] }, { renewedAt: [3_400] });
     expect(results.client.uncoveredMs).toBe(10);
   });
 
-  it('is a lie after the lease is gone', () => {
+  it('reports how long after the observed expiry a lease was used', () => {
     expect(judgeOne({ passes: [4_600] }, { goneAt: 4_600 }).results.client.lieMs).toBeUndefined();
     expect(judgeOne({ passes: [4_700] }, { goneAt: 4_600 }).results.client).toMatchObject({
       lieMs: 100,
@@ -54,19 +54,19 @@ describe('what a holder relied on', () => {
   });
 });
 
-describe('the signal', () => {
-  it('may be late by no turn of the loop', () => {
+describe("the lease safety checker's test of the abort signal", () => {
+  it('counts the event loop iterations between the earliest possible expiry and the abort', () => {
     expect(judgeOne({ turns: [4_399, 4_400, 4_410, 4_420], signalledAt: 4_415 }).lateTurns).toBe(2);
   });
 
-  it('is owed once the lease is gone, and not before', () => {
+  it('counts a missing abort only if the lease has expired', () => {
     const turns = [4_500, 4_510, 4_520];
     expect(judgeOne({ turns }).lateTurns).toBe(0);
     expect(judgeOne({ turns }, { goneAt: 4_505 })).toMatchObject({ lateTurns: 3, isExpired: true, isSignalled: false });
   });
 });
 
-it('a member that expires a lease too soon is found out', () => {
+it('the lease safety checker flags a member that expires a lease early', () => {
   expect(judgeOne({}, { goneAt: 4_399 }).isEarly).toBe(true);
   expect(judgeOne({}, { goneAt: 4_400 }).isEarly).toBe(false);
 });

@@ -2,8 +2,8 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { onAbort } from '../../../client/lib/on-abort.js';
 
-describe('callbacks at a signal', () => {
-  it('share one listener, run in order, and leave nothing', () => {
+describe('onAbort', () => {
+  it('shares one listener among all callbacks, and removes it with the last callback', () => {
     const told: number[] = [];
     const { signal } = new AbortController();
     const forgets = Array.from({ length: 100 }, (_, place) => onAbort(signal, () => told.push(place)));
@@ -13,7 +13,7 @@ describe('callbacks at a signal', () => {
     expect(told).toEqual([]);
   });
 
-  it('run once, but for those that were taken away, and at once when the signal is aborted already', () => {
+  it('runs each callback that is still registered once, and at once if already aborted', () => {
     const told: string[] = [];
     const aborter = new AbortController();
     const tell = (text: string) => (): void => void told.push(text);
@@ -26,7 +26,7 @@ describe('callbacks at a signal', () => {
     expect(told).toEqual(['twice', 'twice', 'late']);
   });
 
-  it('refuse what is no signal each time, as programs in JavaScript may give it', () => {
+  it('throws on every call with an argument that is not an AbortSignal', () => {
     const aborter = new AbortController();
     const wait = (): unknown => onAbort(aborter as unknown as AbortSignal, () => undefined);
     expect(wait).toThrow('signal must be an AbortSignal: pass controller.signal, not the controller');

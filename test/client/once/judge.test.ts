@@ -63,8 +63,8 @@ function withPut(place: number, changed: Partial<LoggedPut>): Evidence {
   return { ...story, log: log.map((each, index) => (index === place ? { ...each, ...changed } : each)) };
 }
 
-describe('the judge of writes', () => {
-  it('finds nothing where nothing is wrong, and counts', () => {
+describe('the exactly-once checker', () => {
+  it('accepts a correct history, and counts the outcomes', () => {
     expect(judge(story)).toEqual({
       violations: [],
       endings: { ok: 3, notApplied: 1, applied: 1, unknown: 2, proven: 1 },
@@ -106,7 +106,7 @@ describe('the judge of writes', () => {
     ['a revision that is missing', withPut(7, { revision: 8 }), ['incomplete']],
     ['a version that is missing', withPut(7, { version: 4 }), ['incomplete']],
     ['a log that ends too early', { ...story, lastRevision: 9 }, ['incomplete']],
-  ])('finds %s', (_, evidence, kinds) => {
+  ])('detects %s', (_, evidence, kinds) => {
     expect(kindsIn(evidence)).toEqual(kinds);
   });
 });

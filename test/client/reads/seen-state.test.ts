@@ -19,12 +19,12 @@ it.each<[string, 0 | 1, modRevision: number, revision: number, broken: readonly 
   ['an older state of the store', 0, 5, 7, ['backwards']],
   ['an older state of the key', 1, 6, 8, ['backwards']],
   ['what is newer than the store', 1, 10, 9, ['torn']],
-])('a read that shows %s', (_, key, modRevision, revision, broken) => {
+])('the session consistency checker classifies a read that returns %s', (_, key, modRevision, revision, broken) => {
   const seen = state();
   expect(seen.read(seen.floor(key), modRevision, revision)).toEqual(broken);
 });
 
-it('holds a read against what was known when it was made, not when it was answered', () => {
+it('the session consistency checker compares a read with the state seen when the read was sent', () => {
   const seen = state();
   const early = seen.floor(1);
   seen.read(seen.floor(1), 9, 9);

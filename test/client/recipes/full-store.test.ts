@@ -51,7 +51,7 @@ describe('during a NOSPACE alarm', () => {
     expect(runs).toEqual(['first', 'second']);
   });
 
-  it('a job whose own write is refused is retried ever more rarely, and does not become a dead letter', async () => {
+  it('a job whose own write is rejected is retried with growing backoff, and is not dead-lettered', async () => {
     const { cluster, client, queue, alarm } = await withBacklog(1);
     let runs = 0;
     void queue.process(() => client.kv.put('done', String((runs += 1))), { attempts: 2, backoff: 0 });
@@ -103,7 +103,7 @@ describe('during a NOSPACE alarm', () => {
     expect(taken).toHaveLength(4);
   });
 
-  it('an instance registers and leaves the rotation, even after jobs have used up their part of the reserve', async () => {
+  it('a service instance can register and drain, even after jobs have used up their reserved space', async () => {
     const { cluster, client, queue } = await withBacklog(30);
     const effect = 'x'.repeat(100_000);
     void queue.process((job) =>
@@ -121,7 +121,7 @@ describe('during a NOSPACE alarm', () => {
   });
 });
 
-describe('while the heap is full', () => {
+describe("while the member's heap is full", () => {
   it("a feed's consumer waits until there is room for its lock", async () => {
     const cluster = new DataCluster(1);
     cluster.nodes.heapOf = () => new HeapAccount(1_000_000);

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';
 import { GrpcTransport } from '../../../client/transport/grpc-transport.js';
 
-it('a connection counts the bytes of a message of which only a part has come', async () => {
+it('connection.bytesReceived includes the bytes of a partially received message', async () => {
   const server = createServer((_request, response) => {
     response.writeHead(200, { 'content-type': 'application/grpc+proto' });
     const framed = Buffer.alloc(5 + 100_000);

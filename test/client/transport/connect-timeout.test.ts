@@ -42,7 +42,7 @@ function setUp(port: number, settings: Partial<ChannelSettings> = {}) {
   return { lookup, clock, connection, call, sockets: recordSockets(port) };
 }
 
-it('gives up an address that drops packets, closes the socket and resolves the name again', async () => {
+it('GrpcTransport times out a TCP connect, closes the socket and resolves the name again', async () => {
   const { lookup, clock, connection, call, sockets } = setUp(await portThatDropsPackets());
   const stream = new Promise((onEnd) => void connection.stream('/any/Stream', {}, { onMessage: onEnd, onEnd }));
   const first = call();
@@ -62,7 +62,7 @@ it('gives up an address that drops packets, closes the socket and resolves the n
 it.each([
   ['HTTP/2', credentials.createInsecure()],
   ['TLS', new TlsCredentials(new TlsMaterial({}, silentLogger), 'member.test:1')],
-])('gives up a %s handshake, and allows the next one more time', async (_, channelCredentials) => {
+])('GrpcTransport times out a %s handshake, and allows the next one more time', async (_, channelCredentials) => {
   const { clock, call, sockets } = setUp(await portThatStaysSilent(), { credentials: channelCredentials });
   for (const [attempt, timeoutMs] of [3_000, 4_000].entries()) {
     const status = call();
@@ -73,7 +73,7 @@ it.each([
   }
 });
 
-it('gives up a proxy that does not answer CONNECT', async () => {
+it('GrpcTransport times out a proxy that does not respond to CONNECT', async () => {
   const port = await portThatStaysSilent();
   const { clock, call, sockets } = setUp(port, { proxy: new URL(`http://127.0.0.1:${port}`) });
   const status = call();
@@ -82,7 +82,7 @@ it('gives up a proxy that does not answer CONNECT', async () => {
   expect([(await status).name, sockets()[0]?.destroyed]).toEqual(['UNAVAILABLE', true]);
 });
 
-it('gives up a name lookup that hangs', async () => {
+it('GrpcTransport times out a DNS lookup that hangs', async () => {
   const { lookup, clock, call } = setUp(1);
   lookup.mockReturnValue(new Promise(() => undefined));
   const status = call();
@@ -90,7 +90,7 @@ it('gives up a name lookup that hangs', async () => {
   expect((await status).text).toBe('no answer within 20000 ms (name resolution)');
 });
 
-it('does not attach the sockets of all reconnects to one abort signal', async () => {
+it('GrpcTransport does not attach the sockets of all reconnects to one abort signal', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   server.on('session', (session) =>
     session.on('stream', (stream) => stream.on('error', () => undefined).session?.destroy()),

@@ -4,7 +4,7 @@ import type { CallStatus, Connection } from '../../../client/index.js';
 import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
 import { serveMember, type ServedMember } from '../../server/rpc/served-member.js';
 
-describe('a transport that is used by itself', () => {
+describe('GrpcTransport without a client', () => {
   let member: ServedMember | undefined;
   let connection: Connection | undefined;
 
@@ -13,7 +13,7 @@ describe('a transport that is used by itself', () => {
     await member?.close();
   });
 
-  it('gets the whole answer of a call that streams it, once it has said that no more messages follow', async () => {
+  it('receives a complete server-streaming response after half-closing the stream', async () => {
     member = await serveMember();
     connection = new GrpcTransport().connect(`127.0.0.1:${member.port}`);
     const pieces: Buffer[] = [];
@@ -39,7 +39,7 @@ describe('callError', () => {
     [status('UNAVAILABLE', 'Connection dropped'), 'UNAVAILABLE', 'unknown'],
     [status('NOT_FOUND', 'etcdserver: member not found'), 'MEMBER_NOT_FOUND', 'notApplied'],
     [{ ...status('UNKNOWN', '?'), quorateCode: 'USER_NOT_FOUND' }, 'USER_NOT_FOUND', 'notApplied'],
-  ])('says of %j what it means, and whether anything happened', (end, code, outcome) => {
+  ])('maps the gRPC status %j to an error code and outcome', (end, code, outcome) => {
     const error = callError(end, { member: 'a:1' });
     expect(isQuorateError(error)).toBe(true);
     expect(error).toMatchObject({ code, outcome, member: 'a:1' });

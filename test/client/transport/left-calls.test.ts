@@ -50,7 +50,7 @@ class CountingServer {
   }
 }
 
-describe('calls that are left', () => {
+describe('canceled gRPC calls', () => {
   let server: CountingServer;
   let connection: Connection;
 
@@ -63,7 +63,7 @@ describe('calls that are left', () => {
     server.stop();
   });
 
-  it('end in order, also in the tick in which they began, and cost no connection', async () => {
+  it('end without closing the connection, even if canceled right after they start', async () => {
     const standing = streamOn(connection);
     await expect.poll(() => server.open, IN_TIME).toBe(1);
     for (let count = 0; count < CALLS; count += BATCH) {
@@ -77,7 +77,7 @@ describe('calls that are left', () => {
     expect(standing.isOver).toBe(false);
   });
 
-  it('are reset with their connection where the server does not end them', async () => {
+  it('are reset when the connection closes, if the server does not end them', async () => {
     server.ends = false;
     const { stream } = streamOn(connection);
     const other = streamOn(connection);

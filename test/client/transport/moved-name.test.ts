@@ -35,7 +35,7 @@ afterEach(() => {
   dns.lookup = lookup;
 });
 
-it('is looked up again soon after the old address has stopped answering', async () => {
+it('GrpcTransport resolves a host name again soon after its old address stops responding', async () => {
   let address = '127.0.0.1';
   dns.lookup = (async () => [{ address, family: 4 }]) as unknown as typeof lookup;
   const [before, after] = [new RefusingServer(), new RefusingServer()];

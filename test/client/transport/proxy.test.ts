@@ -53,7 +53,7 @@ afterAll(async () => {
   await member.stop();
 });
 
-it('no proxy of the environment is used', async () => {
+it('connect ignores proxy environment variables', async () => {
   for (const name of ['grpc_proxy', 'https_proxy', 'http_proxy', 'all_proxy']) {
     vi.stubEnv(name, `http://${proxyAddress}`);
     vi.stubEnv(name.toUpperCase(), `http://${proxyAddress}`);
@@ -64,7 +64,7 @@ it('no proxy of the environment is used', async () => {
   expect(proxy.asked).toEqual([]);
 });
 
-it('the proxy that the program names is used', async () => {
+it('connect tunnels through the `proxy` option with its credentials', async () => {
   const client = await connect(memberAddress, { proxy: `http://me:p%40ss@${proxyAddress}` });
   await client.kv.put('k', 'v');
   await client.close();
@@ -74,7 +74,10 @@ it('the proxy that the program names is used', async () => {
   );
 });
 
-it.each(['proxy:3128', 'https://proxy', 'socks5://proxy:1080'])('%s is no proxy', async (text) => {
-  const error = await connect(memberAddress, { proxy: text }).catch((reason: unknown) => reason);
-  expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining('proxy must be a URL') });
-});
+it.each(['proxy:3128', 'https://proxy', 'socks5://proxy:1080'])(
+  'connect rejects the invalid proxy URL %s',
+  async (text) => {
+    const error = await connect(memberAddress, { proxy: text }).catch((reason: unknown) => reason);
+    expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining('proxy must be a URL') });
+  },
+);

@@ -61,7 +61,7 @@ const compacted = [events(a2), events(b3, a4, b4), word('resync', 6, 6), events(
 const judge = (params: WatchParams, list: readonly RecordedBatch[]): readonly string[] =>
   judgeWatched(history, { params, told: list }, 7);
 
-describe('a watch of the client that told the truth', () => {
+describe('the watch checker on a correct history', () => {
   it.each([
     ['from the first revision', fromTheFirst, whole],
     ['from now on', live, [word('synced', 4), events(c5, a6), events(b7)]],
@@ -72,13 +72,13 @@ describe('a watch of the client that told the truth', () => {
       withState,
       [state(3, a2), word('resync', 3, 4), state(6, a6, b4, c5), word('synced', 6, 4), events(b7)],
     ],
-  ] as const)('%s', (_, params, list) => {
+  ] as const)('accepts a watch %s', (_, params, list) => {
     expect(judge(params, list)).toEqual([]);
   });
 });
 
-describe('a watch of the client that was spoiled', () => {
-  it.each(Object.keys(mutations))('%s', (name) => {
+describe('the watch checker on a corrupted history', () => {
+  it.each(Object.keys(mutations))('detects: %s', (name) => {
     const records = [
       [fromTheFirst, whole],
       [withState, torn],
@@ -101,7 +101,7 @@ describe('a watch of the client that was spoiled', () => {
     ['an event before any mark', live, [events(c5), events(a6), events(b7)]],
     ['a state that nobody asked for', live, [state(4, a4, b4), word('synced', 4), events(c5, a6, b7)]],
     ['a state without its mark', withState, [state(7, a6, b7, c5)]],
-  ] as const)('%s', (_, params, list) => {
+  ] as const)('detects %s', (_, params, list) => {
     expect(judge(params, list)).not.toEqual([]);
   });
 });

@@ -18,8 +18,8 @@ const numbers = [
 ];
 const bigints = [1n, -1n, 2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n)];
 
-describe('the byte writer', () => {
-  it.each(numbers)('writes %i as others do', (value) => {
+describe('ByteWriter', () => {
+  it.each(numbers)('encodes the number %i as the protobuf library does', (value) => {
     const writer = new ByteWriter();
     writer.number(3, value);
     const others = new BinaryWriter().uint32(24).uint64(BigInt(value)).finish();
@@ -27,13 +27,13 @@ describe('the byte writer', () => {
     expect(varintLength(value)).toBe(others.length - 1);
   });
 
-  it.each(bigints)('writes %s as others do', (value) => {
+  it.each(bigints)('encodes the bigint %s as the protobuf library does', (value) => {
     const writer = new ByteWriter();
     writer.bigint(20, value);
     expect([...writer.finish()]).toEqual([...new BinaryWriter().uint32(160).int64(value).finish()]);
   });
 
-  it.each([0, 1, 100, 127, 128, 20_000])('writes a message of %i bytes inside a message', (length) => {
+  it.each([0, 1, 100, 127, 128, 20_000])('encodes a nested message of %i bytes', (length) => {
     const writer = new ByteWriter();
     const outer = writer.begin(1);
     const inner = writer.begin(2);
@@ -47,7 +47,7 @@ describe('the byte writer', () => {
     expect([...writer.finish()]).toEqual([...others.finish()]);
   });
 
-  it('leaves alone what it has given away, over many slabs', () => {
+  it('never overwrites a buffer that finish() has returned', () => {
     const writer = new ByteWriter();
     const given = [];
     for (let count = 0; count < 300; count += 1) {
@@ -62,7 +62,7 @@ describe('the byte writer', () => {
     }
   });
 
-  it('forgets what is discarded', () => {
+  it('drops the unfinished message on discard()', () => {
     const writer = new ByteWriter();
     writer.number(1, 5);
     writer.discard();
@@ -71,20 +71,20 @@ describe('the byte writer', () => {
   });
 });
 
-describe('the byte reader', () => {
-  it.each(numbers)('reads %i', (value) => {
+describe('ByteReader', () => {
+  it.each(numbers)('decodes the number %i', (value) => {
     expect(new ByteReader(new BinaryWriter().uint64(BigInt(value)).finish()).number()).toBe(value);
   });
 
-  it.each(bigints)('reads %s', (value) => {
+  it.each(bigints)('decodes the bigint %s', (value) => {
     expect(new ByteReader(new BinaryWriter().int64(value).finish()).bigint()).toBe(value);
   });
 
-  it.each([2n ** 53n, 2n ** 63n - 1n, -1n])('takes %s for no number', (value) => {
+  it.each([2n ** 53n, 2n ** 63n - 1n, -1n])('throws if %s is read as a number', (value) => {
     expect(() => new ByteReader(new BinaryWriter().int64(value).finish()).number()).toThrow('above 2^53');
   });
 
-  it('skips what it does not know, however it is written', () => {
+  it('skips unknown fields of every wire type', () => {
     const bytes = new BinaryWriter()
       .uint32(8)
       .int64(-1n)
@@ -105,12 +105,12 @@ describe('the byte reader', () => {
     ['a fixed field beyond the end', [9, 1, 2]],
     ['an unknown way of writing', [11]],
     ['a number without end', [8, ...Array.from({ length: 12 }, () => 0xff)]],
-  ])('refuses %s', (_name, bytes) => {
+  ])('rejects %s', (_name, bytes) => {
     const reader = new ByteReader(Uint8Array.from(bytes));
     expect(() => reader.skip(reader.tag())).toThrow(MalformedMessage);
   });
 
-  it('gives away bytes that nothing else touches', () => {
+  it('returns a copy of a bytes field', () => {
     const source = new BinaryWriter().bytes(Uint8Array.from([1, 2, 3])).finish();
     const bytes = new ByteReader(source).bytes();
     source.fill(0);

@@ -31,15 +31,15 @@ const framed = (request: Partial<FramedRequest>): FramedRequest => ({
   ...request,
 });
 
-describe('frames of clients', () => {
-  it('open a stream', () => {
+describe('the encoder of session request frames', () => {
+  it('encodes the frame that opens a session', () => {
     expect(ClientFrame.decode(openFrame(2n ** 64n - 1n, 'me')).frame).toEqual({
       $case: 'open',
       value: { protocolVersion: 1, sessionId: 2n ** 64n - 1n, clientName: 'me' },
     });
   });
 
-  it('carry requests of kinds that were thought of later', () => {
+  it('encodes a lock release and a put in one frame', () => {
     const message = { attempt: 'a', to: '' };
     const body = Buffer.from(GrantReleaseRequest.encode(message).finish());
     const frame = requestsFrame([framed({ field: requestFields.grantRelease, body }), framed({})], 0);
@@ -51,7 +51,7 @@ describe('frames of clients', () => {
     ]);
   });
 
-  it.each([0, 1, 127, 128, 2 ** 33])('carry requests, with everything settled up to %i', (settled) => {
+  it.each([0, 1, 127, 128, 2 ** 33])('encodes requests with the acknowledged sequence number %i', (settled) => {
     const frame = requestsFrame(
       [
         framed({ number: 2 ** 40, sequence: 300, timeoutMs: 5_000, traceparent }),
@@ -71,7 +71,7 @@ describe('frames of clients', () => {
     });
   });
 
-  it('are what the generated code would write', () => {
+  it('produces the same bytes as the generated protobuf code', () => {
     const requests = [
       framed({}),
       framed({ sequence: 1, traceparent }),
@@ -90,7 +90,7 @@ describe('frames of clients', () => {
     ['session, nothing seen', sessionFreshness(0), { $case: 'session', value: { seenRevision: 0n } }],
     ['staleness', stalenessFreshness(1_500), { $case: 'maxStalenessMs', value: 1_500n }],
     ['no staleness', stalenessFreshness(0), { $case: 'maxStalenessMs', value: 0n }],
-  ])('carry a read: %s', (_name, freshness, consistency) => {
+  ])('encodes the consistency of a read: %s', (_name, freshness, consistency) => {
     const request = framed({ field: requestFields.range, body: rangeBody, freshness });
     const bytes = requestsFrame([request], 0);
     expect(bytes.length).toBeLessThanOrEqual(framedLengthMax(request) + 10);
@@ -115,8 +115,8 @@ function replies(bytes: Uint8Array): readonly unknown[] {
 const encoded = (frame: Parameters<typeof ServerFrame.fromPartial>[0]['frame']): Uint8Array =>
   ServerFrame.encode(ServerFrame.fromPartial(frame === undefined ? {} : { frame })).finish();
 
-describe('frames of members', () => {
-  it('carry replies', () => {
+describe('the decoder of session response frames', () => {
+  it('decodes successful and failed replies', () => {
     const bytes = encoded({
       $case: 'replies',
       value: {
@@ -159,7 +159,7 @@ describe('frames of members', () => {
     ]);
   });
 
-  it('go on behind a reply that was left half read', () => {
+  it('continues with the next reply if the callback does not consume one', () => {
     const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }] } });
     const numbers: number[] = [];
     eachReply(bytes, 0, (number) => numbers.push(number));
@@ -169,20 +169,20 @@ describe('frames of members', () => {
   it.each([
     ['a member that tells its time', { wallTimeMs: 1_767_268_800_123n }, 1_767_268_800_123],
     ['an older member', {}, 0],
-  ])('say when they were written: %s', (_name, said, wallTime) => {
+  ])("returns the frame's timestamp, or 0 without one, for %s", (_name, said, wallTime) => {
     const numbers: number[] = [];
     const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }], ...said } });
     expect(eachReply(bytes, 0, (number) => numbers.push(number))).toBe(wallTime);
     expect(numbers).toEqual([1, 2]);
   });
 
-  it('may hold what a later release adds', () => {
+  it('skips unknown fields', () => {
     const known = Replies.encode(Replies.fromPartial({ replies: [{ number: 7n }] })).finish();
     const added = [(14 << 3) | 0, 200, 1, (15 << 3) | 2, 1, 9];
     expect(replies(Uint8Array.of((2 << 3) | 2, known.length + added.length, ...known, ...added))).toEqual([[7, 0]]);
   });
 
-  it('say who leads, welcome and take leave', () => {
+  it('decodes leadership, welcome and goodbye frames', () => {
     const leadership = { leaderId: 2n ** 63n, term: 4n, clientUrls: ['http://a:1'], memberUrls: ['http://b:1'] };
     expect(serverFrame(encoded({ $case: 'leadership', value: leadership }))).toEqual({
       kind: 'leadership',

@@ -44,8 +44,8 @@ function written(write: (writer: ByteWriter) => void): Buffer {
   return writer.finish();
 }
 
-describe('requests', () => {
-  it('put', () => {
+describe('KV request encoding', () => {
+  it('encodes a PutRequest with a namespace and options', () => {
     const bytes = written((writer) =>
       writePutRequest(writer, namespace, 'k', Uint8Array.of(1, 2), {
         lease: leaseId('ffffffffffffffff'),
@@ -64,7 +64,7 @@ describe('requests', () => {
     );
   });
 
-  it('range, with everything that can be said', () => {
+  it('encodes a RangeRequest with every option', () => {
     const bytes = written((writer) =>
       writeRangeRequest(
         writer,
@@ -107,14 +107,14 @@ describe('requests', () => {
     ['from a key on', undefined, { start: 'a' }, bounds('a', '\0')],
     ['from a key on, within the namespace', 'ns/', { start: 'a' }, bounds('ns/a', 'ns0')],
     ['from the first key on', undefined, { start: '' }, bounds('\0', '\0')],
-  ])('range: %s', (_name, prefix, range, expected) => {
+  ])('encodes key and range_end for: %s', (_name, prefix, range, expected) => {
     const { key, rangeEnd } = RangeRequest.decode(
       written((writer) => writeRangeRequest(writer, namespaceFrom(prefix), range, {})),
     );
     expect([key.toString('latin1'), rangeEnd.toString('latin1')]).toEqual(expected);
   });
 
-  it('delete and compact', () => {
+  it('encodes a DeleteRangeRequest and a CompactionRequest', () => {
     expect(
       DeleteRangeRequest.decode(written((writer) => writeDeleteRequest(writer, namespace, { prefix: 'a' }, true))),
     ).toEqual({ key: Buffer.from('ns/a'), rangeEnd: Buffer.from('ns/b'), prevKv: true });
@@ -123,7 +123,7 @@ describe('requests', () => {
     ).toEqual({ revision: 2n ** 40n, physical: true });
   });
 
-  it('txn, with every condition and every operation', () => {
+  it('encodes a TxnRequest with every comparison and operation', () => {
     const ops: readonly TxnOp[] = [
       { kind: 'put', key: 'a', value: 'x'.repeat(300), options: {} },
       { kind: 'getOne', key: 'b' },
@@ -179,11 +179,11 @@ describe('requests', () => {
   });
 });
 
-describe('answers', () => {
+describe('response decoding', () => {
   const plain = { key: 'k', createRevision: 5, modRevision: 6, version: 2, lease: undefined };
   const reader = (bytes: Uint8Array): ResponseReader => new ResponseReader(bytes, 3);
 
-  it('range', () => {
+  it('decodes a RangeResponse', () => {
     const message = RangeResponse.fromPartial({
       header,
       kvs: [{ ...kv, lease: 2n ** 63n - 1n }, kv],
@@ -197,14 +197,14 @@ describe('answers', () => {
     expect(Buffer.isBuffer(entries[0]?.value)).toBe(false);
   });
 
-  it('range of one key', () => {
+  it('decodes a single-key RangeResponse as an entry or null', () => {
     const found = reader(RangeResponse.encode(RangeResponse.fromPartial({ header, kvs: [kv], count: 1n })).finish());
     expect(readOne(found)).toMatchObject(plain);
     expect(found.revision).toBe(77);
     expect(readOne(reader(RangeResponse.encode(RangeResponse.fromPartial({ header })).finish()))).toBeNull();
   });
 
-  it('put', () => {
+  it('decodes a PutResponse with and without prev_kv', () => {
     const message = (prevKv?: typeof kv): Uint8Array =>
       PutResponse.encode(PutResponse.fromPartial(prevKv === undefined ? { header } : { header, prevKv })).finish();
     expect(readPut(reader(message()))).toEqual({ revision: 77 });
@@ -212,7 +212,7 @@ describe('answers', () => {
     expect(readPutWithPrev(reader(message(kv)))).toMatchObject({ revision: 77, prev: plain });
   });
 
-  it('delete', () => {
+  it('decodes a DeleteRangeResponse with and without prev_kvs', () => {
     const bytes = DeleteRangeResponse.encode(
       DeleteRangeResponse.fromPartial({ header, deleted: 1n, prevKvs: [kv] }),
     ).finish();
@@ -237,7 +237,7 @@ describe('answers', () => {
     ],
   });
 
-  it('txn: each operation as it was asked', () => {
+  it('decodes each result of a TxnResponse according to its operation', () => {
     const { succeeded, revision: at, results } = readTxn(reader(TxnResponse.encode(answered).finish()), success, []);
     expect({ succeeded, at }).toEqual({ succeeded: true, at: 77 });
     expect(results).toMatchObject([
@@ -248,7 +248,7 @@ describe('answers', () => {
     ]);
   });
 
-  it('txn: an answer that does not fit what was asked is malformed', () => {
+  it('rejects a TxnResponse that does not match the operations', () => {
     const bytes = TxnResponse.encode(answered).finish();
     expect(() => readTxn(reader(bytes), success.slice(1), [])).toThrow('one response per operation');
     expect(() => readTxn(reader(bytes), success.toReversed(), [])).toThrow('does not match its operation');
@@ -264,13 +264,13 @@ describe('answers', () => {
     grantRelease('a'),
     leaseGrant(1_000),
     leaseTimeToLive(undefined, lease, true),
-  ])('$kind: what the generated code cannot read is malformed', ({ decode }) => {
+  ])('throws MalformedMessage for an invalid $kind response', ({ decode }) => {
     for (const bytes of [[10, 9], [6]]) expect(() => decode(reader(Buffer.from(bytes)))).toThrow(MalformedMessage);
   });
 });
 
-describe('watches', () => {
-  it('begin as asked', () => {
+describe('the watch message codec', () => {
+  it('encodes a WatchCreateRequest', () => {
     const { requestUnion } = WatchRequest.decode(
       watchCreateMessage(namespace, { range: { prefix: 'a' }, from: 7, prevKv: true }),
     );
@@ -287,7 +287,7 @@ describe('watches', () => {
     });
   });
 
-  it('bring events', () => {
+  it('decodes put and delete events', () => {
     const message = WatchResponse.fromPartial({
       header,
       watchId: -1n,
@@ -313,7 +313,7 @@ describe('watches', () => {
     expect(answer.events[2]).not.toHaveProperty('prev');
   });
 
-  it('end with a reason', () => {
+  it('decodes the reason and compact revision of a cancellation', () => {
     const message = WatchResponse.fromPartial({ header, canceled: true, compactRevision: 50n, cancelReason: 'why' });
     expect(readWatchResponse(WatchResponse.encode(message).finish(), 0)).toMatchObject({
       canceled: true,

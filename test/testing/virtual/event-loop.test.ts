@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { nextSlice } from '../../../server/rpc/call/time-slices.js';
 import { drive } from '../../../testing/virtual/event-loop.js';
 
-it('drains all microtasks between two steps', async () => {
+it('the virtual event loop drains all microtasks between two steps', async () => {
   const seen: string[] = [];
   let step = 0;
   await drive(() => {
@@ -18,7 +18,7 @@ it('drains all microtasks between two steps', async () => {
   expect(seen.slice(0, 5)).toEqual(['step 1', 'end of 1', 'step 2', 'end of 2', 'step 3']);
 });
 
-it('runs no step while a member encodes a large response in slices', async () => {
+it('the virtual event loop runs no step while a member encodes a large response in slices', async () => {
   let [steps, isEncoded] = [0, false];
   await drive(() => {
     steps += 1;
@@ -31,7 +31,7 @@ it('runs no step while a member encodes a large response in slices', async () =>
   expect(steps).toBe(2);
 });
 
-it('rejects with what a step throws', async () => {
+it('the virtual event loop rejects with the error that a step throws', async () => {
   await expect(
     drive(() => {
       throw new RangeError('broken');
@@ -39,7 +39,7 @@ it('rejects with what a step throws', async () => {
   ).rejects.toThrow('broken');
 });
 
-it('yields to the real event loop periodically', async () => {
+it('the virtual event loop yields to the real event loop periodically', async () => {
   let turns = 0;
   const count = (): void => {
     turns += 1;

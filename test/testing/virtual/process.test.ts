@@ -14,15 +14,15 @@ function advance(time: VirtualTime, ms: number): void {
   while (!isThere) time.take()?.();
 }
 
-describe('the clock of a member', () => {
-  it.each([900, 950, 1000, 1037, 1100])('runs at %i thousandths of true time', (rate) => {
+describe('the clock of a simulated process', () => {
+  it.each([900, 950, 1000, 1037, 1100])("runs at %i/1000 of the simulation's speed", (rate) => {
     const time = new VirtualTime();
     const process = processOn(time, rate);
     advance(time, 10_000);
     expect(process.now()).toBeCloseTo(10 * rate, 1);
   });
 
-  it.each([900, 999, 1000, 1001, 1100])('lets no timer run early by itself, at %i thousandths', (rate) => {
+  it.each([900, 999, 1000, 1001, 1100])('fires no timer early at a rate of %i/1000', (rate) => {
     const time = new VirtualTime();
     const process = processOn(time, rate);
     const late: number[] = [];
@@ -36,7 +36,7 @@ describe('the clock of a member', () => {
     expect(Math.max(...late)).toBeLessThan(0.01);
   });
 
-  it('jumps by the wall and not by itself', () => {
+  it('keeps its monotonic time when the wall clock jumps', () => {
     const time = new VirtualTime();
     const process = processOn(time);
     const [now, wall] = [process.now(), process.wallTime()];
@@ -46,8 +46,8 @@ describe('the clock of a member', () => {
   });
 });
 
-describe('a wall clock that is kept in time', () => {
-  it('shows the true time and what it is ahead, however fast the other clock runs and however long the machine sleeps', () => {
+describe('the synchronized wall clock of a simulated process', () => {
+  it('keeps a fixed offset from the simulation time, despite clock drift and suspends', () => {
     const time = new VirtualTime();
     const clock = { rate: 1100, start: 5_000_000, wallAheadMs: 60_000 };
     const process = new SimProcess(time, { ran: () => undefined }, clock);
@@ -62,8 +62,8 @@ describe('a wall clock that is kept in time', () => {
   });
 });
 
-describe('a process', () => {
-  it('that is paused holds what comes due, and makes up for it in order, its clock having gone on', () => {
+describe('SimProcess', () => {
+  it('defers callbacks while paused, and runs them in order on resume', () => {
     const time = new VirtualTime();
     const process = processOn(time);
     const ran: string[] = [];
@@ -77,7 +77,7 @@ describe('a process', () => {
     expect(ran).toEqual(['timer at 50', 'message']);
   });
 
-  it('whose machine sleeps finds only the wall clock gone on, and goes by true time afterwards', () => {
+  it('advances only its wall clock during a system suspend', () => {
     const time = new VirtualTime();
     const process = processOn(time);
     advance(time, 100);
@@ -92,7 +92,7 @@ describe('a process', () => {
     expect([process.now(), process.wallTime()]).toEqual([now + 10, wall + 3010]);
   });
 
-  it('that has ended runs nothing ever again, paused or not', () => {
+  it('runs no callback after end(), even when resumed', () => {
     const time = new VirtualTime();
     const process = processOn(time);
     const ran: string[] = [];

@@ -5,8 +5,8 @@ function drain(time: VirtualTime): void {
   for (let event = time.take(); event !== undefined; event = time.take()) event();
 }
 
-describe('virtual time', () => {
-  it('runs events in the order of their times, and those of one time in the order they were asked for', () => {
+describe('VirtualTime', () => {
+  it('runs events in time order, and simultaneous events in FIFO order', () => {
     const time = new VirtualTime();
     const ran: string[] = [];
     for (const [ms, name] of [
@@ -22,7 +22,7 @@ describe('virtual time', () => {
     expect(ran).toEqual(['a@1', 'b@1', 'c@3', 'd@5', 'e@5']);
   });
 
-  it('keeps the order of thousands, some of them cancelled', () => {
+  it('keeps the order of 5,000 events, and skips the canceled ones', () => {
     const time = new VirtualTime();
     const ran: number[] = [];
     for (let i = 0; i < 5000; i += 1) {
@@ -35,7 +35,7 @@ describe('virtual time', () => {
     expect(ran).toEqual(ran.toSorted((a, b) => a - b));
   });
 
-  it('runs what is due soon before time moves on, in order, also what that asks for', () => {
+  it('runs soon() callbacks, including nested ones, in order before time advances', () => {
     const time = new VirtualTime();
     const ran: string[] = [];
     time.after(1, () => ran.push('later'));
@@ -48,14 +48,14 @@ describe('virtual time', () => {
     expect(ran).toEqual(['one', 'two', 'three', 'later']);
   });
 
-  it('does not go back for what should have been earlier', () => {
+  it('runs an event scheduled in the past without moving time backward', () => {
     const time = new VirtualTime();
     time.after(10, () => time.at(0, () => expect(time.nowMs).toBe(10)));
     drain(time);
     expect(time.nowMs).toBe(10);
   });
 
-  it('has no event when none is left', () => {
+  it('returns undefined from take() when no event is pending', () => {
     expect(new VirtualTime().take()).toBeUndefined();
   });
 });

@@ -23,7 +23,7 @@ const requireInModules = `import { createRequire } from 'node:module'; const req
 describe.each([
   ['esm', '@quorate/client/renewer'],
   ['cjs', 'quorate/renewer'],
-] as const)('a bundle as %s, with %s', { timeout: 60_000 }, (format, renewer) => {
+] as const)('an application bundled as %s with %s', { timeout: 60_000 }, (format, renewer) => {
   let folder = '';
 
   beforeAll(async () => {
@@ -50,7 +50,7 @@ describe.each([
     return stdout;
   };
 
-  it('connects with the renewer beside it, and without says what to do', async () => {
+  it('starts the lease renewal thread from renewer.js, and explains the fix if that file is missing', async () => {
     expect(await message()).toMatch(/^UNAVAILABLE/);
     await rm(join(folder, 'renewer.js'));
     expect(await message()).toMatch(

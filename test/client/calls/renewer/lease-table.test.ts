@@ -2,8 +2,8 @@ import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
 import { LeaseTable } from '../../../../client/calls/renewer/lease-table.js';
 
-describe('the table of leases', () => {
-  it('keeps what was written, slot by slot', () => {
+describe('LeaseTable', () => {
+  it('shares the written slots with another instance on the same memory', () => {
     const table = new LeaseTable();
     table.write(0, { sent: { now: 12_345.6789, wall: 1_700_000_000_000.5 }, ttlMs: 2_000 });
     table.write(4_095, { sent: { now: 1, wall: 2 }, ttlMs: 3 });
@@ -15,7 +15,7 @@ describe('the table of leases', () => {
     expect(other.tickedAt).toBe(99.5);
   });
 
-  it('is never read half written, by another thread', async () => {
+  it('never returns a torn read while another thread writes', async () => {
     const table = new LeaseTable();
     // The thread repeatedly writes one number to all fields of a slot, as `write` does, until it is stopped.
     const source = `

@@ -6,7 +6,7 @@ import { systemClock } from '../../../../client/lib/clock.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { WorkerKeeper } from '../../../../client/calls/renewer/worker-keeper.js';
 
-describe('leases that a thread renews', () => {
+describe('lease renewal in a worker thread', () => {
   const keeper = new WorkerKeeper(
     { addresses: ['127.0.0.1:1'], tls: undefined, auth: undefined, proxy: undefined },
     {},
@@ -15,7 +15,7 @@ describe('leases that a thread renews', () => {
   );
   afterAll(() => keeper.close());
 
-  it('are told lost when their grant took longer than they live', async () => {
+  it('makes lease.grant reject with LEASE_LOST if the request took longer than the TTL', async () => {
     const end = performance.now() + 30;
     const call = async (): Promise<unknown> => {
       while (performance.now() < end);

@@ -115,8 +115,8 @@ const errorOf = (call: Promise<unknown>): Promise<QuorateError> =>
     },
   );
 
-describe('a session', () => {
-  it('sends everything of one tick in one frame', async () => {
+describe('SessionCaller', () => {
+  it('batches the requests of one event loop tick into one frame', async () => {
     const { caller, clock, cluster, stats } = await Setup.open();
     const chained = caller.call(get('k'), {}).then(() => undefined);
     const calls = [caller.call(put('k'), {}), Promise.resolve().then(() => caller.call(put('l'), {})), chained];
@@ -126,7 +126,7 @@ describe('a session', () => {
     expect(stats).toMatchObject({ sent: 3, frames: 1, retries: 0, seenRevision: 3 });
   });
 
-  it('answers puts and gets', async () => {
+  it('resolves puts and gets with their responses', async () => {
     const setup = await Setup.open();
     const done = setup.put('k', 'hello');
     await setup.clock.advance(10);
@@ -138,7 +138,7 @@ describe('a session', () => {
     expect(await none).toBeNull();
   });
 
-  it('knows what time it is at the member that spoke last, if any says so', async () => {
+  it('estimates the server time from the latest response that has a timestamp', async () => {
     const setup = await Setup.open();
     const { clock, cluster, memberTime } = setup;
     const timeAfterPut = async (): Promise<number | undefined> => {
@@ -157,7 +157,7 @@ describe('a session', () => {
     expect(await timeAfterPut()).toBe(4_000_008);
   });
 
-  it('tells members what is settled', async () => {
+  it('acknowledges the completed sequence numbers in each request frame', async () => {
     const setup = await Setup.open();
     for (const key of ['a', 'b', 'c']) {
       const done = setup.put(key);
@@ -167,7 +167,7 @@ describe('a session', () => {
     expect(setup.cluster.member('a:1').frames.map(({ settled }) => settled)).toEqual([0n, 1n, 2n]);
   });
 
-  it('goes to the leader, and follows it', async () => {
+  it('connects to the leader, and moves to the new leader after an election', async () => {
     const setup = new Setup();
     setup.cluster.leader = 'c:1';
     const opening = setup.caller.start(5_000);
@@ -187,7 +187,7 @@ describe('a session', () => {
     expect(setup.stats.reconnects).toBe(0);
   });
 
-  it('goes back to a leader that it could not reach for a while', async () => {
+  it('reconnects to the leader once it is reachable again', async () => {
     const setup = await Setup.open();
     const leader = setup.cluster.member('a:1');
     leader.stop();
@@ -201,7 +201,7 @@ describe('a session', () => {
     expect(setup.stats.reconnects).toBe(1);
   });
 
-  it('leaves nothing in doubt when it moves', async () => {
+  it('lets in-flight writes finish on the old stream when the leader changes', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 100 });
     const early = setup.put('early');
@@ -215,7 +215,7 @@ describe('a session', () => {
     expect(setup.arrivals('b:1')).toEqual(['put 2']);
   });
 
-  it('moves on after a while even when the old stream still owes', async () => {
+  it('resends a write to the new leader if the old stream has not responded within a second', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 60_000 });
     const stuck = setup.put('k');
@@ -226,7 +226,7 @@ describe('a session', () => {
     expect(setup.version('k')).toBe(1);
   });
 
-  it('keeps itself from expiring while nobody writes, and only then', async () => {
+  it('sends session keepalives only while there are no writes', async () => {
     const setup = await Setup.open();
     await setup.clock.advance(250_000);
     expect(setup.arrivals('a:1')).toEqual(['keepSession 1', 'keepSession 2']);
@@ -236,7 +236,7 @@ describe('a session', () => {
     expect(setup.arrivals('a:1')).toEqual(['keepSession 1', 'keepSession 2', 'put 3']);
   });
 
-  it('lets nothing pile up while no member is there', async () => {
+  it('queues at most one session keepalive while no member is reachable', async () => {
     const setup = await inOutage();
     setup.caller.count();
     expect(setup.stats).toMatchObject({ inFlight: 0, waiting: 1 });
@@ -246,19 +246,22 @@ describe('a session', () => {
   });
 });
 
-describe('exactly once', () => {
-  it.each(['beforeApply', 'afterApply'] as const)('when the stream is cut %s', async (cut) => {
-    const setup = await Setup.open();
-    setup.cluster.member('a:1').fault = () => ({ cut });
-    const calls = [setup.put('k'), setup.put('k')];
-    await setup.clock.advance(100);
-    expect(await Promise.all(calls)).toEqual([{ revision: 2 }, { revision: 3 }]);
-    expect(setup.version('k')).toBe(2);
-    expect(setup.arrivals('b:1')).toEqual(['put 1', 'put 2']);
-    expect(setup.stats).toMatchObject({ retries: 2, reconnects: 1 });
-  });
+describe('SessionCaller retries', () => {
+  it.each(['beforeApply', 'afterApply'] as const)(
+    'apply a write exactly once when the stream breaks (%s)',
+    async (cut) => {
+      const setup = await Setup.open();
+      setup.cluster.member('a:1').fault = () => ({ cut });
+      const calls = [setup.put('k'), setup.put('k')];
+      await setup.clock.advance(100);
+      expect(await Promise.all(calls)).toEqual([{ revision: 2 }, { revision: 3 }]);
+      expect(setup.version('k')).toBe(2);
+      expect(setup.arrivals('b:1')).toEqual(['put 1', 'put 2']);
+      expect(setup.stats).toMatchObject({ retries: 2, reconnects: 1 });
+    },
+  );
 
-  it('when members refuse for a while', async () => {
+  it('apply writes once and in order after transient NO_LEADER errors', async () => {
     const setup = await Setup.open();
     let refusals = 5;
     setup.cluster.member('a:1').fault = () => {
@@ -270,7 +273,7 @@ describe('exactly once', () => {
     expect(await Promise.all(calls)).toEqual([{ revision: 2 }, { revision: 3 }, { revision: 4 }]);
   });
 
-  it('with more writes than the session keeps replies', async () => {
+  it("apply each write once when there are more writes than the server's reply cache holds", async () => {
     const setup = new Setup();
     setup.cluster.windowReplies = 3;
     const opening = setup.caller.start(5_000);
@@ -282,7 +285,7 @@ describe('exactly once', () => {
     expect(setup.version('k')).toBe(20);
   });
 
-  it('over random faults: every error says the truth', async () => {
+  it('report outcomes that match the applied writes under random faults', async () => {
     const random = seededRandom(11);
     const setup = new Setup(['a:1', 'b:1', 'c:1'], random);
     const opening = setup.caller.start(5_000);
@@ -340,8 +343,8 @@ describe('exactly once', () => {
   });
 });
 
-describe('the outcome of a failure', () => {
-  it('is unknown for a write that was sent, which is voided behind the back of its caller', async () => {
+describe('SessionCaller error outcomes', () => {
+  it('reports `unknown` for a sent write that times out, and cancels the write in the background', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = ({ request }) => (request?.$case === 'put' ? { delayMs: 1_000 } : undefined);
     const error = errorOf(setup.put('k', 'v', { timeout: 100 }));
@@ -354,7 +357,7 @@ describe('the outcome of a failure', () => {
     expect(setup.stats).toMatchObject({ inFlight: 0, waiting: 0 });
   });
 
-  it('is settled in as much time as it takes: that of the caller is over', async () => {
+  it("does not apply the caller's expired timeout to the background cancellation of a write", async () => {
     const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
@@ -373,7 +376,7 @@ describe('the outcome of a failure', () => {
     expect(await put).toHaveProperty('revision');
   });
 
-  it('is notApplied for a write that never left', async () => {
+  it('reports `notApplied` for a write that was never sent', async () => {
     const setup = await Setup.open();
     for (const member of setup.cluster.members.values()) member.stop();
     await setup.clock.advance(10);
@@ -388,7 +391,7 @@ describe('the outcome of a failure', () => {
     });
   });
 
-  it('is notApplied for a write that was surely refused until its time was over', async () => {
+  it('reports `notApplied` for a write whose attempts were all rejected until the timeout', async () => {
     const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
@@ -400,7 +403,7 @@ describe('the outcome of a failure', () => {
     expect((await error).attempts).toBeGreaterThan(1);
   });
 
-  it('of what the store refuses is notApplied, and is told without a retry', async () => {
+  it('reports `notApplied` for LEASE_NOT_FOUND, without a retry', async () => {
     const setup = await Setup.open();
     const error = errorOf(setup.caller.call(put('k', 'v', true), {}));
     await setup.clock.advance(10);
@@ -412,7 +415,7 @@ describe('the outcome of a failure', () => {
     });
   });
 
-  it('of a refusal after a lost reply is settled by a void first', async () => {
+  it('reports a rejected retry as `notApplied` only after it has canceled the lost first attempt', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ cut: 'beforeApply' });
     setup.cluster.leader = 'b:1';
@@ -424,7 +427,7 @@ describe('the outcome of a failure', () => {
     expect(setup.arrivals('b:1')).toEqual(['put 1', 'void 1']);
   });
 
-  it('of a refusal after a write that came through is no failure at all', async () => {
+  it('succeeds if the retry is rejected but the first attempt was applied', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ cut: 'afterApply' });
     setup.cluster.member('b:1').fault = ({ request }) =>
@@ -434,7 +437,7 @@ describe('the outcome of a failure', () => {
     expect(await done).toEqual({ revision: 2 });
   });
 
-  it('is applied where only the reply is gone', async () => {
+  it('reports `applied` for REPLY_TOO_LARGE', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ refuse: failure('REPLY_TOO_LARGE', Outcome.APPLIED) });
     const error = errorOf(setup.put('k'));
@@ -442,7 +445,7 @@ describe('the outcome of a failure', () => {
     expect(await error).toMatchObject({ code: 'REPLY_TOO_LARGE', outcome: 'applied', retryable: false });
   });
 
-  it('of a read is notApplied', async () => {
+  it('reports `notApplied` for a read that times out', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 10_000 });
     const error = errorOf(setup.caller.call(get('k'), { timeout: 50 }));
@@ -452,8 +455,8 @@ describe('the outcome of a failure', () => {
   });
 });
 
-describe('a signal', () => {
-  it('gives a call up, and says why', async () => {
+describe('SessionCaller with an AbortSignal', () => {
+  it('rejects with CANCELED and the abort reason as cause', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 1_000 });
     const controller = new AbortController();
@@ -463,7 +466,7 @@ describe('a signal', () => {
     expect(await error).toMatchObject({ code: 'CANCELED', outcome: 'unknown', cause: 'enough' });
   });
 
-  it('that is aborted already keeps the call from being made', async () => {
+  it('sends nothing if the signal is already aborted', async () => {
     const setup = await Setup.open();
     const error = await errorOf(setup.put('k', 'v', { signal: AbortSignal.abort('no') }));
     expect(error).toMatchObject({ code: 'CANCELED', outcome: 'notApplied', cause: 'no' });
@@ -471,7 +474,7 @@ describe('a signal', () => {
     expect(setup.arrivals('a:1')).toEqual([]);
   });
 
-  it('is left alone when the call is over', async () => {
+  it('removes its abort listener when the call completes', async () => {
     const setup = await Setup.open();
     const { signal } = new AbortController();
     let listeners = 0;
@@ -488,7 +491,7 @@ describe('a signal', () => {
   });
 });
 
-describe('reads that any member may answer', () => {
+describe('SessionCaller read balancing', () => {
   const reads = (setup: Setup, address: string): number =>
     setup.arrivals(address).filter((arrival) => arrival === 'read 0').length;
 
@@ -498,7 +501,7 @@ describe('reads that any member may answer', () => {
     await Promise.all(calls);
   }
 
-  it('are spread over all of them', async () => {
+  it('spreads session-consistent reads over all members', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     await read(setup, 30);
@@ -507,7 +510,7 @@ describe('reads that any member may answer', () => {
   });
 
   it.each<Consistency>(['linearizable', { revision: revision(1_000) }])(
-    'are not those like %j',
+    'sends reads with consistency %j only to the leader',
     async (consistency) => {
       const setup = await Setup.open();
       await read(setup, 3, consistency);
@@ -516,7 +519,7 @@ describe('reads that any member may answer', () => {
     },
   );
 
-  it('are asked elsewhere when a member cannot answer, says nothing, or is gone', async () => {
+  it('retries a read on another member if one rejects it, hangs or is down', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     setup.cluster.member('b:1').fault = () => ({ refuse: failure('STOPPED', Outcome.NOT_APPLIED, true) });
@@ -530,7 +533,7 @@ describe('reads that any member may answer', () => {
     expect(setup.arrivals('a:1').length).toBeGreaterThanOrEqual(9 + 9);
   });
 
-  it('come back to a member after a while', async () => {
+  it('uses a disconnected member again after a backoff', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     setup.cluster.member('b:1').cut();
@@ -544,7 +547,7 @@ describe('reads that any member may answer', () => {
     expect(reads(setup, 'b:1')).toBeGreaterThan(before);
   });
 
-  it('are given up like any other', async () => {
+  it('cancels reads on followers when they time out', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     for (const member of setup.cluster.members.values()) member.fault = () => ({ delayMs: 10_000 });
@@ -556,7 +559,7 @@ describe('reads that any member may answer', () => {
     expect(setup.arrivals('b:1').at(-1)).toBe('cancel 0');
   });
 
-  it('end with the client', async () => {
+  it('rejects pending reads and closes the streams to all members on close()', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     for (const member of setup.cluster.members.values()) member.fault = () => ({ delayMs: 10_000 });
@@ -569,7 +572,7 @@ describe('reads that any member may answer', () => {
     for (const member of setup.cluster.members.values()) expect(member.streams.size).toBe(0);
   });
 
-  it('go on in a new session', async () => {
+  it('continues in one new session after the session expires', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     setup.cluster.sessions.clear();
@@ -581,8 +584,8 @@ describe('reads that any member may answer', () => {
   });
 });
 
-describe('members in trouble', () => {
-  it('that take nothing any more are left, though what was on its way is given up by then', async () => {
+describe('SessionCaller failover', () => {
+  it('leaves a member that stops reading, even if the blocked request has already timed out', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isBlocked = true;
     const read = errorOf(setup.caller.call(get('k'), { timeout: 500 }));
@@ -595,7 +598,7 @@ describe('members in trouble', () => {
     expect(setup.arrivals('b:1')).toEqual(['put 1']);
   });
 
-  it('that say nothing are left', async () => {
+  it('leaves a member that stops responding', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isSilent = true;
     const done = setup.put('k', 'v', { timeout: 10_000 });
@@ -608,7 +611,7 @@ describe('members in trouble', () => {
     });
   });
 
-  it('are not left while a large answer arrives slowly', async () => {
+  it('stays connected while a large response arrives slowly', async () => {
     const setup = await Setup.open();
     const slow = setup.cluster.member('a:1');
     slow.bytesPerMs = 2;
@@ -619,7 +622,7 @@ describe('members in trouble', () => {
     expect(setup.stats).toMatchObject({ sent: 1, retries: 0, reconnects: 0 });
   });
 
-  it('that say nothing are left, also when the answer that they owe may take as long as it likes', async () => {
+  it('leaves an unresponsive member even if only a long-polling lock request is pending', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isSilent = true;
     const waiting = errorOf(setup.caller.call(grantAwait('a', Buffer.from('n'), 1, 'granted'), { timeout: 4_900 }));
@@ -632,7 +635,7 @@ describe('members in trouble', () => {
     });
   });
 
-  it('that know no leader, as they are cut off from the others, are left for one that does', async () => {
+  it('leaves a partitioned member that has no leader', async () => {
     const setup = await Setup.open();
     const cutOff = setup.cluster.member('a:1');
     cutOff.knowsLeader = false;
@@ -648,7 +651,7 @@ describe('members in trouble', () => {
     expect(cutOff.streams.size).toBe(0);
   });
 
-  it('that know no leader for a moment are not left', async () => {
+  it('stays with a member that has no leader for less than 3 seconds', async () => {
     const setup = await Setup.open();
     const member = setup.cluster.member('a:1');
     member.knowsLeader = false;
@@ -660,7 +663,7 @@ describe('members in trouble', () => {
     expect(setup.events.filter(({ kind }) => kind === 'connected')).toHaveLength(1);
   });
 
-  it('that accept a stream and say nothing are left too', async () => {
+  it('leaves a member that accepts the stream but never completes the handshake', async () => {
     const setup = new Setup();
     setup.cluster.member('a:1').isSilent = true;
     const opening = setup.caller.start(5_000);
@@ -668,7 +671,7 @@ describe('members in trouble', () => {
     expect(await opening).toBe('session');
   });
 
-  it('get more time to say welcome when all of them are slow', async () => {
+  it('extends the handshake timeout when all members are slow', async () => {
     const setup = new Setup();
     for (const member of setup.cluster.members.values()) member.latencyMs = 2_000;
     const opening = setup.caller.start(30_000);
@@ -676,7 +679,7 @@ describe('members in trouble', () => {
     expect(await opening).toBe('session');
   });
 
-  it('are all tried at the start, until the time is over', async () => {
+  it('tries every member at startup, and rejects with UNAVAILABLE at the timeout', async () => {
     const setup = new Setup();
     setup.cluster.member('a:1').isUp = false;
     setup.cluster.member('b:1').isUp = false;
@@ -692,7 +695,7 @@ describe('members in trouble', () => {
     expect(await errorOf(none.put('k'))).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('that offer no sessions are known as such', async () => {
+  it('detects a server without the Session service, such as etcd', async () => {
     const setup = new Setup();
     setup.cluster.member('a:1').isPlain = true;
     const opening: Promise<Protocol> = setup.caller.start(5_000);
@@ -700,7 +703,7 @@ describe('members in trouble', () => {
     expect(await opening).toBe('plain');
   });
 
-  it('that tell nonsense are left', async () => {
+  it('reconnects after a malformed frame', async () => {
     const setup = await Setup.open();
     for (const stream of setup.cluster.member('a:1').streams) {
       stream.deliver({ $case: 'goodbye', value: {} });
@@ -715,8 +718,8 @@ describe('members in trouble', () => {
   });
 });
 
-describe('an expired session', () => {
-  it('leaves what was sent in doubt, and begins anew', async () => {
+describe('SessionCaller after its session expires', () => {
+  it('rejects in-flight writes with an unknown outcome, and opens a new session', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 50 });
     const sent = errorOf(setup.put('sent'));
@@ -733,7 +736,7 @@ describe('an expired session', () => {
     expect(await later).toEqual({ revision: 2 });
   });
 
-  it('is left on every stream when the leader, who is turned to, is the first to say so', async () => {
+  it('opens one new session if a new leader is the first to report the expiry', async () => {
     const setup = await Setup.open();
     setup.cluster.sessions.clear();
     // The client moves to the new leader with its expired session, and the current stream reports nothing.
@@ -746,7 +749,7 @@ describe('an expired session', () => {
     expect(setup.events.filter(({ kind }) => kind === 'sessionExpired')).toHaveLength(1);
   });
 
-  it('that a reply tells of is over once, also while the leader is turned to', async () => {
+  it('reports the expiry once if it occurs while connecting to a new leader', async () => {
     const setup = await Setup.open();
     setup.cluster.member('b:1').latencyMs = 30;
     setup.cluster.elect('b:1');
@@ -761,7 +764,7 @@ describe('an expired session', () => {
     expect(setup.events.filter(({ kind }) => kind === 'sessionExpired')).toHaveLength(1);
   });
 
-  it('is replaced at the sole endpoint that reported it, without trying the advertised members', async () => {
+  it('opens the new session at its only endpoint, without trying the advertised addresses', async () => {
     const setup = await Setup.open(['a:1']);
     setup.rotation.learn(['stale:1']);
     setup.cluster.member('a:1').cut();
@@ -772,7 +775,7 @@ describe('an expired session', () => {
     expect(setup.events.findLast(({ kind }) => kind === 'connected')).toMatchObject({ member: 'a:1' });
   });
 
-  it('costs nothing when nothing was under way', async () => {
+  it('fails no call if none was in flight', async () => {
     const setup = await Setup.open();
     const first = setup.put('k');
     await setup.clock.advance(10);
@@ -786,8 +789,8 @@ describe('an expired session', () => {
   });
 });
 
-describe('closing', () => {
-  it('lets calls finish, takes no more, and ends the stream', async () => {
+describe('SessionCaller.close', () => {
+  it('waits for pending calls, rejects new calls and ends the stream', async () => {
     const setup = await Setup.open();
     const done = setup.put('k');
     const closed = setup.caller.close(1_000);
@@ -798,7 +801,7 @@ describe('closing', () => {
     expect(setup.cluster.member('a:1').streams.size).toBe(0);
   });
 
-  it('does not wait for ever, and says what is in doubt', async () => {
+  it('rejects pending writes with an unknown outcome at its timeout', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 60_000 });
     const error = errorOf(setup.put('k'));
@@ -808,7 +811,7 @@ describe('closing', () => {
     expect(await error).toMatchObject({ code: 'CLOSED', outcome: 'unknown' });
   });
 
-  it('does not wait for what only keeps the session', async () => {
+  it('does not wait for a pending session keepalive', async () => {
     const setup = await inOutage();
     await setup.caller.close(1_000);
   });

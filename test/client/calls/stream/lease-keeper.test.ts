@@ -69,8 +69,8 @@ class Setup {
   }
 }
 
-describe('the lease keeper', () => {
-  it('renews at a third of the ttl, counted from the sending of the last renewal that was answered', async () => {
+describe('LeaseKeeper', () => {
+  it('renews a third of the TTL after the last acknowledged keepalive was sent', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     await setup.clock.advance(2_999);
@@ -85,7 +85,7 @@ describe('the lease keeper', () => {
     expect(setup.events).toEqual(['4000 1 renewed, 4910 left']);
   });
 
-  it('keeps all leases over one stream', async () => {
+  it('renews all leases over one stream', async () => {
     const setup = new Setup();
     for (const id of [1n, 2n, 3n]) setup.keep(id);
     await setup.clock.advance(3_000);
@@ -93,7 +93,7 @@ describe('the lease keeper', () => {
     expect(setup.asked()).toEqual([1n, 2n, 3n]);
   });
 
-  it('turns to another member when one does not answer in time, and sends again what is due', async () => {
+  it('resends a keepalive to another member after a response timeout', async () => {
     const setup = new Setup();
     setup.keep();
     await setup.clock.advance(3_000);
@@ -107,7 +107,7 @@ describe('the lease keeper', () => {
     expect(setup.events).toEqual(['4500 1 renewed, 4410 left']);
   });
 
-  it('goes on elsewhere when the stream breaks', async () => {
+  it('fails over to another member when the stream breaks', async () => {
     const setup = new Setup();
     setup.keep();
     await setup.clock.advance(3_000);
@@ -117,7 +117,7 @@ describe('the lease keeper', () => {
     expect(setup.asked()).toEqual([1n]);
   });
 
-  it('loses what another cluster renews: one that was restored from a backup knows old leases, and not what hangs on them', async () => {
+  it('reports a lease as lost if its keepalive response has another cluster ID, as after a restore', async () => {
     const setup = new Setup();
     setup.keep(1n);
     await setup.clock.advance(3_000);
@@ -136,7 +136,7 @@ describe('the lease keeper', () => {
     ]);
   });
 
-  it('gives up the one lease that a member refuses to renew, and goes on with the others', async () => {
+  it('loses only the lease whose renewal is denied, and keeps renewing the others', async () => {
     const setup = new Setup();
     for (const id of [1n, 2n, 3n]) setup.keep(id);
     await setup.clock.advance(3_000);
@@ -147,7 +147,7 @@ describe('the lease keeper', () => {
     expect(setup.events).toEqual(['3000 1 renewed, 5910 left', '3000 2 lost']);
   });
 
-  it('asks for new tokens less and less often when none is good', async () => {
+  it('backs off token refreshes while every token is rejected', async () => {
     const setup = new Setup();
     setup.keep(1n, 60_000);
     const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
@@ -156,7 +156,7 @@ describe('the lease keeper', () => {
     expect([setup.refreshes > 5, setup.refreshes < 25]).toEqual([true, true]);
   });
 
-  it('says that a lease is at risk when two thirds have passed, and lost before the server can end it', async () => {
+  it('reports an unrenewed lease at risk after 2/3 of its TTL, and lost before it can expire', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     setup.members.onStream = (stream) => queueMicrotask(() => stream.end());
@@ -168,7 +168,7 @@ describe('the lease keeper', () => {
     expect(setup.keeper.leases).toEqual([]);
   });
 
-  it('says so to whoever looks first, when no timer could run', async () => {
+  it('detects an expired lease when its state is read, even if the event loop was blocked', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     setup.clock.blockedMs = 8_910;
@@ -176,7 +176,7 @@ describe('the lease keeper', () => {
     expect(setup.events).toEqual(['8910 1 lost']);
   });
 
-  it('believes the server that there is no such lease', async () => {
+  it('reports a lease as lost when the server responds with TTL 0', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     await setup.clock.advance(3_000);
@@ -187,7 +187,7 @@ describe('the lease keeper', () => {
     expect(setup.members.last.isOver).toBe(true);
   });
 
-  it('counts a late answer from when the renewal was sent, and an answer to nothing not at all', async () => {
+  it('counts the TTL from when the keepalive was sent, and ignores an unsolicited response', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     setup.keep(2n);
@@ -200,7 +200,7 @@ describe('the lease keeper', () => {
     expect(setup.events.length).toBe(2);
   });
 
-  it('takes answers for the oldest renewal that waits', async () => {
+  it('matches a response to the oldest pending keepalive', async () => {
     const setup = new Setup();
     const lease = setup.keep(1n, 60_000);
     await setup.clock.advance(20_000);
@@ -211,7 +211,7 @@ describe('the lease keeper', () => {
     expect(lease.remainingMs).toBe(59_400 - 1_000);
   });
 
-  it('asks at once when the machine seems to have slept', async () => {
+  it('sends one keepalive at once to verify a lease after a system suspend', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     await setup.clock.advance(3_000);
@@ -227,7 +227,7 @@ describe('the lease keeper', () => {
     expect(lease.state).toBe('held');
   });
 
-  it('stops for what is released, and for all when it is closed', async () => {
+  it('stops renewing a released lease, and all leases on close()', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     setup.keep(2n);
@@ -240,7 +240,7 @@ describe('the lease keeper', () => {
     expect(setup.members.streams.length).toBe(1);
   });
 
-  it('survives answers that make no sense', async () => {
+  it('fails over to another member after a malformed response', async () => {
     const setup = new Setup();
     setup.keep();
     await setup.clock.advance(3_000);
@@ -250,7 +250,7 @@ describe('the lease keeper', () => {
     expect(setup.asked()).toEqual([1n]);
   });
 
-  it('that ended while the machine slept is told lost within a second, however long its ttl is', async () => {
+  it('reports a lease that expired during a system suspend within a second, whatever its TTL', async () => {
     const setup = new Setup();
     setup.members.onStream = () => undefined;
     setup.keep(1n, 600_000);
@@ -345,14 +345,14 @@ describe('a lease with releaseOnDisconnect', () => {
     expect(setup.events).toEqual([expect.stringContaining(setup.loginError.message)]);
   });
 
-  it('counts a suspend of the machine as grace', async () => {
+  it('counts a system suspend toward the grace period', async () => {
     const { setup, lease } = await renewed('1.1');
     setup.members.last.end();
     setup.clock.sleptMs = 500;
     expect(lease.state).toBe('atRisk');
   });
 
-  it('has no grace period if the cluster cannot bind it', async () => {
+  it('has no grace period if the server does not support the option', async () => {
     const { setup, lease } = await renewed(undefined);
     setup.members.last.end();
     await setup.clock.advance(1_000);

@@ -41,8 +41,8 @@ class Setup {
   }
 }
 
-describe('an observer', () => {
-  it('is told the newest state alone, and none that is older than what it was told', async () => {
+describe('ObserveStream', () => {
+  it('yields only the latest state, and never an older one', async () => {
     const setup = new Setup();
     setup.deliver(3, 1);
     setup.deliver(5, 2);
@@ -53,7 +53,7 @@ describe('an observer', () => {
     expect(await setup.next()).toBe('6: ');
   });
 
-  it('goes on elsewhere, and says what it has seen', async () => {
+  it('reconnects to another member with the last version that it has seen', async () => {
     const setup = new Setup();
     setup.deliver(7, 1);
     setup.members.last.end();
@@ -65,7 +65,7 @@ describe('an observer', () => {
     expect(setup.members.streams).toHaveLength(3);
   });
 
-  it('asks for another token when its own is no good', async () => {
+  it('refreshes a rejected auth token, and fails if the login is rejected', async () => {
     const setup = new Setup();
     const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
     setup.members.last.end(end);
@@ -81,7 +81,7 @@ describe('an observer', () => {
     await expect(setup.next()).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
   });
 
-  it('ends with what no member can mend, and when it is ended', async () => {
+  it('rejects on a non-retryable status, and finishes on end()', async () => {
     const setup = new Setup();
     setup.members.last.end({ name: 'UNIMPLEMENTED', text: 'x', wasSent: true });
     await expect(setup.next()).rejects.toMatchObject({ code: 'UNIMPLEMENTED' });

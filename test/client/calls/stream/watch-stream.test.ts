@@ -110,8 +110,8 @@ async function watchOfFormerCluster() {
   return { setup, newest };
 }
 
-describe('a watch stream', () => {
-  it('from now on, tells when it began and what happens', async () => {
+describe('the watch stream', () => {
+  it('delivers the creation revision and then events, and closes after its last watch', async () => {
     const setup = new Setup();
     expect(setup.asked).toBe('+0');
     expect(setup.members.last.metadata).toEqual({ hasleader: 'true' });
@@ -127,7 +127,7 @@ describe('a watch stream', () => {
     expect(setup.clock.pendingTimers).toBe(0);
   });
 
-  it('goes on where it stood, elsewhere, and tells nothing twice', async () => {
+  it('resumes on another member at the next revision, without duplicate events', async () => {
     const setup = new Setup();
     setup.created(7);
     setup.events(8);
@@ -141,7 +141,7 @@ describe('a watch stream', () => {
     expect(setup.reconnects).toEqual(['a:1 UNAVAILABLE: Connection dropped']);
   });
 
-  it('that broke before anything happened goes on from where it began', async () => {
+  it('resumes after the creation revision if it breaks before the first event', async () => {
     const setup = new Setup();
     setup.created(7);
     setup.members.last.end();
@@ -152,7 +152,7 @@ describe('a watch stream', () => {
     expect([await setup.next(), await setup.next()]).toEqual(['began 7', 'k8 k15']);
   });
 
-  it('that broke before it began begins anew', async () => {
+  it('creates the watch again if it breaks before the creation is confirmed', async () => {
     const setup = new Setup();
     setup.members.last.end();
     await setup.clock.advance(10);
@@ -161,7 +161,7 @@ describe('a watch stream', () => {
     expect(await setup.next()).toBe('began 9');
   });
 
-  it('moves on with the store when nothing happens to its range', async () => {
+  it('advances its resume revision on a progress notification', async () => {
     const setup = new Setup(5);
     expect(setup.asked).toBe('+5');
     setup.created(7);
@@ -171,7 +171,7 @@ describe('a watch stream', () => {
     expect(setup.asked).toBe('+1001');
   });
 
-  it('takes nothing from before it was asked for, from a member that is behind', async () => {
+  it('drops events before the start revision that a lagging member sends', async () => {
     const setup = new Setup(10);
     setup.created(3);
     setup.events(4);
@@ -179,7 +179,7 @@ describe('a watch stream', () => {
     expect([await setup.next(), await setup.next()]).toEqual(['began 3', 'k10']);
   });
 
-  it('tells of a compaction, and goes on where history begins', async () => {
+  it('reports a compaction and resumes at the compact revision', async () => {
     const setup = new Setup(5);
     setup.deliver({ header: { revision: 50n }, created: true, canceled: true, compactRevision: 30n });
     expect(await setup.next()).toBe('compacted 30');
@@ -199,14 +199,14 @@ describe('a watch stream', () => {
     ],
     ['an odd status', () => ({ name: 'DATA_LOSS', text: 'boom', wasSent: true }) as const],
     ['an end without reason', () => ({ name: 'OK', text: '', wasSent: true }) as const],
-  ])('is opened elsewhere after %s', async (_name, status) => {
+  ])('reconnects after %s', async (_name, status) => {
     const setup = new Setup();
     setup.members.last.end(status());
     await setup.clock.advance(10);
     expect(setup.members.streams.length).toBe(2);
   });
 
-  it('leaves a member that does not answer, or answers nonsense', async () => {
+  it('fails over if a member does not respond or sends a malformed message', async () => {
     const setup = new Setup();
     await setup.clock.advance(3_000);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
@@ -216,7 +216,7 @@ describe('a watch stream', () => {
     expect(setup.members.streams.length).toBe(3);
   });
 
-  it('waits for an answer behind a large message on a slow line, but not for ever', async () => {
+  it('extends its response timeout while bytes keep arriving, up to a limit', async () => {
     const setup = new Setup();
     setup.created(7);
     setup.open();
@@ -238,7 +238,7 @@ describe('a watch stream', () => {
     expect(setup.reconnects).toEqual(['a:1 the member stopped responding', 'b:1 the member stopped responding']);
   });
 
-  it('ends with what no member can mend', async () => {
+  it('rejects on a non-retryable error', async () => {
     const refused = new Setup();
     const cancelReason = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
     refused.deliver({ created: true, canceled: true, cancelReason });
@@ -248,7 +248,7 @@ describe('a watch stream', () => {
     await expect(unknown.next()).rejects.toMatchObject({ code: 'UNIMPLEMENTED' });
   });
 
-  it('asks for another token when its own is no good', async () => {
+  it('refreshes a rejected auth token, and fails if the login is rejected', async () => {
     const setup = new Setup();
     const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
     setup.members.last.end(end);
@@ -259,7 +259,7 @@ describe('a watch stream', () => {
     await expect(setup.next()).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
   });
 
-  it('asks for new tokens less and less often when none is good', async () => {
+  it('backs off token refreshes while every token is rejected', async () => {
     const setup = new Setup();
     const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
     setup.members.onStream = (stream) => void setup.clock.setTimer(() => stream.end(end), 1);
@@ -269,7 +269,7 @@ describe('a watch stream', () => {
     expect([setup.members.streams.length > 5, setup.members.streams.length < 25]).toEqual([true, true]);
   });
 
-  it('goes on with another token when a member refuses a watch because of the old one', async () => {
+  it('reconnects and resumes all watches if a new watch is rejected for an invalid token', async () => {
     const setup = new Setup();
     setup.created(7);
     setup.open();
@@ -280,7 +280,7 @@ describe('a watch stream', () => {
     expect(setup.asked).toBe('+8 +0');
   });
 
-  it('carries all watches of a client, and brings each its own events', async () => {
+  it('multiplexes all watches of a client, and routes events by watch ID', async () => {
     const setup = new Setup();
     const other = setup.open(5);
     setup.created(7, 0);
@@ -295,7 +295,7 @@ describe('a watch stream', () => {
     expect(setup.asked).toBe('+9 +9');
   });
 
-  it('holds up no other watch when a reader is slow, and brings that one the rest later', async () => {
+  it('suspends and later resumes the watch of a slow consumer, without blocking other watches', async () => {
     const setup = new Setup();
     const other = setup.open();
     setup.created(1, 0);
@@ -314,7 +314,7 @@ describe('a watch stream', () => {
     expect(await setup.next()).toBe('k65 k66');
   });
 
-  it('leaves nothing of watches that end in the tick in which they began, and opens one stream for all', async () => {
+  it('leaks no stream or timer after 10,000 watches that are canceled at once', async () => {
     const setup = new Setup();
     setup.created(1);
     for (let count = 1; count <= 10_000; count += 1) {
@@ -329,7 +329,7 @@ describe('a watch stream', () => {
     expect(setup.clock.pendingTimers).toBe(0);
   });
 
-  it('asks again for a watch that the member refuses for now, and disturbs no other', async () => {
+  it('retries a watch rejected with "too many requests", without affecting other watches', async () => {
     const setup = new Setup();
     const other = setup.open();
     setup.deliver({ created: true, canceled: true, cancelReason: 'etcdserver: too many requests' });
@@ -340,7 +340,7 @@ describe('a watch stream', () => {
     expect(setup.members.streams.length).toBe(1);
   });
 
-  it('begins anew when the history is another one, and believes no single member that is behind', async () => {
+  it('resyncs when the cluster revision has gone back, but not when one member lags', async () => {
     const setup = new Setup();
     let newest = revision(20);
     let questions = 0;
@@ -368,7 +368,7 @@ describe('a watch stream', () => {
     expect(await setup.next()).toBe('k4');
   });
 
-  it('that has gone over to a restored cluster already does not begin anew there once more', async () => {
+  it('does not resync again if it has already resynced on a restored cluster', async () => {
     const { setup, newest } = await watchOfFormerCluster();
     setup.created(100, 0, 2);
     setup.deliver({ watchId: 0n, canceled: true, compactRevision: 100n });
@@ -384,7 +384,7 @@ describe('a watch stream', () => {
     expect(news).toEqual(['began 7', 'compacted 100', 'k101 k102', 'k103']);
   });
 
-  it('tells nothing twice where another cluster went on with the revisions of the one before', async () => {
+  it('delivers no duplicates when a new cluster continues the revisions of the old one', async () => {
     const { setup, newest } = await watchOfFormerCluster();
     setup.created(9, 0, 2);
     setup.events(8, 9);
@@ -394,7 +394,7 @@ describe('a watch stream', () => {
     expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k8 k9', 'compacted 10']);
   });
 
-  it('wakes its readers when it is closed', async () => {
+  it('resolves pending reads and stops reconnecting when it is closed', async () => {
     const setup = new Setup();
     const next = setup.next();
     setup.openStreams.close();
@@ -415,7 +415,7 @@ it('a watch does not resync when only its member lags behind its start revision'
   expect([kinds, setup.warnings, setup.asked]).toEqual([['began', 'events'], [], '+21']);
 });
 
-describe('a response in fragments', () => {
+describe('a fragmented watch response', () => {
   /** Returns a watch that has received the first fragment of revision 8. */
   async function afterFragment(): Promise<Setup> {
     const setup = new Setup();

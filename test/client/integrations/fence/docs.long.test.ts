@@ -16,55 +16,58 @@ const root = resolve(import.meta.dirname, '../../../..');
 const blocks = await runnableBlocks('databases');
 const baseNameOf = (name: string): string => name.replaceAll(/\W/g, '-');
 
-describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb', 'redis'))('the examples', () => {
-  const cluster = useMembers('quorate', 1);
-  const postgres = useDatabase('postgres');
-  const mariadb = useDatabase('mariadb');
-  const redis = useDatabase('redis');
-  let folder = '';
+describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb', 'redis'))(
+  'the fencing examples in the docs',
+  () => {
+    const cluster = useMembers('quorate', 1);
+    const postgres = useDatabase('postgres');
+    const mariadb = useDatabase('mariadb');
+    const redis = useDatabase('redis');
+    let folder = '';
 
-  beforeAll(async () => {
-    const connection = await createConnection({ host: '127.0.0.1', port: mariadb(), user: 'root' });
-    await connection.query('CREATE DATABASE shop');
-    await connection.end();
-    folder = await mkdtemp(join(tmpdir(), 'quorate-examples-'));
-    await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
-    await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
-    for (const { name, code } of blocks) {
-      const text = code
-        // Import the client that this repository builds.
-        .replaceAll(/'quorate(\/fence)?'/g, "'@quorate/client$1'")
-        .replaceAll('127.0.0.1:2379', cluster().endpoints[0] ?? '')
-        .replaceAll('127.0.0.1:5432', `127.0.0.1:${postgres()}`)
-        .replaceAll('127.0.0.1:3306', `127.0.0.1:${mariadb()}`)
-        .replaceAll('127.0.0.1:6379', `127.0.0.1:${redis()}`);
-      await writeFile(join(folder, `${baseNameOf(name)}.mts`), text);
-      const compiled = await transform(text, { loader: 'ts', target: 'node20' });
-      await writeFile(join(folder, `${baseNameOf(name)}.mjs`), compiled.code);
-    }
-  });
-  afterAll(() => rm(folder, { recursive: true, force: true }));
+    beforeAll(async () => {
+      const connection = await createConnection({ host: '127.0.0.1', port: mariadb(), user: 'root' });
+      await connection.query('CREATE DATABASE shop');
+      await connection.end();
+      folder = await mkdtemp(join(tmpdir(), 'quorate-examples-'));
+      await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
+      await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
+      for (const { name, code } of blocks) {
+        const text = code
+          // Import the client that this repository builds.
+          .replaceAll(/'quorate(\/fence)?'/g, "'@quorate/client$1'")
+          .replaceAll('127.0.0.1:2379', cluster().endpoints[0] ?? '')
+          .replaceAll('127.0.0.1:5432', `127.0.0.1:${postgres()}`)
+          .replaceAll('127.0.0.1:3306', `127.0.0.1:${mariadb()}`)
+          .replaceAll('127.0.0.1:6379', `127.0.0.1:${redis()}`);
+        await writeFile(join(folder, `${baseNameOf(name)}.mts`), text);
+        const compiled = await transform(text, { loader: 'ts', target: 'node20' });
+        await writeFile(join(folder, `${baseNameOf(name)}.mjs`), compiled.code);
+      }
+    });
+    afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it('cover PostgreSQL, MySQL, Redis and HTTP', () => {
-    expect(blocks.length).toBeGreaterThanOrEqual(4);
-  });
+    it('cover PostgreSQL, MySQL, Redis and HTTP', () => {
+      expect(blocks.length).toBeGreaterThanOrEqual(4);
+    });
 
-  it('compile', async () => {
-    const compilerOptions = {
-      ...{ module: 'nodenext', target: 'es2023', lib: ['es2023'], types: ['node'], noEmit: true },
-      ...{ strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true, skipLibCheck: true },
-    };
-    await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }));
-    const tsc = join(root, 'node_modules/.bin/tsc');
-    const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: folder }).catch(
-      (error: { stdout: string }) => error,
-    );
-    expect(stdout).toBe('');
-  });
+    it('compile', async () => {
+      const compilerOptions = {
+        ...{ module: 'nodenext', target: 'es2023', lib: ['es2023'], types: ['node'], noEmit: true },
+        ...{ strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true, skipLibCheck: true },
+      };
+      await writeFile(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.mts'] }));
+      const tsc = join(root, 'node_modules/.bin/tsc');
+      const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: folder }).catch(
+        (error: { stdout: string }) => error,
+      );
+      expect(stdout).toBe('');
+    });
 
-  it.each(blocks)('$name', async ({ name }) => {
-    const args = [`${baseNameOf(name)}.mjs`];
-    const { stderr } = await run(process.execPath, args, { cwd: folder, timeout: 120_000 });
-    expect(stderr).toBe('');
-  });
-});
+    it.each(blocks)('$name runs without errors', async ({ name }) => {
+      const args = [`${baseNameOf(name)}.mjs`];
+      const { stderr } = await run(process.execPath, args, { cwd: folder, timeout: 120_000 });
+      expect(stderr).toBe('');
+    });
+  },
+);

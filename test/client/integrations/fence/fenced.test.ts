@@ -90,15 +90,15 @@ const body = (trace: Trace) => async (): Promise<string> => {
   return 'result';
 };
 
-describe('a fenced transaction', () => {
-  it('asserts before it takes a connection, claims before the body, and asserts before COMMIT (PostgreSQL)', async () => {
+describe('fenced()', () => {
+  it('checks the lock before connecting and before COMMIT, and writes the token first (PostgreSQL)', async () => {
     const trace = new Trace();
     expect(await fenced(new PgFake(trace), trace.claim(), body(trace))).toBe('result');
     const before = ['assertHeld', 'connect', 'assertHeld', 'BEGIN', 'SAVEPOINT', 'INSERT'];
     expect(trace.events).toEqual([...before, 'body', 'assertHeld', 'RELEASE', 'COMMIT', 'release']);
   });
 
-  it('does the same, and makes sure that the transaction is still there (MySQL)', async () => {
+  it('checks the lock and verifies with a savepoint that the transaction is still open (MySQL)', async () => {
     const trace = new Trace();
     expect(await fenced(new MysqlFake(trace), trace.claim(), body(trace))).toBe('result');
     const before = ['assertHeld', 'connect', 'assertHeld', 'SET', 'START', 'INSERT', 'UPDATE', 'SAVEPOINT'];
@@ -110,13 +110,13 @@ describe('a fenced transaction', () => {
     { fails: 'INSERT', rest: ['ROLLBACK', 'release'] },
     { fails: 'body', rest: ['ROLLBACK', 'release'] },
     { fails: 'connect', rest: [] },
-  ])('throws what $fails threw, and never commits', async ({ fails, rest }) => {
+  ])('rethrows an error from $fails, and never commits', async ({ fails, rest }) => {
     const trace = new Trace(fails);
     await expect(fenced(new PgFake(trace), trace.claim(), body(trace))).rejects.toThrow(`${fails} failed`);
     expect(trace.events.slice(trace.events.indexOf(fails) + 1)).toEqual(rest);
   });
 
-  it('claims anew after a conflict, for as long as the grant is held', async () => {
+  it('retries the token write after a serialization failure, a limited number of times', async () => {
     const trace = new Trace();
     const pool = new PgFake(trace);
     const conflict = Object.assign(new Error('could not serialize access'), { code: '40001' });
@@ -135,13 +135,13 @@ describe('a fenced transaction', () => {
     expect(trace.events.slice(-2)).toEqual(['ROLLBACK', 'release']);
   });
 
-  it('sends nothing when the grant is lost', async () => {
+  it('sends nothing if the lock is already lost', async () => {
     const trace = new Trace('assertHeld', new QuorateError('GRANT_LOST'));
     await expect(fenced(new PgFake(trace), trace.claim(), body(trace))).rejects.toThrow('GRANT_LOST');
     expect(trace.events).toEqual(['assertHeld']);
   });
 
-  it('gives a connection back as it was when the grant is lost before the transaction (MySQL)', async () => {
+  it('releases the connection unchanged if the lock is lost before the transaction (MySQL)', async () => {
     const trace = new Trace();
     let asked = 0;
     const assertHeld = (): void => {
@@ -153,7 +153,7 @@ describe('a fenced transaction', () => {
     expect(trace.events).toEqual(['connect', 'ROLLBACK', 'release']);
   });
 
-  it('refuses a prepared statement that comes after its body (MySQL)', async () => {
+  it('rejects a prepared statement that is executed after the callback has returned (MySQL)', async () => {
     const trace = new Trace();
     const connection = Object.assign(new MysqlFake(trace), {
       prepare: async () => ({ execute: async () => trace.note('execute'), close: () => trace.note('close') }),
@@ -172,7 +172,7 @@ describe('a fenced transaction', () => {
     { given: 'a client of pg', pool: new Client({ host: '127.0.0.1', port: 1 }) },
     { given: 'a pool of mysql2 with callbacks', pool: createPool({ host: '127.0.0.1', port: 1 }) },
     { given: 'a connection of mysql2/promise', pool: { connect: nothing, beginTransaction: nothing } },
-  ])('asks $given for nothing, which is no pool that it can use', async ({ pool }) => {
+  ])('rejects $given, which is not a supported pool', async ({ pool }) => {
     const trace = new Trace();
     const refusal = { code: 'INVALID_ARGUMENT', detail: 'a fence needs a pool of pg or of mysql2/promise' };
     await expect(fenced(pool as never, trace.claim(), body(trace))).rejects.toMatchObject(refusal);
@@ -200,7 +200,7 @@ describe('a fenced transaction', () => {
       error: failure({ code: 'ER_LOCK_DEADLOCK', sqlState: '40001' }),
       code: 'ROLLED_BACK',
     },
-  ])('tells of $name at COMMIT as $code, and closes the connection', async ({ error, code }) => {
+  ])('reports $name at COMMIT as $code, and closes the connection', async ({ error, code }) => {
     const trace = new Trace('COMMIT', error);
     const outcome = code === 'ROLLED_BACK' ? 'notApplied' : 'unknown';
     const late = fenced(new PgFake(trace), trace.claim(), body(trace));
@@ -216,7 +216,7 @@ describe('a fenced transaction', () => {
     { what: 'token 0', name: 'n', token: 0 },
     { what: 'half a token', name: 'n', token: 1.5 },
     { what: 'a token that is no longer exact', name: 'n', token: 2 ** 53 },
-  ])('refuses $what and sends nothing', async ({ name, token }) => {
+  ])('rejects $what and sends nothing', async ({ name, token }) => {
     const trace = new Trace();
     const refused = fenced(new PgFake(trace), trace.claim(token, name), body(trace));
     await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
@@ -226,7 +226,7 @@ describe('a fenced transaction', () => {
     expect(trace.events).toEqual([]);
   });
 
-  it('takes a name of 255 bytes', async () => {
+  it('accepts a name of 255 bytes', async () => {
     const trace = new Trace();
     expect(await fenced(new PgFake(trace), trace.claim(1, 'a'.repeat(255)), body(trace))).toBe('result');
   });
@@ -247,8 +247,8 @@ class RedisFake {
   }
 }
 
-describe('fenced commands of Redis', () => {
-  it('assert, then go as one script, with every key where a cluster looks for it', async () => {
+describe('fencedRedis()', () => {
+  it('checks the lock, then sends one EVAL that declares every key', async () => {
     const trace = new Trace();
     const commands = [['SET', 'k', 'v'] as const, ['DEL', 'l'] as const];
     expect(await fencedRedis(new RedisFake(trace, [1, 'OK', 1]), trace.claim(), commands)).toEqual(['OK', 1]);
@@ -258,17 +258,17 @@ describe('fenced commands of Redis', () => {
   it.each([
     { replies: [0], code: 'FENCED' },
     { replies: ['0'], code: 'FENCED' },
-  ])('are refused by $replies', async ({ replies, code }) => {
+  ])('rejects with FENCED if the script returns $replies', async ({ replies, code }) => {
     const trace = new Trace();
     await expect(fencedRedis(new RedisFake(trace, replies), trace.claim(), [])).rejects.toMatchObject({ code });
   });
 
-  it('read numbers that come as text', async () => {
+  it('accepts a script status that the driver returns as a string', async () => {
     const trace = new Trace();
     expect(await fencedRedis(new RedisFake(trace, ['1', '7']), trace.claim(), [['INCR', 'k']])).toEqual(['7']);
   });
 
-  it('go by the name in lower case to ioredis, which before 5.9 finds keys by that alone', async () => {
+  it('sends `eval` in lower case, which ioredis before 5.9 needs to find the keys', async () => {
     const told: string[] = [];
     const call = async (command: string): Promise<unknown> => {
       told.push(command);
@@ -278,7 +278,7 @@ describe('fenced commands of Redis', () => {
     expect(told).toEqual(['eval']);
   });
 
-  it('go to the node of the mark in a cluster, and to the master that sentinels know', async () => {
+  it('routes by the fence key on Redis Cluster, and to the master with Sentinel', async () => {
     const told: unknown[] = [];
     const reply = async (...parameters: readonly unknown[]): Promise<unknown> => {
       told.push(parameters.slice(0, -2));
@@ -298,14 +298,14 @@ describe('fenced commands of Redis', () => {
   it.each([
     { what: 'a command of 7,998 arguments', lengths: [7_998], detail: /at most 7997 .* this SADD has 7998/ },
     { what: 'more than 100,000 words', lengths: Array<number>(13).fill(7_997), detail: /at most 100000 .* these have/ },
-  ])('are refused for $what, and nothing is sent', async ({ lengths, detail }) => {
+  ])('rejects $what and sends nothing', async ({ lengths, detail }) => {
     const redis = { call: (): never => expect.unreachable() };
     const commands = lengths.map((length): RedisCommand => ['SADD', 'k', ...Array<string>(length).fill('m')]);
     const refused = fencedRedis(redis, new Trace().claim(), commands);
     await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringMatching(detail) });
   });
 
-  it('take numbers from JavaScript, and refuse what is no word before anything is sent', async () => {
+  it('accepts a number as an argument, and rejects undefined, null and objects before sending', async () => {
     const trace = new Trace();
     const set = (value: unknown): readonly RedisCommand[] => [['SET', 'k', value as string]];
     await fencedRedis(new RedisFake(trace, [1, 'OK']), trace.claim(), set(7));
@@ -317,7 +317,7 @@ describe('fenced commands of Redis', () => {
     expect(trace.events).toHaveLength(2);
   });
 
-  it('do not take silence for success', async () => {
+  it('rejects with OUTCOME_UNKNOWN if the driver returns no reply', async () => {
     const silent = { sendCommand: async () => undefined };
     await expect(fencedRedis(silent, new Trace().claim(), [])).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
   });

@@ -64,7 +64,7 @@ class RegisterService {
   }
 }
 
-describe.skipIf(!requireDatabase('postgres'))('the fence of a service', () => {
+describe.skipIf(!requireDatabase('postgres'))('an HTTP service that checks fencing tokens', () => {
   const port = useDatabase('postgres');
   let pool: Pool;
   let service: RegisterService;
@@ -106,7 +106,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of a service', () => {
 
   losesNothing(openRemote, 'slow');
 
-  it('refuses a request that passed the door and was overtaken before it wrote', async () => {
+  it('rejects a write that passed the middleware before a higher token arrived', async () => {
     const register = await openRemote();
     const [passed, overtaken] = [createDeferred<void>(), createDeferred<void>()];
     service.beforeWrite = () => {
@@ -122,7 +122,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of a service', () => {
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('answers 400 without a token for what it guards, and leaves the mark alone', async () => {
+  it('responds with 400 to a missing or malformed token, and stores no token', async () => {
     const { name } = await openRemote();
     for (const token of [
       undefined,

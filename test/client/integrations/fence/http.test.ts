@@ -13,9 +13,9 @@ import { unheld } from './two-holders.js';
 const received = (value: string | undefined): { 'fencing-token'?: string } =>
   value === undefined ? {} : { 'fencing-token': value };
 
-describe('the header', () => {
+describe('the Fencing-Token header', () => {
   it.each(['billing/close', 'a', 'a;b', 'a, b', '100 %', 'größe', 'line\nbreak', '😀', '%2F'])(
-    'carries the name %j and the token',
+    'round-trips the name %j and the token',
     (name) => {
       const header = fencingHeader({ name, grant: unheld(42) })['Fencing-Token'];
       expect(header).toMatch(/^[\x21-\x7e]+;42$/);
@@ -23,11 +23,11 @@ describe('the header', () => {
     },
   );
 
-  it('stays readable', () => {
+  it('does not escape a slash in the name', () => {
     expect(fencingHeader({ name: 'billing/close', grant: unheld(7) })).toEqual({ 'Fencing-Token': 'billing/close;7' });
   });
 
-  it('is not made once the grant is lost', () => {
+  it('cannot be created after the lock is lost', () => {
     const assertHeld = (): never => {
       throw new QuorateError('GRANT_LOST');
     };
@@ -55,17 +55,17 @@ describe('the header', () => {
     'A;1',
     '%;1',
     '%61%;1',
-  ])('is refused as %j', (value) => {
+  ])('is rejected with the value %j', (value) => {
     expect(() => claimOf(received(value), 'a')).toThrow('INVALID_ARGUMENT');
   });
 
-  it('is taken up to the highest token', () => {
+  it('accepts tokens up to Number.MAX_SAFE_INTEGER', () => {
     expect(claimOf(received('a;9007199254740991'), 'a').grant.token).toBe(Number.MAX_SAFE_INTEGER);
   });
 });
 
-describe('the status of an error', () => {
-  it('is of the errors of fencing alone', () => {
+describe('fenceStatus', () => {
+  it('maps FENCED to 409, INVALID_ARGUMENT to 400 and other errors to undefined', () => {
     expect(fenceStatus(new QuorateError('FENCED'))).toBe(409);
     expect(fenceStatus(new QuorateError('INVALID_ARGUMENT'))).toBe(400);
     expect(fenceStatus(new QuorateError('OUTCOME_UNKNOWN'))).toBeUndefined();
@@ -107,12 +107,12 @@ async function pass(header: string | undefined, claim: () => Promise<unknown>): 
   });
 }
 
-describe('the door of a service', () => {
-  it('lets pass what the store takes, with its claim', async () => {
+describe('the fenceRequests middleware', () => {
+  it('passes on a request whose token the store accepts, and exposes the token', async () => {
     expect(await pass('a;5', async () => undefined)).toMatchObject({ name: 'a', grant: { token: 5 } });
   });
 
-  it('answers 409 when the store refuses, 400 to what it cannot read, and never asks the store then', async () => {
+  it('responds with 409 to a stale token, and with 400 to an invalid header without a store call', async () => {
     const refuses = async (): Promise<never> => {
       throw new QuorateError('FENCED');
     };
@@ -124,12 +124,12 @@ describe('the door of a service', () => {
     expect(await pass(undefined, asked)).toBe(400);
   });
 
-  it('hands every other failure on', async () => {
+  it('passes other errors to next()', async () => {
     const failure = new Error('the store is down');
     expect(await pass('a;5', () => Promise.reject(failure))).toBe(failure);
   });
 
-  it('knows no claim of a request that has not passed', () => {
+  it('is required: requestClaim throws for a request that did not go through it', () => {
     expect(() => requestClaim({} as IncomingMessage)).toThrow('INVALID_ARGUMENT');
   });
 });

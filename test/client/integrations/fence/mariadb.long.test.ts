@@ -36,7 +36,7 @@ async function openRegister(pool: Pool): Promise<TransactionalRegister & { reado
   };
 }
 
-describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
+describe.skipIf(!requireDatabase('mariadb'))('fenced() on MySQL', () => {
   const port = useDatabase('mariadb');
   const pools: Pool[] = [];
   const open = (options: PoolOptions = {}): Pool => {
@@ -60,7 +60,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
   losesNothingAtOnce(() => openRegister(pool));
 
   const levels = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
-  it.each(levels)('keeps claims waiting for each other, and fails none, when transactions are %s', async (level) => {
+  it.each(levels)('serializes concurrent transactions without failures at isolation level %s', async (level) => {
     const isolated = open();
     isolated.on('connection', (connection) => {
       void connection.query(`SET SESSION TRANSACTION ISOLATION LEVEL ${level}`);
@@ -72,7 +72,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     expect(await register.readUnclaimed()).toBe(8);
   });
 
-  it('changes the row of the mark with every claim, so that a cluster of several writing nodes finds conflicts', async () => {
+  it('updates the token row even for an equal token, so that multi-primary clusters detect conflicts', async () => {
     const { name } = await openRegister(pool);
     // Replication sends only changed rows, both to replicas and to other cluster nodes.
     const replicated = async (): Promise<unknown> => {
@@ -85,7 +85,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     expect(await replicated()).toBeGreaterThan(Number(before));
   });
 
-  it('accepts the token again and a higher one, refuses a lower one, and leaves no trace of it', async () => {
+  it('accepts an equal or higher token, and rejects a lower one without writing', async () => {
     const register = await openRegister(pool);
     await register.write(7, 1);
     await register.write(7, 2);
@@ -96,7 +96,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     await register.write(9, 4);
   });
 
-  it('keeps a newer holder waiting until an older one has committed, and shows it what was written', async () => {
+  it('blocks a newer lock holder until the older one has committed, and shows it that write', async () => {
     const register = await openRegister(pool);
     await register.write(1, 5);
     const claimed = createDeferred<void>();
@@ -109,7 +109,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     await older;
   });
 
-  it('does not take names for one that differ in case or in spaces at the end', async () => {
+  it('distinguishes names that differ in case or trailing spaces', async () => {
     const claim = (name: string, token: number): Claim => ({ name, grant: unheld(token) });
     await fenced(pool, claim('Name', 9), async () => undefined);
     await fenced(pool, claim('name', 1), async () => undefined);
@@ -121,7 +121,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     { name: 'rows as arrays', options: { rowsAsArray: true } },
     { name: 'numbers as text', options: { supportBigNumbers: true, bigNumberStrings: true } },
     { name: 'affected rows only', options: { flags: ['-FOUND_ROWS'] } },
-  ])('reads the mark with $name', async ({ options }) => {
+  ])('compares tokens correctly when the driver returns $name', async ({ options }) => {
     const register = await openRegister(open(options));
     const highest = Number.MAX_SAFE_INTEGER;
     await register.write(highest - 1, 1);
@@ -131,7 +131,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     expect(await register.readUnclaimed()).toBe(3);
   });
 
-  it('rolls back what the body did, and the mark with it, when the body fails', async () => {
+  it('rolls back the writes and the stored token when the callback throws', async () => {
     const register = await openRegister(pool);
     const failing = fenced(pool, { name: register.name, grant: unheld(50) }, async (tx) => {
       await tx.query('UPDATE registers SET value = 50 WHERE name = ?', [register.name]);
@@ -142,7 +142,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     expect(await register.readUnclaimed()).toBe(1);
   });
 
-  it('lets no helper in its body end the transaction', async () => {
+  it('rejects beginTransaction, commit and rollback inside the callback', async () => {
     const { name } = await openRegister(pool);
     for (const end of ['beginTransaction', 'commit', 'rollback'] as const) {
       const nested = fenced(pool, { name, grant: unheld(1) }, (tx) => tx[end]());
@@ -150,13 +150,13 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     }
   });
 
-  it('says so when DDL in the body has committed behind its back', async () => {
+  it('rejects with OUTCOME_UNKNOWN if DDL in the callback commits implicitly', async () => {
     const { name } = await openRegister(pool);
     const ended = fenced(pool, { name, grant: unheld(1) }, (tx) => tx.query('CREATE TABLE aside (id INT)'));
     await expect(ended).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', outcome: 'unknown' });
   });
 
-  it('says so when a body has gone on after a deadlock, and commits nothing of it', async () => {
+  it('rejects and commits nothing if the callback continues after a deadlock', async () => {
     const [a, b] = [await openRegister(pool), await openRegister(pool)];
     const touch = 'UPDATE registers SET value = value + 1 WHERE name = ?';
     const other = await pool.getConnection();
@@ -181,7 +181,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     expect(row?.['isOn']).toBe(1);
   });
 
-  it('survives the end of its connection while the body thinks', async () => {
+  it('rejects and stays usable if the connection is killed during the callback', async () => {
     const register = await openRegister(pool);
     const broken = fenced(pool, { name: register.name, grant: unheld(1) }, async (tx) => {
       await tx.query('UPDATE registers SET value = 1 WHERE name = ?', [register.name]);
@@ -193,7 +193,7 @@ describe.skipIf(!requireDatabase('mariadb'))('the fence of MySQL', () => {
     await register.write(2, 2);
   });
 
-  it('gives every connection back', async () => {
+  it('returns every connection to the pool', async () => {
     const small = open({ connectionLimit: 1 });
     const register = await openRegister(small);
     for (let token = 1; token <= 5; token += 1) {

@@ -28,7 +28,7 @@ function openCursor(text: string, onRow: () => void): Submittable {
   return cursor;
 }
 
-describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
+describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
   const port = useDatabase('postgres');
   const pools: Pool[] = [];
   const open = (config: PoolConfig = {}): Pool => {
@@ -49,14 +49,14 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
   losesNothing(() => openRegister(pool));
   losesNothingAtOnce(() => openRegister(pool));
 
-  describe.each(['repeatable read', 'serializable'])('when transactions are %s', (level) => {
+  describe.each(['repeatable read', 'serializable'])('at isolation level %s', (level) => {
     let isolated: Pool;
     beforeAll(() => {
       isolated = open({ options: `-c default_transaction_isolation=${level.replace(' ', '\\ ')}` });
     });
     losesNothingAtOnce(() => openRegister(isolated));
 
-    it('keeps claims waiting for each other, and fails none', async () => {
+    it('serializes concurrent transactions without failures', async () => {
       const register = await openRegister(isolated);
       // As in a service, concurrent requests all claim with the same token.
       await Promise.all(Array.from({ length: 8 }, () => register.increment(1, () => delay(5))));
@@ -64,7 +64,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     });
   });
 
-  it('accepts the token again and a higher one, refuses a lower one, and leaves no trace of it', async () => {
+  it('accepts an equal or higher token, and rejects a lower one without writing', async () => {
     const register = await openRegister(pool);
     await register.write(7, 1);
     await register.write(7, 2);
@@ -74,7 +74,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(3);
   });
 
-  it('keeps a newer holder waiting until an older one has committed, and shows it what was written', async () => {
+  it('blocks a newer lock holder until the older one has committed, and shows it that write', async () => {
     const register = await openRegister(pool);
     const claimed = createDeferred<void>();
     const older = register.increment(1, async () => {
@@ -87,7 +87,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     await older;
   });
 
-  it('rolls back what the body did, and the mark with it, when the body fails', async () => {
+  it('rolls back the writes and the stored token when the callback throws', async () => {
     const register = await openRegister(pool);
     const failing = fenced(pool, { name: register.name, grant: unheld(50) }, async (tx) => {
       await tx.query('UPDATE registers SET value = 50 WHERE name = $1', [register.name]);
@@ -98,7 +98,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(1);
   });
 
-  it('sends no COMMIT once the grant is lost', async () => {
+  it('sends no COMMIT after the lock is lost', async () => {
     const register = await openRegister(pool);
     let isHeld = true;
     const grant = {
@@ -115,7 +115,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('says so when a body has gone on after a statement that failed', async () => {
+  it('rejects with ROLLED_BACK if the callback ignores a failed statement', async () => {
     const register = await openRegister(pool);
     const { name } = register;
     const careless = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
@@ -126,7 +126,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('lets no helper in its body end the transaction', async () => {
+  it('rejects COMMIT inside the callback', async () => {
     const register = await openRegister(pool);
     const { name } = register;
     const nested = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
@@ -139,7 +139,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('says so when the transaction ended unseen, and commits nothing that came after it in another one', async () => {
+  it('rejects with OUTCOME_UNKNOWN after a hidden COMMIT, and does not commit later statements', async () => {
     const register = await openRegister(pool);
     const { name } = register;
     const unseen = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
@@ -151,7 +151,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(1);
   });
 
-  it('refuses statements that a body has left behind', async () => {
+  it('rejects statements that are sent after the callback has ended', async () => {
     const register = await openRegister(pool);
     const failed = createDeferred<void>();
     let late: Promise<unknown> = Promise.resolve();
@@ -165,14 +165,14 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('says so when a constraint refuses the COMMIT', async () => {
+  it('rejects with ROLLED_BACK if a deferred constraint fails at COMMIT', async () => {
     const late = fenced(pool, { name: 'twins', grant: unheld(1) }, (tx) =>
       tx.query('INSERT INTO twins VALUES (1), (1)'),
     );
     await expect(late).rejects.toMatchObject({ code: 'ROLLED_BACK', cause: { code: '23505' } });
   });
 
-  it('says so when a trigger that checks late refuses the COMMIT', async () => {
+  it('rejects with ROLLED_BACK if a deferred trigger fails at COMMIT', async () => {
     await pool.query(`
       CREATE TABLE bookings (amount int);
       CREATE FUNCTION balanced() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -187,7 +187,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     await expect(late).rejects.toMatchObject({ code: 'ROLLED_BACK', cause: { message: 'out of balance' } });
   });
 
-  it('keeps its connection from others, though the body gives it back', async () => {
+  it('rejects release() of the connection inside the callback', async () => {
     const small = open({ max: 1 });
     let other: Promise<unknown> = Promise.resolve();
     const careless = fenced(small, { name: 'released', grant: unheld(1) }, async (tx) => {
@@ -201,7 +201,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     expect((await pool.query("SELECT FROM registers WHERE name = 'of somebody else'")).rowCount).toBe(1);
   });
 
-  it('closes a connection whose body has failed and left a cursor open, and keeps no newer holder waiting', async () => {
+  it('closes the connection if the callback throws with an open cursor, and blocks no later holder', async () => {
     const { name } = await openRegister(pool);
     const failing = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
       await new Promise<void>((resolve) => tx.query(openCursor('SELECT generate_series(1, 9)', resolve)));
@@ -211,7 +211,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     await fenced(pool, { name, grant: unheld(2) }, async () => undefined);
   }, 60_000);
 
-  it('survives the end of its connection while the body thinks', async () => {
+  it('rejects and stays usable if the connection is killed during the callback', async () => {
     const register = await openRegister(pool);
     const broken = fenced(pool, { name: register.name, grant: unheld(1) }, async (tx) => {
       await tx.query('UPDATE registers SET value = 1 WHERE name = $1', [register.name]);
@@ -225,7 +225,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     await register.write(2, 2);
   });
 
-  it('creates the table once, however many ask at once', async () => {
+  it('creates its table without errors under concurrent createFences calls', async () => {
     await pool.query('CREATE SCHEMA aside');
     const many = open({ max: 8, options: '-c search_path=aside' });
     const together = (work: () => Promise<unknown>): Promise<unknown> => Promise.all(Array.from({ length: 8 }, work));
@@ -236,7 +236,7 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     }
   });
 
-  it('gives every connection back', async () => {
+  it('returns every connection to the pool', async () => {
     const small = open({ max: 1 });
     const register = await openRegister(small);
     for (let token = 1; token <= 5; token += 1) {

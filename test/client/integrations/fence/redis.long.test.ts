@@ -31,10 +31,10 @@ function plainly(redis: RedisClient, [command = '', ...args]: readonly string[])
   return 'call' in redis ? redis.call(command, ...args) : redis.sendCommand([command, ...args]);
 }
 
-describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
+describe.skipIf(!requireDatabase('redis'))('fencedRedis() on Redis', () => {
   const port = useDatabase('redis');
 
-  describe.each(['ioredis', 'ioredis with a prefix', 'redis'])('by %s', (driver) => {
+  describe.each(['ioredis', 'ioredis with a prefix', 'redis'])('with the driver %s', (driver) => {
     let redis: RedisClient;
     let close: () => unknown;
 
@@ -55,7 +55,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
 
     losesNothing(() => openRegister(redis));
 
-    it('accepts the token again and a higher one, refuses a lower one, and leaves no trace of it', async () => {
+    it('accepts an equal or higher token, and rejects a lower one without writing', async () => {
       const register = await openRegister(redis);
       await register.write(7, 1);
       await register.write(7, 2);
@@ -65,7 +65,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
       expect(await register.readUnclaimed()).toBe(3);
     });
 
-    it('compares the highest tokens there are', async () => {
+    it('compares tokens near Number.MAX_SAFE_INTEGER exactly', async () => {
       const register = await openRegister(redis);
       await register.write(Number.MAX_SAFE_INTEGER, 1);
       const late = register.write(Number.MAX_SAFE_INTEGER - 1, 2);
@@ -73,7 +73,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
       await register.write(Number.MAX_SAFE_INTEGER, 3);
     });
 
-    it('runs commands in their order, on their own keys, and returns what each replies', async () => {
+    it('runs the commands in order, and returns the reply of each', async () => {
       const { name } = await openRegister(redis);
       const commands = [
         ['HSET', `${name}-h`, 'a', '1', 'b', '2'],
@@ -88,7 +88,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
       expect(await plainly(redis, ['GET', `fence:${name}`])).toBe('1');
     });
 
-    it('cannot say what has happened when a command fails', async () => {
+    it('rejects with OUTCOME_UNKNOWN when a command in the script fails', async () => {
       const { name } = await openRegister(redis);
       const failing = fencedRedis(redis, { name, grant: unheld(1) }, [
         ['SET', name, 'text'],
@@ -99,7 +99,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
       expect(await plainly(redis, ['GET', name])).toBe('text');
     });
 
-    it('sends nothing once the grant is lost', async () => {
+    it('sends nothing after the lock is lost', async () => {
       const register = await openRegister(redis);
       const grant = {
         token: 1,
@@ -114,7 +114,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis', () => {
   });
 });
 
-describe.skipIf(!requireDatabase('redis'))('the fence of Redis, by ioredis with a prefix', () => {
+describe.skipIf(!requireDatabase('redis'))('fencedRedis() with the keyPrefix option of ioredis', () => {
   const port = useDatabase('redis');
   const clients: Redis[] = [];
   const open = (Driver: typeof Redis, keyPrefix = ''): Redis => {
@@ -128,7 +128,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis, by ioredis with 
   it.each([
     { release: '5.8', Driver: OldRedis as unknown as typeof Redis },
     { release: '6', Driver: Redis },
-  ])('puts it before the mark and every key in release $release', async ({ Driver }) => {
+  ])("prefixes the fence key and every command's key in ioredis $release", async ({ Driver }) => {
     const plain = open(Redis);
     await plain.flushall();
     await fencedRedis(open(Driver, 'app:'), claim, [
@@ -142,7 +142,7 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis, by ioredis with 
     { command: ['RENAME', 'a', 'c'] },
     { command: ['MSET', 'c', '1', 'd', '2'] },
     { command: ['DEL', 'a', 'b'] },
-  ])('refuses $command, whose other keys would go without it', async ({ command }) => {
+  ])('rejects the multi-key command $command, whose other keys would not be prefixed', async ({ command }) => {
     const plain = open(Redis);
     await plain.flushall();
     await plain.set('app:a', '1');
@@ -154,11 +154,11 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis, by ioredis with 
   });
 });
 
-describe.skipIf(!requireDatabase('redis'))('the fence of Redis, with many arguments', () => {
+describe.skipIf(!requireDatabase('redis'))('fencedRedis() size limits', () => {
   const port = useDatabase('redis');
   const members = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => String(at));
 
-  it('takes 7,997 for one command, and nearly 100,000 words together', async () => {
+  it('accepts 7,997 arguments in one command, and nearly 100,000 in total', async () => {
     const redis = new Redis({ host: '127.0.0.1', port: port() });
     const client = createClient({ socket: { host: '127.0.0.1', port: port() } });
     await client.connect();
@@ -174,25 +174,28 @@ describe.skipIf(!requireDatabase('redis'))('the fence of Redis, with many argume
   });
 });
 
-describe.skipIf(!requireDatabase('redis cluster'))('the fence of a Redis Cluster', () => {
+describe.skipIf(!requireDatabase('redis cluster'))('fencedRedis() on Redis Cluster', () => {
   const port = useDatabase('redis cluster');
 
-  it.each(['ioredis', 'redis'])('by %s: one hash tag for the name and all keys, or nothing is done', async (driver) => {
-    const url = `redis://127.0.0.1:${port()}`;
-    const redis = driver === 'redis' ? createCluster({ rootNodes: [{ url }] }) : new Cluster([url]);
-    if (!(redis instanceof Cluster)) await redis.connect();
-    const claim = (name: string, token: number): Claim => ({ name, grant: unheld(token) });
-    const name = `{${driver}}`;
-    expect(
-      await fencedRedis(redis, claim(name, 2), [
-        ['SET', `${name}:a`, '1'],
-        ['GET', `${name}:a`],
-      ]),
-    ).toEqual(['OK', '1']);
-    await expect(fencedRedis(redis, claim(name, 1), [])).rejects.toMatchObject({ code: 'FENCED' });
-    const scattered = fencedRedis(redis, claim(name, 3), [['SET', 'elsewhere', '1']]);
-    await expect(scattered).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
-    await fencedRedis(redis, claim(name, 2), []);
-    await (redis instanceof Cluster ? redis.quit() : redis.close());
-  });
+  it.each(['ioredis', 'redis'])(
+    'requires one hash tag for the name and all keys, with the driver %s',
+    async (driver) => {
+      const url = `redis://127.0.0.1:${port()}`;
+      const redis = driver === 'redis' ? createCluster({ rootNodes: [{ url }] }) : new Cluster([url]);
+      if (!(redis instanceof Cluster)) await redis.connect();
+      const claim = (name: string, token: number): Claim => ({ name, grant: unheld(token) });
+      const name = `{${driver}}`;
+      expect(
+        await fencedRedis(redis, claim(name, 2), [
+          ['SET', `${name}:a`, '1'],
+          ['GET', `${name}:a`],
+        ]),
+      ).toEqual(['OK', '1']);
+      await expect(fencedRedis(redis, claim(name, 1), [])).rejects.toMatchObject({ code: 'FENCED' });
+      const scattered = fencedRedis(redis, claim(name, 3), [['SET', 'elsewhere', '1']]);
+      await expect(scattered).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
+      await fencedRedis(redis, claim(name, 2), []);
+      await (redis instanceof Cluster ? redis.quit() : redis.close());
+    },
+  );
 });

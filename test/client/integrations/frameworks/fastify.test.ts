@@ -139,7 +139,7 @@ describe('fastifyQuorate', () => {
   });
 });
 
-describe('an idempotency key', () => {
+describe('Fastify idempotency key', () => {
   const idempotent = async (handler = count, options = {}, own = client): Promise<FastifyInstance> =>
     addRoute(await create({ client: own }), { idempotency: { scope, ...options } }, handler);
   const visible = ({ statusCode, headers, rawPayload }: Response): unknown => ({
@@ -334,7 +334,7 @@ describe('an idempotency key', () => {
   });
 });
 
-describe('a rate limit', () => {
+describe('a Fastify rate limit', () => {
   const rateLimit = { limit: 2, window: 60_000, scope };
 
   it('is shared by all instances, separate for each caller, and ends with its window', async () => {

@@ -354,7 +354,7 @@ describe('@LeaderOnly', () => {
   });
 });
 
-describe('a job that cannot run as declared', () => {
+describe('a misconfigured NestJS job', () => {
   class Worker {
     @LeaderOnly('leader')
     lead(): void {}

@@ -51,11 +51,11 @@ describe.concurrent('clusterCron', () => {
     await server.stop();
   });
 
-  describe('instances with tasks of one name', () => {
+  describe('with several instances of one task', () => {
     it.each([
       ['import', imported],
       ['require', required],
-    ])('run each tick on one of them: %s', async (_how, cron) => {
+    ])('runs each tick on exactly one instance (node-cron loaded by %s)', async (_how, cron) => {
       const job = newJob();
       for (const client of [await newClient(), await newClient(), await newClient()]) await job.on(client, { cron });
       const starts = await job.untilStarts(4);
@@ -69,7 +69,7 @@ describe.concurrent('clusterCron', () => {
       expect(new Set(job.skips.map(({ reason }) => reason))).toEqual(new Set(['not-elected']));
     });
 
-    it('go on where one is closed, whose job runs to its end', async () => {
+    it('lets the job of a closing instance finish, and continues on another instance', async () => {
       const ended = createDeferred<void>();
       const job = newJob(() => (job.starts.length === 1 ? ended.promise : undefined));
       const [first, second] = [await newClient(), await newClient()];
@@ -88,7 +88,7 @@ describe.concurrent('clusterCron', () => {
       expect(job.starts.slice(length).every(({ client }) => client === second)).toBe(true);
     });
 
-    it.each(['client', 'cluster'] as const)('end at once where a job closes its %s', async (what) => {
+    it.each(['client', 'cluster'] as const)('does not deadlock when a job closes its own %s', async (what) => {
       let isClosed = false;
       const client = await newClient();
       const job = newJob(async () => {
@@ -102,7 +102,7 @@ describe.concurrent('clusterCron', () => {
       if (what === 'cluster') expect(await job.endOf(job.starts[0] as Start)).toMatchObject({ state: 'succeeded' });
     });
 
-    it('share their slots with those that use client.cron', async () => {
+    it('runs each tick once if other instances use client.cron with the same name', async () => {
       const job = newJob();
       const [old, young] = [await newClient(), await newClient()];
       const slots: number[] = [];
@@ -124,7 +124,7 @@ describe.concurrent('clusterCron', () => {
   });
 
   describe('a job that throws', () => {
-    it('stands in the history as failed, and is logged once', async () => {
+    it('is recorded as failed in the history, and is logged once', async () => {
       const client = await newClient();
       const job = newJob(() => Promise.reject(new Error('no luck\nat all')));
       await job.on(client);
@@ -134,7 +134,7 @@ describe.concurrent('clusterCron', () => {
       expect(logs(job.name).filter((message) => message.includes(slot))).toHaveLength(1);
     });
 
-    it('does so too if it has not asked for its run, whatever it throws', async () => {
+    it('is recorded as failed even if it is a plain node-cron task that throws a string', async () => {
       const client = await newClient();
       const job = newJob();
       const cluster = await clusterCron(client, { name: job.name, timezone: 'UTC' });
@@ -146,7 +146,7 @@ describe.concurrent('clusterCron', () => {
       });
     });
 
-    it('is told from others that end at the same moment', async () => {
+    it('gets its own error recorded when several runs end at the same time', async () => {
       const client = await newClient();
       const ended = createDeferred<void>();
       const job = newJob(async ({ token }) => {
@@ -162,7 +162,7 @@ describe.concurrent('clusterCron', () => {
       }
     });
 
-    it('is told from a listener that throws', async () => {
+    it('is not confused with an event listener that throws', async () => {
       const client = await newClient();
       const job = newJob();
       const { task } = await job.on(client);
@@ -174,7 +174,7 @@ describe.concurrent('clusterCron', () => {
   });
 
   describe('a run that outlasts the next ticks', () => {
-    it.each(['forbid', 'queue'] as const)('leaves them out: %s', async (overlap) => {
+    it.each(['forbid', 'queue'] as const)('causes those ticks to be skipped with overlap: %s', async (overlap) => {
       const [first, second] = [await newClient(), await newClient()];
       const ended = createDeferred<void>();
       const job = newJob(() => (job.starts.length === 1 ? ended.promise : undefined));
@@ -190,7 +190,7 @@ describe.concurrent('clusterCron', () => {
       await job.untilStarts(2);
     });
 
-    it('does not keep them where overlap is allowed', async () => {
+    it('does not block those ticks with overlap: allow', async () => {
       const job = newJob(() => new Promise(() => undefined));
       await job.on(await newClient(), { overlap: 'allow' });
       await job.on(await newClient(), { overlap: 'allow' });
@@ -203,7 +203,7 @@ describe.concurrent('clusterCron', () => {
     // The member shares node-cron's clock in this test, so the skew is simulated on the client's clock.
     const late = (ms: number): ConnectOptions => ({ clock: { ...systemClock, wallTime: () => Date.now() - ms } });
 
-    it('waits until its ticks are due', async () => {
+    it('delays each run until it is due by the cluster time', async () => {
       const job = newJob(({ scheduledAt }) => Date.now() - scheduledAt.getTime());
       await job.on(await newClient(late(2_500)));
       await job.untilStarts(2);
@@ -219,15 +219,15 @@ describe.concurrent('clusterCron', () => {
     });
   });
 
-  describe('the options for node-cron', () => {
-    it('can be a part of them', async () => {
+  describe('the returned node-cron options', () => {
+    it('can be combined with other node-cron options', async () => {
       const job = newJob();
       const { task } = await job.on(await newClient(), { task: { maxExecutions: 2 } });
       await until(() => task.getStatus() === 'destroyed');
       expect(job.starts).toHaveLength(2);
     });
 
-    it('claim nothing once they are closed, whatever was asked before', async () => {
+    it('start no run after close(), even for a pending shouldRun call', async () => {
       const client = await newClient();
       const { name } = newJob();
       const cluster = await clusterCron(client, { name, timezone: 'UTC' });
@@ -237,7 +237,7 @@ describe.concurrent('clusterCron', () => {
       expect(await client.schedules.history(name)).toEqual([]);
     });
 
-    it('are given once for each name, until they are closed', async () => {
+    it('reserve their name in the client until they are closed', async () => {
       const client = await newClient();
       const options = { name: newJob().name, timezone: 'UTC' };
       const cluster = await clusterCron(client, options);
@@ -249,7 +249,7 @@ describe.concurrent('clusterCron', () => {
       await (await clusterCron(client, options)).close();
     });
 
-    it('need a zone, and a name', async () => {
+    it('require a name and a timezone', async () => {
       const client = await newClient();
       await expect(clusterCron(client, { name: 'a' } as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
       await expect(clusterCron(client, { timezone: 'UTC' } as never)).rejects.toMatchObject({
@@ -257,7 +257,7 @@ describe.concurrent('clusterCron', () => {
       });
     });
 
-    it('serve one task: a second one is told so', async () => {
+    it('log an error if a second task uses them', async () => {
       const client = await newClient();
       const job = newJob();
       const { cluster } = await job.on(client);
@@ -266,7 +266,7 @@ describe.concurrent('clusterCron', () => {
       expect(logs(job.name)[0]).toContain('two tasks claim the same slot');
     });
 
-    it('refuse a job in a file, and say why', async () => {
+    it('log an error for a task that is a file path instead of a function', async () => {
       const job = newJob();
       const cluster = await clusterCron(await newClient(), { name: job.name, timezone: 'UTC' });
       const file = fileURLToPath(import.meta.resolve('node-cron'));
@@ -276,7 +276,7 @@ describe.concurrent('clusterCron', () => {
       expect(logs(job.name)[0]).toContain('must be a function');
     });
 
-    it('keep a manual run apart: it has no slot', async () => {
+    it('provide no cluster run to a manual task.execute()', async () => {
       const job = newJob();
       const { task } = await job.on(await newClient());
       await expect(task.execute()).rejects.toThrow('is not a run that the cluster assigned');
@@ -284,8 +284,8 @@ describe.concurrent('clusterCron', () => {
   });
 });
 
-describe('a cluster that cannot be reached', () => {
-  it('is asked until it answers, for the newest slot', async () => {
+describe('clusterCron during a loss of quorum', () => {
+  it('retries until the cluster recovers, and then runs only the latest tick', async () => {
     const cluster = new SdkCluster(3, { heartbeatMs: 250 });
     const { clock } = cluster;
     await cluster.startAll();

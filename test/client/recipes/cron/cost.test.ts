@@ -80,7 +80,7 @@ describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) 
     }
   });
 
-  it('is asked for by few of many instances when the instance that ran last has gone', async () => {
+  it('causes fewer than 20 transactions among many instances after the previous runner has closed', async () => {
     const crowd = new InstanceGroup();
     await crowd.start(product, MANY);
     await crowd.nextSlot();

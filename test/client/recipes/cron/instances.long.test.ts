@@ -51,7 +51,7 @@ describe.runIf(requirePeer('quorate')).concurrent('instances in processes of the
   };
 
   it.for(['clusterCron', 'client.cron'] as const)(
-    'run each second at most once, in order, whoever dies or stands still: %s',
+    'run each tick at most once and in order under SIGKILL and SIGSTOP: %s',
     async (product, context) => {
       const instances = await start(context, { product, name: product, rule: '* * * * * *' }, ['a', 'b', 'c', 'd']);
       await runner(instances);
@@ -79,7 +79,7 @@ describe.runIf(requirePeer('quorate')).concurrent('instances in processes of the
     },
   );
 
-  it('run one of the slots at which none of them was there', async (context) => {
+  it('catch up with one run for the ticks that were missed while all were down', async (context) => {
     const name = 'missed';
     const client = await connect(cluster().endpoints, { connectTimeout: TIMEOUT_MS });
     const next = Math.ceil(Date.now() / 1_000) + 2;

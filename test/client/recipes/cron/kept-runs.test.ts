@@ -10,7 +10,7 @@ beforeEach(async () => {
   await all.startCluster();
 });
 
-it('a run that was missed during a deploy is made up for, though the deploy changes an option', async () => {
+it('client.cron catches up a run missed during a deploy, even if the deploy changes an option', async () => {
   const options = { rule: '*/20 * * * * *' };
   const { client } = await all.start('a', options);
   await all.until(35);
@@ -22,7 +22,7 @@ it('a run that was missed during a deploy is made up for, though the deploy chan
   expect(all.slots).toEqual(['00:00:40']);
 });
 
-it('a run that is asked for comes beside the one of the rule, which waits for its spread', async () => {
+it('schedules.trigger does not replace a scheduled run that is still delayed by `spread`', async () => {
   // The delay is a deterministic fraction of `spread`, and happens to be long for this slot.
   const { client } = await all.start('a', { rule: '0 3 * * * *', spread: 60_000 });
   await all.until(181);
@@ -32,7 +32,7 @@ it('a run that is asked for comes beside the one of the rule, which waits for it
   expect(all.slots).toHaveLength(2);
 });
 
-it('a run that has failed is tried again, also where missed ones are skipped', async () => {
+it("client.cron retries a failed run even with missed: 'skip'", async () => {
   await all.start('a', { rule: '0 * * * * *', retries: 1, missed: 'skip' }, async () => {
     await new Promise<void>((done) => void all.cluster.clock.setTimer(done, 11_000));
     throw new Error('broken');
@@ -41,7 +41,7 @@ it('a run that has failed is tried again, also where missed ones are skipped', a
   expect(all.starts).toHaveLength(2);
 });
 
-it('a run that fails after the next one was left out for it is tried again', async () => {
+it('client.cron retries a run that fails after the next tick was skipped because of it', async () => {
   let runs = 0;
   const job = async (): Promise<void> => {
     runs += 1;
@@ -64,7 +64,7 @@ it.each<[string, CronJob, (instance: Instance) => Promise<unknown> | void]>([
     () => new Promise<void>((done) => void all.cluster.clock.setTimer(done, 7_000)),
     ({ client }) => all.cluster.run(client.close()),
   ],
-])('missed runs that an instance has not begun when it %s are made up for by another one', async (_, job, end) => {
+])('another cron instance takes over the remaining catch-up runs of an instance that %s', async (_, job, end) => {
   const options = { rule: '*/20 * * * * *', missed: { all: 3 } } as const;
   const first = await all.start('a', options);
   await all.until(25);

@@ -16,7 +16,7 @@ it.each<[CronOptions['missed'] & {}, string[]]>([
   ['once', ['00:00:40']],
   [{ all: 5 }, ['00:00:20', '00:00:40']],
   ['skip', []],
-])('a rule change with missed %j runs the pending times that both rules name', async (missed, expected) => {
+])('a cron rule change with missed %j catches up only ticks that match both rules', async (missed, expected) => {
   const { client } = await all.start('a', { rule: '*/20 * * * * *' });
   await all.until(15);
   await all.cluster.run(client.close());
@@ -29,7 +29,7 @@ it.each<[CronOptions['missed'] & {}, string[]]>([
 });
 
 describe('crontab compatibility', () => {
-  it('respells only rules that node-cron refuses', async () => {
+  it('rewrites only the rules that node-cron rejects', async () => {
     const parse = await loadParser();
     const rules = ['0\t3 * * 7\n', '0/5 ? * jan/3 mon/2', '0  3 * * *', '@daily'];
     expect(rules.map((rule) => portableRule(rule, parse))).toEqual([

@@ -6,7 +6,7 @@ const failing = (message: string, code: string) => async () => {
 };
 
 it.each(['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'])(
-  'says what to install where node-cron is missing: %s',
+  'loadNodeCron names the package to install if node-cron is missing: %s',
   async (code) => {
     const loading = loadNodeCron(failing('no such package', code));
     await expect(loading).rejects.toMatchObject({
@@ -16,7 +16,7 @@ it.each(['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'])(
   },
 );
 
-it('says why a node-cron that is there does not load, as in a bundle of the CommonJS format', async () => {
+it('loadNodeCron reports the cause if node-cron fails to load, as in a CommonJS bundle', async () => {
   const loading = loadNodeCron(failing('The "path" argument must be of type string', 'ERR_INVALID_ARG_TYPE'));
   const detail = expect.stringMatching(
     /^node-cron failed to load \(The "path" argument .*\): exclude it from your bundle/,

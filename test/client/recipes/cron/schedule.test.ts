@@ -48,8 +48,8 @@ async function startThree(...rest: Parameters<Instances['start']> extends [strin
   return instances;
 }
 
-describe('three instances', () => {
-  it('run once for each slot, on time, in order, with rising tokens', async () => {
+describe('client.cron on three instances', () => {
+  it('runs each tick once, on time and in order, with increasing fencing tokens', async () => {
     await startThree();
     await all.until(21.5);
     const seconds = all.starts.map(({ slot }) => Number(slot.slice(-2)));
@@ -61,7 +61,7 @@ describe('three instances', () => {
     expect(all.warnings).toEqual([]);
   });
 
-  it('go on within a second when the one that ran last stands still, and it does not repeat a slot', async () => {
+  it('fails over within a second when the last runner is paused, and repeats no tick', async () => {
     const instances = await startThree(every10s);
     await all.until(15);
     const stopped = runner(instances);
@@ -74,7 +74,7 @@ describe('three instances', () => {
     for (const { at, slot } of all.starts) expect(at - Number(slot.slice(-2)) * 1_000).toBeLessThan(1_000);
   });
 
-  it('do not repeat a run whose instance has died, unless there are retries', async () => {
+  it('does not repeat the run of a killed instance by default', async () => {
     const instances = await startThree(every10s, () => never);
     await all.until(11);
     runner(instances).process.end();
@@ -82,7 +82,7 @@ describe('three instances', () => {
     expect(all.slots).toEqual(['00:00:10']);
   });
 
-  it('repeat it with a new token where there are retries, as often as these allow', async () => {
+  it('repeats the run of a killed instance with a new token, up to `retries` times', async () => {
     const instances = await startThree({ rule: '0 * * * * *', retries: 1 }, () => never);
     await all.until(61);
     runner(instances).process.end();
@@ -98,10 +98,10 @@ describe('three instances', () => {
   });
 });
 
-describe('a run that somebody asks for', () => {
+describe('schedules.trigger', () => {
   const yearly = { rule: '0 0 1 1 *', spread: 60_000 };
 
-  it('starts at once on one instance, beside the rule', async () => {
+  it('starts an extra run at once on one instance', async () => {
     const { a } = await startThree(every10s);
     await all.until(23);
     const at = await all.cluster.run((a as Instance).client.schedules.trigger('job'));
@@ -112,7 +112,7 @@ describe('a run that somebody asks for', () => {
     expect(history[1]).toMatchObject({ scheduledAt: at, state: 'succeeded' });
   });
 
-  it('starts where the rule names no time for long, however it spreads its runs', async () => {
+  it('starts a run of a yearly schedule at once, ignoring `spread`', async () => {
     await startThree(yearly);
     await all.until(10);
     const operator = await all.cluster.connect();
@@ -123,7 +123,7 @@ describe('a run that somebody asks for', () => {
     expect(all.slots).toEqual(['00:00:10', '00:00:11']);
   });
 
-  it('waits for an instance to be there', async () => {
+  it('keeps the run pending until an instance starts', async () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
     await all.cluster.run(schedule.close());
@@ -137,7 +137,7 @@ describe('a run that somebody asks for', () => {
     expect(all.starts).toMatchObject([{ by: 'b', slot: timeOf(at) }]);
   });
 
-  it('is not forgotten when an instance comes with another rule', async () => {
+  it('keeps the pending run when an instance starts with another rule', async () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
     await all.cluster.run(schedule.close());
@@ -149,21 +149,21 @@ describe('a run that somebody asks for', () => {
     expect(all.starts).toMatchObject([{ by: 'b' }]);
   });
 
-  it('starts also when it is asked for right after the schedule was made', async () => {
+  it('starts a run right after the schedule is created', async () => {
     const { client } = await all.start('a', yearly);
     const at = await all.cluster.run(client.schedules.trigger('job'));
     await all.until(5);
     expect(all.starts).toMatchObject([{ by: 'a', slot: timeOf(at) }]);
   });
 
-  it('is refused when the schedule is closed before the cluster has heard of it', async () => {
+  it('rejects with KEY_NOT_FOUND if the schedule is closed before it is registered', async () => {
     const { client, schedule } = await all.start('a', yearly);
     const asked = client.schedules.trigger('job');
     void schedule.close();
     await expect(all.cluster.run(asked)).rejects.toMatchObject({ code: 'KEY_NOT_FOUND' });
   });
 
-  it('is refused for a schedule that nobody has registered', async () => {
+  it('rejects with KEY_NOT_FOUND for an unknown schedule', async () => {
     const operator = await all.cluster.connect();
     await expect(all.cluster.run(operator.schedules.trigger('other'))).rejects.toMatchObject({
       code: 'KEY_NOT_FOUND',
@@ -172,8 +172,8 @@ describe('a run that somebody asks for', () => {
   });
 });
 
-describe('a cluster that takes long to answer', () => {
-  it('still runs something where the next slot is always claimed before a run can begin', async () => {
+describe('client.cron on a slow cluster', () => {
+  it('still runs jobs when starting a run takes longer than the interval between ticks', async () => {
     await startThree();
     await all.until(10);
     all.cluster.nodes.network = () => [200];
@@ -183,8 +183,8 @@ describe('a cluster that takes long to answer', () => {
   });
 });
 
-describe('an instance that is behind', () => {
-  it('runs no slot again that another one has had since it last looked', async () => {
+describe('a cron instance with stale state', () => {
+  it('does not repeat a tick that another instance has run', async () => {
     let isBehind = false;
     const transport = withDroppedWatchEvents(all.cluster.network, () => isBehind);
     const { process } = await all.start('a', { missed: { all: 3 } });
@@ -198,7 +198,7 @@ describe('an instance that is behind', () => {
     expect(new Set(all.slots).size).toBe(all.slots.length);
   });
 
-  it('does not try again what has ended since it last looked', async () => {
+  it('does not retry a run that has succeeded in the meantime', async () => {
     const minutely = { rule: '0 * * * * *', retries: 1 };
     let isBehind = false;
     const transport = withDroppedWatchEvents(all.cluster.network, () => isBehind);
@@ -218,7 +218,7 @@ describe('an instance that is behind', () => {
     expect(all.starts).toHaveLength(1);
   });
 
-  it('leaves a slot out when a newer one has run since its claim', async () => {
+  it('skips its claimed tick if a newer tick ran while it was paused', async () => {
     const instances = { a: await all.start('a'), b: await all.start('b') };
     await all.until(10.002);
     const stopped = runner(instances);
@@ -231,8 +231,8 @@ describe('an instance that is behind', () => {
   });
 });
 
-describe('a job that fails', () => {
-  it('is tried again after a while, with its error in the history', async () => {
+describe('a cron job that throws', () => {
+  it('is retried after a backoff, and its error is recorded in the history', async () => {
     const { client } = await all.start('a', { rule: '0 * * * * *', retries: 3 }, ({ attempt }) => {
       if (attempt < 3) throw new Error(`no luck\nat ${attempt}`);
     });
@@ -245,14 +245,14 @@ describe('a job that fails', () => {
   });
 });
 
-describe('a run that outlasts the next slots', () => {
+describe('a cron run that outlasts the next ticks', () => {
   let end: () => void;
   const long = (): Promise<void> =>
     new Promise((resolve) => {
       end = resolve;
     });
 
-  it('leaves them out where overlap is forbidden', async () => {
+  it('causes ticks to be skipped and recorded as `overlapped` by default', async () => {
     const instances = await startThree(every10s, long);
     await all.until(39);
     end();
@@ -268,7 +268,7 @@ describe('a run that outlasts the next slots', () => {
     ]);
   });
 
-  it('is followed at once by the newest one where they queue', async () => {
+  it("is followed at once by the latest tick with overlap: 'queue'", async () => {
     await startThree({ ...every10s, overlap: 'queue' }, long);
     await all.until(35);
     end();
@@ -276,13 +276,13 @@ describe('a run that outlasts the next slots', () => {
     expect(all.slots).toEqual(['00:00:10', '00:00:30']);
   });
 
-  it('does not keep them where overlap is allowed', async () => {
+  it("does not block them with overlap: 'allow'", async () => {
     await startThree({ ...every10s, overlap: 'allow' }, long);
     await all.until(35);
     expect(all.slots).toEqual(['00:00:10', '00:00:20', '00:00:30']);
   });
 
-  it('is not waited for in vain when its instance has died', async () => {
+  it('does not block the next tick if its instance was killed', async () => {
     const instances = await startThree(every20s, long);
     await all.until(39);
     runner(instances).process.end();
@@ -291,7 +291,7 @@ describe('a run that outlasts the next slots', () => {
   });
 });
 
-describe('slots at which no instance was there', () => {
+describe('cron ticks that were missed while no instance was running', () => {
   const away = async (missed: 'once' | 'skip' | { all: number }): Promise<readonly string[]> => {
     const { client } = await all.start('a', { ...every20s, missed });
     await all.until(25);
@@ -303,14 +303,15 @@ describe('slots at which no instance was there', () => {
     return all.slots;
   };
 
-  it('run once, for the newest of them', async () => expect(await away('once')).toEqual(['00:01:20']));
-  it('run for the last ones in order', async () =>
+  it("cause one run, for the latest tick, with missed: 'once'", async () =>
+    expect(await away('once')).toEqual(['00:01:20']));
+  it('run in order with missed: { all: 3 }', async () =>
     expect(await away({ all: 3 })).toEqual(['00:00:40', '00:01:00', '00:01:20']));
-  it('are left out on request', async () => expect(await away('skip')).toEqual([]));
+  it("are skipped with missed: 'skip'", async () => expect(await away('skip')).toEqual([]));
 });
 
-describe('an outage of the cluster', () => {
-  it('is made up for by one run, although each instance has asked for an older slot all the while', async () => {
+describe('client.cron after a cluster outage', () => {
+  it('runs only the latest missed tick', async () => {
     await startThree({ rule: '*/20 * * * * *' });
     await all.until(39.9);
     const { nodes } = all.cluster;
@@ -322,8 +323,8 @@ describe('an outage of the cluster', () => {
   });
 });
 
-describe('a new rule', () => {
-  it('is followed by all instances, and makes up for nothing before it', async () => {
+describe('a changed cron rule', () => {
+  it('is adopted by all instances, without catch-up runs for earlier times', async () => {
     await startThree({ rule: '30 * * * * *' });
     await all.until(45);
     await all.start('d', every20s);
@@ -332,7 +333,7 @@ describe('a new rule', () => {
     expect(all.warnings.filter((text) => text.includes('another instance'))).toHaveLength(3);
   });
 
-  it('of a lower version changes nothing', async () => {
+  it('is ignored if its `version` is lower', async () => {
     await all.start('a', { ...every10s, version: 2 });
     await all.start('b', { rule: '* * * * * *', version: 1 });
     await all.until(25);
@@ -340,8 +341,8 @@ describe('a new rule', () => {
   });
 });
 
-describe('keys that an operator has written or deleted', () => {
-  it.each(['spec', 'last'])('%s: the schedule goes on', async (key) => {
+describe('client.cron with corrupted state', () => {
+  it.each(['spec', 'last'])('keeps running after its key "%s" is overwritten and deleted', async (key) => {
     const { client } = await all.start('a', every10s);
     await all.until(15);
     await all.cluster.run(client.kv.put(`cron/job/${key}`, 'hello'));
@@ -352,8 +353,8 @@ describe('keys that an operator has written or deleted', () => {
   });
 });
 
-describe('the history', () => {
-  it('does not forget a run that is under way, however many slots pass by', async () => {
+describe('schedules.history', () => {
+  it('never prunes a run that is still in progress', async () => {
     const instances = await startThree({ keep: 2 }, () => never);
     await all.until(25);
     const history = await all.cluster.run(runner(instances).client.schedules.history('job'));
@@ -363,7 +364,7 @@ describe('the history', () => {
     );
   });
 
-  it('keeps as many runs as it is told to', async () => {
+  it('keeps the last `keep` runs', async () => {
     const { client } = await all.start('a', { keep: 3 });
     await all.until(10.5);
     const runs = await all.cluster.run(client.schedules.history('job'));
@@ -372,8 +373,8 @@ describe('the history', () => {
   });
 });
 
-describe('the end of an instance', () => {
-  it('waits for its job, whose end is noted', async () => {
+describe('closing a cron schedule', () => {
+  it('waits for the running job, and records its result', async () => {
     let seen: CronRun | undefined;
     const { schedule, client } = await all.start('a', { ...every10s, retries: 1 }, async (run) => {
       seen = run;
@@ -389,7 +390,7 @@ describe('the end of an instance', () => {
     expect(all.starts).toHaveLength(1);
   });
 
-  it('does not wait for the job that asks for it, which would wait for itself', async () => {
+  it('does not deadlock when the job itself calls schedule.close()', async () => {
     const instance = await all.start('a', every10s, () => instance.schedule.close());
     await all.until(25);
     expect(await all.cluster.run(instance.client.schedules.list())).toMatchObject([
@@ -398,7 +399,7 @@ describe('the end of an instance', () => {
     expect(all.starts).toHaveLength(1);
   });
 
-  it('does not wait for the job that closes the client either', async () => {
+  it('does not deadlock when the job itself calls client.close()', async () => {
     const { clock } = all.cluster;
     let tookMs = Infinity;
     const instance = await all.start('a', every10s, async () => {
@@ -413,7 +414,7 @@ describe('the end of an instance', () => {
   });
 });
 
-describe('the end of an instance at the very moment of a slot', () => {
+describe('closing a cron instance just after a tick', () => {
   it.each([0, 1, 2, 3, 4, 5, 7, 9])('%i ms later neither loses nor repeats the run', async (laterMs) => {
     const instances = await startThree(every10s);
     await all.until(20 + laterMs / 1_000);
@@ -423,7 +424,7 @@ describe('the end of an instance at the very moment of a slot', () => {
   });
 });
 
-describe('what makes no sense', () => {
+describe('client.cron validation', () => {
   const refusal = async (name: unknown, options: object, job: unknown = () => undefined): Promise<string> => {
     const client = await all.cluster.connect();
     const refused = await client.cron(name as string, options as CronOptions, job as CronJob).catch(String);
@@ -444,13 +445,13 @@ describe('what makes no sense', () => {
     ['x', { overlap: 'maybe' }, 'not "maybe"'],
     ['x', { retries: -1 }, 'retries must be a whole number from 0 to 100, not -1'],
     ['x', { keep: 0 }, 'keep'],
-  ])('%j %j is refused', async (name, options, text) => {
+  ])('rejects the name %j with the options %j', async (name, options, text) => {
     const refused = await refusal(name, { rule: '* * * * *', timezone: 'UTC', ...options });
     expect(refused).toContain('INVALID_ARGUMENT');
     expect(refused).toContain(text);
   });
 
-  it('two of a name in one client', async () => {
+  it('rejects a second schedule with the same name until the first is closed', async () => {
     const { client, schedule } = await all.start('a');
     const again = () => client.cron('job', { rule: '* * * * *', timezone: 'UTC' }, () => undefined);
     await expect(again()).rejects.toThrow('runs the schedule "job" already');
@@ -458,15 +459,15 @@ describe('what makes no sense', () => {
     await again();
   });
 
-  it('members that keep no grants', async () => {
+  it('rejects with UNSUPPORTED on etcd', async () => {
     const client = await all.cluster.connect({ transport: plain(all.cluster.network) });
     const started = client.cron('x', { rule: '* * * * *', timezone: 'UTC' }, () => undefined);
     await expect(started).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
 });
 
-describe('a machine whose clock is wrong', () => {
-  it('claims no run before its time when it is a day ahead', async () => {
+describe('a cron instance with a skewed clock', () => {
+  it('starts no run early, and logs a warning, when it is a day ahead', async () => {
     await all.start('a', every10s, undefined, { aheadMs: 86_400_000 });
     await all.start('b', every10s);
     await all.until(35);
@@ -474,7 +475,7 @@ describe('a machine whose clock is wrong', () => {
     expect(all.warnings).toEqual([expect.stringContaining('a: the clock of this machine is 86400 s ahead of')]);
   });
 
-  it('keeps nobody from running when it is a day behind', async () => {
+  it('does not delay any run when it is a day behind', async () => {
     await all.start('a', every10s, undefined, { aheadMs: -86_400_000 });
     await all.start('b', every10s);
     await all.until(35);

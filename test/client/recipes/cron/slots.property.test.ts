@@ -108,7 +108,7 @@ function check(span: Span, seconds: readonly number[]): void {
   );
 }
 
-describe('minute by minute', () => {
+describe('cron run times compared with a brute-force scan of every minute', () => {
   it.each([
     ['Europe/Berlin', '2026-03-29T01:00Z'],
     ['Europe/Berlin', '2026-10-25T01:00Z'],
@@ -128,18 +128,18 @@ describe('minute by minute', () => {
     // 30 December 2011 is missing.
     ['Pacific/Apia', '2011-12-30T10:00Z'],
     ['Asia/Kolkata', '2026-03-29T01:00Z'],
-  ])('%s, around %s', (timezone, middle) => {
+  ])('are equal in %s around %s', (timezone, middle) => {
     check(readSpan(timezone, middle, MINUTE, 40 * HOUR), [0]);
   });
 });
 
-describe('second by second', () => {
+describe('cron run times compared with a brute-force scan of every second', () => {
   it.each([
     ['Europe/Berlin', '2026-03-29T01:00Z'],
     ['Europe/Berlin', '2026-10-25T01:00Z'],
     // The offset was 44 minutes and 30 seconds.
     ['Africa/Monrovia', '1972-01-07T00:44:30Z'],
-  ])('%s, around %s', (timezone, middle) => {
+  ])('are equal in %s around %s', (timezone, middle) => {
     check(readSpan(timezone, middle, SECOND, 3 * HOUR), range(0, 59));
   });
 });

@@ -49,7 +49,7 @@ function expectRealTime(day: string, timezone: string, hours: number): void {
   expect(gaps(due('*/15 * * * *', timezone, ...around))).toEqual([15]);
 }
 
-describe('the day on which the clock is set forward', () => {
+describe('cron run times when daylight saving time starts', () => {
   it.each([
     ['Europe/Berlin', '2026-03-29', '30 2 * * *', ['03:00+02:00']],
     ['Europe/Berlin', '2026-03-29', '*/15 2 * * *', ['03:00+02:00']],
@@ -69,18 +69,21 @@ describe('the day on which the clock is set forward', () => {
     ['America/Santiago', '2026-09-06', '0 0 6 9 *', ['01:00-03:00']],
     // The clock jumps from 23:00 to 24:00, so the first slot is the previous day's run.
     ['America/Nuuk', '2024-03-31', '30 23 * * *', ['00:00-01:00', '23:30-01:00']],
-  ])('%s, %s: a rule with fixed hours is due when a missing time is over: %s', (timezone, day, rule, expected) => {
-    expect(dueOn(day, timezone, rule)).toEqual(expected);
-  });
+  ])(
+    '%s, %s: a fixed time in the skipped interval runs right after that interval: %s',
+    (timezone, day, rule, expected) => {
+      expect(dueOn(day, timezone, rule)).toEqual(expected);
+    },
+  );
 
   it.each([
     ['Europe/Berlin', '2026-03-29', 23],
     ['America/New_York', '2026-03-08', 23],
-  ])('%s, %s: rules for every hour go on in real time', (timezone, day, hours) => {
+  ])('%s, %s: rules that match every hour keep their real-time interval', (timezone, day, hours) => {
     expectRealTime(day, timezone, hours);
   });
 
-  it('Australia/Lord_Howe: 02:00 is never shown, so that the hours are 90 minutes apart once', () => {
+  it('Australia/Lord_Howe: 02:00 is skipped, so two hourly runs are 90 minutes apart', () => {
     const hours = dueOn('2026-10-04', 'Australia/Lord_Howe', '0 * * * *');
     expect(hours.slice(0, 4)).toEqual(['00:00+10:30', '01:00+10:30', '03:00+11:00', '04:00+11:00']);
     const quarters = due('*/15 * * * *', 'Australia/Lord_Howe', '2026-10-03T12:00Z', '2026-10-03T18:00Z');
@@ -88,7 +91,7 @@ describe('the day on which the clock is set forward', () => {
   });
 });
 
-describe('the day on which the clock is set back', () => {
+describe('cron run times when daylight saving time ends', () => {
   it.each([
     ['Europe/Berlin', '2026-10-25', '30 2 * * *', ['02:30+02:00']],
     ['Europe/Berlin', '2026-10-25', '*/30 2,3 * * *', ['02:00+02:00', '02:30+02:00', '03:00+01:00', '03:30+01:00']],
@@ -104,22 +107,22 @@ describe('the day on which the clock is set back', () => {
     ['America/Havana', '2026-11-01', '0 0 * * *', ['00:00-04:00']],
     ['America/Santiago', '2026-04-04', '30 23 * * *', ['23:30-03:00']],
     ['America/Santiago', '2026-04-05', '0 0 * * *', ['00:00-04:00']],
-  ])('%s, %s: a rule with fixed hours is due the first time only: %s', (timezone, day, rule, expected) => {
+  ])('%s, %s: a fixed time that occurs twice runs only the first time: %s', (timezone, day, rule, expected) => {
     expect(dueOn(day, timezone, rule)).toEqual(expected);
   });
 
   it.each([
     ['Europe/Berlin', '2026-10-25', 25],
     ['America/New_York', '2026-11-01', 25],
-  ])('%s, %s: rules for every hour have no hole and no double', (timezone, day, hours) => {
+  ])('%s, %s: rules that match every hour have no gap and no duplicate', (timezone, day, hours) => {
     expectRealTime(day, timezone, hours);
   });
 
-  it('23 of the 24 hours are fixed hours', () => {
+  it('a rule for the hours 1-23 runs once in the repeated hour', () => {
     expect(dueOn('2026-10-25', 'Europe/Berlin', '0 1-23 * * *')).toHaveLength(23);
   });
 
-  it('Australia/Lord_Howe: half an hour comes twice, the full hours once', () => {
+  it('Australia/Lord_Howe: hourly rules run twice at 01:30, and once at each full hour', () => {
     const hours = dueOn('2026-04-05', 'Australia/Lord_Howe', '0 * * * *');
     expect(hours.slice(0, 4)).toEqual(['00:00+11:00', '01:00+11:00', '02:00+10:30', '03:00+10:30']);
     const halves = dueOn('2026-04-05', 'Australia/Lord_Howe', '30 * * * *');
@@ -129,7 +132,7 @@ describe('the day on which the clock is set back', () => {
   });
 });
 
-describe('days', () => {
+describe('cron day fields', () => {
   const days = (rule: string, from = '2026-01-01', to = '2027-01-01') =>
     due(rule, 'UTC', from, to).map((slot) => new Date(slot).toISOString().slice(0, 10));
 
@@ -151,24 +154,24 @@ describe('days', () => {
     ['0 0 * 1,2 7L', ['2026-01-25', '2026-02-22']],
     // Both fields must match.
     ['0 0 13 * 5', ['2026-02-13', '2026-03-13', '2026-11-13']],
-  ])('%s', (rule, expected) => {
+  ])('%s matches the expected dates', (rule, expected) => {
     expect(days(rule)).toEqual(expected);
   });
 
-  it('finds 29 February, with a weekday decades away too', () => {
+  it('match 29 February, even with a weekday that is decades away', () => {
     expect(days('0 0 29 2 *', '2026-01-01', '2037-01-01')).toEqual(['2028-02-29', '2032-02-29', '2036-02-29']);
     expect(days('0 0 29 2 1#5', '2073-01-01', '2141-01-01')).toEqual(['2112-02-29', '2140-02-29']);
   });
 });
 
-describe('the horizon', () => {
-  it.each(['0 0 29 2 1#1', '0 * 29 2 1#1', '* * * 8 * 1#1'])('%s is never due', (rule) => {
+describe('the search for cron run times', () => {
+  it.each(['0 0 29 2 1#1', '0 * 29 2 1#1', '* * * 8 * 1#1'])('returns undefined for the impossible rule %s', (rule) => {
     const slots = slotsOf(parse(rule), 'Europe/Berlin');
     expect(slots.next(0)).toBeUndefined();
     expect(slots.newest(0, Date.UTC(2026))).toBeUndefined();
   });
 
-  it('is the end of the year 9999', () => {
+  it('ends with the year 9999', () => {
     const slots = slotsOf(parse('0 12 31 12 *'), 'Europe/Berlin');
     const last = Date.parse('9999-12-31T11:00Z');
     expect(slots.next(last - 1)).toBe(last);
@@ -178,7 +181,7 @@ describe('the horizon', () => {
     expect(slotsOf(parse('* * * * * *'), 'UTC').next(Infinity)).toBeUndefined();
   });
 
-  it('begins with 1970', () => {
+  it('starts with the year 1970', () => {
     const slots = slotsOf(parse('* * * * * *'), 'UTC');
     expect(slots.next(-Infinity)).toBe(0);
     expect(slots.newest(-Infinity, -1)).toBeUndefined();
@@ -186,15 +189,15 @@ describe('the horizon', () => {
   });
 });
 
-describe('the newest slot', () => {
-  it('is found after ten years without counting', () => {
+describe('the latest cron run time in an interval', () => {
+  it('is found in an interval of ten years', () => {
     const [from, to] = [Date.parse('2016-05-05T05:05:05.123Z'), Date.parse('2026-05-05T05:05:05.999Z')];
     expect(slotsOf(parse('* * * * * *'), 'Europe/Berlin').newest(from, to)).toBe(Date.parse('2026-05-05T05:05:05Z'));
     expect(slotsOf(parse('* * 9 * * *'), 'Europe/Berlin').newest(from, to)).toBe(Date.parse('2026-05-04T07:59:59Z'));
     expect(slotsOf(parse('0 0 29 2 *'), 'Europe/Berlin').newest(from, to)).toBe(Date.parse('2024-02-28T23:00:00Z'));
   });
 
-  it('is after `after`, and may be `until`', () => {
+  it('excludes the start of the interval and includes its end', () => {
     const slots = slotsOf(parse('0 * * * *'), 'UTC');
     const hour = Date.parse('2026-01-01T10:00Z');
     expect(slots.newest(hour - 1, hour)).toBe(hour);
@@ -204,7 +207,7 @@ describe('the newest slot', () => {
   });
 });
 
-describe('what is refused', () => {
+describe('cron rule validation', () => {
   it.each([
     ['', '""'],
     ['Berlin', '"Berlin"'],
@@ -212,7 +215,7 @@ describe('what is refused', () => {
     [undefined, 'undefined'],
     [null, 'null'],
     [60, '60'],
-  ])('the time zone %j', (timezone, shown) => {
+  ])('rejects the time zone %j', (timezone, shown) => {
     const refused = expect.objectContaining({
       code: 'INVALID_ARGUMENT',
       detail: expect.stringContaining(`not ${shown}`),
@@ -222,7 +225,7 @@ describe('what is refused', () => {
   });
 
   it.each(['UTC', 'utc', 'Etc/GMT+5', 'EST5EDT', 'Asia/Kathmandu', 'America/Argentina/Ushuaia'])(
-    'but not %s',
+    'accepts the time zone %s',
     (name) => {
       expect(() => checkTimezone(name)).not.toThrow();
     },
@@ -233,7 +236,7 @@ describe('what is refused', () => {
     [{ dayOfMonth: ['5-3'] }, '"5-3"'],
     [{ dayOfWeek: ['1#6'] }, '"1#6"'],
     [{ hour: [] }, 'no time of day'],
-  ])('fields that no rule has: %j', (change: Partial<RuleFields>, detail) => {
+  ])('rejects the invalid fields %j', (change: Partial<RuleFields>, detail) => {
     expect(() => slotsOf({ ...parse('* * * * *'), ...change }, 'UTC')).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(detail) }),
     );

@@ -15,7 +15,7 @@ it('a counter starts at 0, and its watch follows additions', async () => {
   expect([await cluster.run(client.counter('c').get()), (await cluster.run(values.next())).value]).toEqual([5, 5]);
 });
 
-describe('ids', () => {
+describe('IDs from client.ids', () => {
   it('are unique, increase within a client, and cost one write per block', async () => {
     const { cluster, client, other } = await DataCluster.open();
     const take = (one: Client): Promise<number[]> => times(25, () => one.ids('i', { block: 10 }).next());
@@ -43,8 +43,8 @@ describe('ids', () => {
   });
 });
 
-describe('once', () => {
-  it('runs one function, and gives all callers the stored form of its result', async () => {
+describe('client.once', () => {
+  it('runs one of the concurrent callbacks, and returns its stored result to all callers', async () => {
     const { cluster, client, other } = await DataCluster.open();
     const tokens: number[] = [];
     const results = await cluster.run(
@@ -148,7 +148,7 @@ describe('a rate limiter', () => {
   });
 });
 
-describe('transact', () => {
+describe('client.transact', () => {
   const numberOf = async (tx: Transaction, key: string): Promise<number> => Number((await tx.get(key))?.text() ?? 0);
 
   it('retries after a conflict, also on a key that was absent', async () => {

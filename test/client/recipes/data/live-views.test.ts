@@ -8,8 +8,8 @@ const value = z.number();
 const compact = async (client: Client): Promise<unknown> =>
   client.kv.compact((await client.kv.put('unrelated', '')).revision);
 
-describe('a mirror', () => {
-  it('shows a whole revision at once, with an asynchronous schema, and sets invalid values aside', async () => {
+describe('client.mirror', () => {
+  it('applies each revision atomically with an async schema, and lists invalid values separately', async () => {
     const { cluster, client, other } = await DataCluster.open();
     await cluster.run(
       other
@@ -61,7 +61,7 @@ describe('a mirror', () => {
     ]);
   });
 
-  it('reaches the revision of an unrelated write, and times out on a future one', async () => {
+  it('resolves waitFor for the revision of an unrelated write, and times out for a future one', async () => {
     const { cluster, client } = await DataCluster.open();
     const mirror = await cluster.run(client.mirror('m/', { value }));
     const { revision } = await cluster.run(client.kv.put('unrelated', ''));
@@ -94,7 +94,7 @@ describe('a mirror', () => {
   });
 });
 
-describe('a config', () => {
+describe('client.config', () => {
   const open = (client: Client) => client.config('c', value, { default: 0 });
 
   it('keeps the last valid value, and returns to the default when the key is deleted', async () => {
@@ -113,7 +113,7 @@ describe('a config', () => {
     ]);
   });
 
-  it('finds the last valid value in the history at startup, and in the copy after a compaction', async () => {
+  it('starts with the last valid value from the key history, or from its backup key after a compaction', async () => {
     const { cluster, client, other } = await DataCluster.open();
     for (const text of ['1', '2', 'bad', '"worse"']) await cluster.run(other.kv.put('c', text));
     expect(await cluster.run(open(client))).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
@@ -122,7 +122,7 @@ describe('a config', () => {
     expect(await cluster.run(open(other))).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
-  it('does not go back to an older copy after a resync', async () => {
+  it('does not revert to an older value from its backup key after a resync', async () => {
     const { cluster, client, other } = await DataCluster.open();
     const { revision } = await cluster.run(other.kv.put('c', '1'));
     await cluster.run(other.kv.put('c', '2'));
@@ -137,7 +137,7 @@ describe('a config', () => {
     expect(config).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
-  it('ignores the copy of a key that was deleted since', async () => {
+  it('ignores the backed-up value of a key that was deleted since', async () => {
     const { cluster, client, other } = await DataCluster.open();
     await cluster.run(other.kv.put('c', '1'));
     const running = await cluster.run(open(client));

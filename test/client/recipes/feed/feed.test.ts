@@ -28,7 +28,7 @@ async function openFeed(prefix = 'd/') {
   };
 }
 
-describe('a feed', () => {
+describe('a change feed', () => {
   it('delivers a snapshot and whole revisions to one consumer, and the next one continues after it', async () => {
     const { cluster, client, other, consume, seenIn, write } = await openFeed();
     await write('d/a');
@@ -58,19 +58,22 @@ describe('a feed', () => {
     expect(await seenIn(100)).toEqual(['resync', 'd/a', 'synced']);
   });
 
-  it.each(['initial', 'events'])('rejects with the error of its function, and repeats the %s', async (kind) => {
-    const { cluster, client, consume, seenIn, write } = await openFeed();
-    await write('d/a');
-    const failing = consume(client, (batch) => batch.kind === kind && Promise.reject(new Error('no'))).running.catch(
-      String,
-    );
-    await seenIn(100);
-    await write('d/b');
-    expect(await cluster.run(failing)).toBe('Error: no');
-    await seenIn(0);
-    consume(client);
-    expect(await seenIn(100)).toEqual(kind === 'events' ? ['put d/b'] : ['resync', 'd/a+d/b', 'synced']);
-  });
+  it.each(['initial', 'events'])(
+    'rejects with the error of its callback, and redelivers the `%s` batch to the next consumer',
+    async (kind) => {
+      const { cluster, client, consume, seenIn, write } = await openFeed();
+      await write('d/a');
+      const failing = consume(client, (batch) => batch.kind === kind && Promise.reject(new Error('no'))).running.catch(
+        String,
+      );
+      await seenIn(100);
+      await write('d/b');
+      expect(await cluster.run(failing)).toBe('Error: no');
+      await seenIn(0);
+      consume(client);
+      expect(await seenIn(100)).toEqual(kind === 'events' ? ['put d/b'] : ['resync', 'd/a+d/b', 'synced']);
+    },
+  );
 
   it.each(['GRANT_LOST', 'LEASE_LOST', 'LEASE_NOT_FOUND'] as const)(
     'rejects if its function throws %s about another lock or lease',
@@ -107,7 +110,7 @@ describe('a feed', () => {
     expect(outcome).toEqual({ calls, rejection: thrown });
   });
 
-  it('starts again each time that a sink requests it, if the cursor advances in between', async () => {
+  it('restarts after every GRANT_LOST from a sink, as long as the cursor advances in between', async () => {
     const { cluster, client, write } = await openFeed();
     const stored = { cursor: 0, seen: [] as string[], attempts: 0 };
     const sink: FeedSink = {
@@ -123,7 +126,7 @@ describe('a feed', () => {
     expect(stored.seen.slice(0, 5)).toEqual(['put d/a', 'put d/b', 'put d/c', 'put d/d', 'put d/e']);
   });
 
-  it('starts again if its function fails because the commit found the feed reset', async () => {
+  it('restarts with a snapshot if batch.commit finds that the cursor was deleted', async () => {
     const { cluster, client, other, consume, seenIn, write } = await openFeed();
     consume(client, (batch) => batch.commit());
     await seenIn(100);
@@ -151,7 +154,7 @@ describe('a feed', () => {
     expect([await seenIn(10_000), await cluster.run(other.kv.get('late'))]).toEqual([['put d/b'], null]);
   });
 
-  it('commits operations with the cursor, and never delivers cursors', async () => {
+  it('commits operations atomically with its cursor, and delivers no events for cursor keys', async () => {
     const { client, consume, seenIn, write } = await openFeed('');
     consume(client, (batch) => textOf(batch) === 'put outbox' && batch.commit(del('outbox')));
     await seenIn(100);
@@ -159,7 +162,7 @@ describe('a feed', () => {
     expect(await seenIn(30_000)).toEqual(['put outbox', 'del outbox']);
   });
 
-  it("stores a cursor that the leader's automatic compaction finds behind the namespace", async () => {
+  it('stores its cursor so that auto-compaction finds it, even under a namespace', async () => {
     const { cluster, client, consume, seenIn, write } = await openFeed();
     consume(client);
     await seenIn(100);

@@ -22,7 +22,7 @@ afterAll(async () => {
 });
 
 describe('a barrier', () => {
-  it('lets nobody on before all are there, and nobody off before all are done; and again', async () => {
+  it('blocks enter() until all have entered and leave() until all have left, and is reusable', async () => {
     for (let round = 0; round < 3; round += 1) {
       const log: string[] = [];
       await Promise.all(
@@ -43,7 +43,7 @@ describe('a barrier', () => {
     }
   });
 
-  it('refuses one too many, and forgets who gives up', async () => {
+  it('removes a participant that times out, and rejects an extra one with BARRIER_FULL', async () => {
     const [one, two, three] = clients as [Client, Client, Client];
     expect(await codeOf(one.barrier('f').enter({ count: 2, timeout: 40 }))).toBe('DEADLINE_EXCEEDED');
     while ((await one.kv.count({ prefix: 'barrier/f/' })) > 0) await pause(5);
@@ -54,8 +54,8 @@ describe('a barrier', () => {
   });
 });
 
-describe('a participant whose leave ran out of time', () => {
-  it('waits anew when it leaves again', async () => {
+describe('a barrier participant whose leave() timed out', () => {
+  it('can call leave() again to wait for the others', async () => {
     const [one, two] = clients as [Client, Client, Client];
     const [quick, slow] = await Promise.all([one, two].map((client) => client.barrier('h').enter({ count: 2 })));
     expect(await codeOf(quick?.leave({ timeout: 40 }) ?? Promise.resolve())).toBe('DEADLINE_EXCEEDED');
@@ -67,8 +67,8 @@ describe('a participant whose leave ran out of time', () => {
   });
 });
 
-describe('who cannot leave', () => {
-  it('is there no longer all the same: its lease ends', async () => {
+describe('a barrier participant whose leave() is aborted', () => {
+  it('is still removed from the barrier', async () => {
     const [one] = clients as [Client];
     const presence = await one.barrier('g').enter({ count: 1 });
     expect(await codeOf(presence.leave({ signal: AbortSignal.abort() }))).toBe('CANCELED');
@@ -76,8 +76,8 @@ describe('who cannot leave', () => {
   });
 });
 
-describe('a latch', () => {
-  it('opens once all have counted down, each once', async () => {
+describe('a countdown latch', () => {
+  it('opens when every participant has counted down, and ignores a repeated countDown', async () => {
     const ids = ['a', 'b', 'c'];
     const [one, two, three] = clients as [Client, Client, Client];
     let isOpen = false;
@@ -97,7 +97,7 @@ describe('a latch', () => {
     await three.latch('l', ids).wait({ timeout: 60_000 });
   });
 
-  it('stays open for the next one of its name, until it is removed', async () => {
+  it('stays open until it is removed, after which its name can be reused', async () => {
     const [one, two] = clients as [Client, Client, Client];
     expect(await one.latch('r', ['a']).countDown('a')).toBe(true);
     await two.latch('r', ['a']).wait();
@@ -109,14 +109,14 @@ describe('a latch', () => {
     expect(await one.kv.count({ prefix: 'latch/r' })).toBe(0);
   });
 
-  it('does not wait for another one below its name', async () => {
+  it('is independent of a latch whose name is nested under its own', async () => {
     const [one, two] = clients as [Client, Client, Client];
     await two.latch('s/2', ['a', 'b']).countDown('a');
     await one.latch('s', ['a']).countDown('a');
     await one.latch('s', ['a']).wait({ timeout: 60_000 });
   });
 
-  it('refuses who does not take part, and other participants', async () => {
+  it('rejects an unknown participant, and a different or empty participant list', async () => {
     const [one] = clients as [Client];
     await one.latch('m', ['a']).countDown('a');
     expect(await codeOf(one.latch('m', ['a']).countDown('z'))).toBe('INVALID_ARGUMENT');

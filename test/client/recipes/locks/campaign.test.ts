@@ -90,8 +90,8 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
   );
 
-describe('a candidate that loses its place again and again', () => {
-  it('waits longer each time, at most a second, and not as long as others do', async () => {
+describe('an election candidate that repeatedly loses its queue position', () => {
+  it('retries with jittered exponential backoff of at most a second', async () => {
     const rig = new Rig();
     const aborter = new AbortController();
     const leading = codeOf(rig.election.lead(() => undefined, { signal: aborter.signal }));
@@ -108,7 +108,7 @@ describe('a candidate that loses its place again and again', () => {
     expect(await leading).toBe('CANCELED');
   });
 
-  it('is a candidate until it leads', async () => {
+  it('keeps campaigning until it is elected', async () => {
     const rig = new Rig();
     rig.losses = 3;
     rig.refusals = 2;

@@ -14,7 +14,7 @@ async function twoClients() {
 const untilStopped = (term: Term): Promise<unknown> =>
   new Promise((resolve) => term.signal.addEventListener('abort', resolve));
 
-it('keeps the lock of a body that is at work, and lets it use the client', async () => {
+it('client.close keeps the lock and the client usable until a running callback returns', async () => {
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const running = first.mutex('m').run(async (lock) => {
@@ -37,7 +37,7 @@ const holds = {
 };
 
 it.each(Object.entries(holds))(
-  'waits for the body of %s no longer than told, and not for one that closes it',
+  'client.close waits for the callback of %s up to its timeout, and not for its own caller',
   async (_, hold) => {
     const { cluster, first, second } = await twoClients();
     const forever = (): Promise<void> => new Promise(() => undefined);
@@ -52,7 +52,7 @@ it.each(Object.entries(holds))(
   },
 );
 
-it('waits no second time for a cluster that is away', async () => {
+it('client.close applies its timeout only once while the cluster is unreachable', async () => {
   const { cluster, first } = await twoClients();
   void first
     .mutex('m')
@@ -65,7 +65,7 @@ it('waits no second time for a cluster that is away', async () => {
   expect(cluster.clock.now() - beganAt).toBeLessThanOrEqual(4_000);
 });
 
-it('keeps the locks of bodies that begin while it waits for others', async () => {
+it('client.close also waits for queued lock callbacks that start while it is waiting', async () => {
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const work = (name: string, ms: number) => async (): Promise<void> => {
@@ -87,7 +87,7 @@ it('keeps the locks of bodies that begin while it waits for others', async () =>
   expect(seen.slice(-4)).toEqual(['other ends', 'b ends', 'c begins', 'c ends']);
 });
 
-it('ends the work of a leader before somebody else leads', async () => {
+it('client.close lets the callback of an election leader finish before the next leader starts', async () => {
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const leading = first.election('e').lead(async (term) => {
@@ -106,7 +106,7 @@ it('ends the work of a leader before somebody else leads', async () => {
   expect(await outcome).toMatchObject({ code: 'CLOSED' });
 });
 
-it('gives back the lock of a body that throws while it closes', async () => {
+it('client.close releases the lock of a callback that throws during the close', async () => {
   const { cluster, first, second } = await twoClients();
   const failing = first.mutex('m').run(async () => {
     await pause(cluster.clock, 1_000, undefined);
@@ -119,7 +119,7 @@ it('gives back the lock of a body that throws while it closes', async () => {
   expect(await cluster.run(second.mutex('m').tryAcquire())).not.toBeNull();
 });
 
-it('holds the term of a leader that takes long to end for as long as it may', async () => {
+it('client.close keeps the leadership of a slow callback that ends within the timeout', async () => {
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const leading = first.election('e').lead(async (term) => {
@@ -135,7 +135,7 @@ it('holds the term of a leader that takes long to end for as long as it may', as
   expect(await outcome).toMatchObject({ code: 'CLOSED' });
 });
 
-it('says of a leader that never ends that it does not', async () => {
+it('election.lead rejects with TERM_OVERRUN if its callback outlasts the timeout of client.close', async () => {
   const { cluster, first } = await twoClients();
   const leading = first.election('e').lead(() => new Promise(() => undefined));
   const outcome = leading.catch((error: unknown) => error);
@@ -144,7 +144,7 @@ it('says of a leader that never ends that it does not', async () => {
   expect(await cluster.run(outcome)).toMatchObject({ code: 'TERM_OVERRUN' });
 });
 
-it('begins no term while it closes', async () => {
+it('election.lead starts no new term while the client is closing', async () => {
   const { cluster, first } = await twoClients();
   const seen: string[] = [];
   const led = (name: string, who: string, ms: number): Promise<unknown> =>
@@ -166,7 +166,7 @@ it('begins no term while it closes', async () => {
   expect(seen).toEqual(['a begins', 'other begins']);
 });
 
-it('waits for the others when one of the bodies closes it', async () => {
+it('client.close called from a lock callback still waits for the other callbacks', async () => {
   const { cluster, first, second } = await twoClients();
   const seen: string[] = [];
   const work = async (held: { readonly state: string }): Promise<void> => {

@@ -109,8 +109,10 @@ async function observe(client: Client, seen: Seen[], signal: AbortSignal): Promi
   }
 }
 
-describe.runIf(requirePeer('quorate'))('seven candidates', () => {
-  it('lead one after the other, whoever dies or stands still', { timeout: durationMs + 2 * waitMs }, async () => {
+describe.runIf(requirePeer('quorate'))('an election among seven processes', () => {
+  it('never has two leaders while candidates and members are killed or paused', {
+    timeout: durationMs + 2 * waitMs,
+  }, async () => {
     await withCluster({ program: 'quorate' }, async (cluster) => {
       const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
       const orders = Array.from({ length: candidateCount }, (_, place) => ({

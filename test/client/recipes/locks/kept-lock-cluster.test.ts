@@ -12,7 +12,7 @@ async function started(seed: number) {
 }
 
 it.each([true, false])(
-  'what one use has written and given up is over before the next begins (awaited: %s)',
+  'a mutex with keepFor settles a timed-out write before the next acquire (awaited: %s)',
   async (isAwaited) => {
     const { cluster, client, pause } = await started(3);
     const mutex = client.mutex('m', { keepFor: 60_000 });
@@ -47,7 +47,7 @@ it.each([true, false])(
   },
 );
 
-it('a lock that is held or kept in silence costs no connection, and no time when another member leads', async () => {
+it('an idle held or cached lock causes no reconnect, and does not delay a Raft leader change', async () => {
   const { cluster, client } = await started(5);
   const held = await cluster.run(client.mutex('held').acquire());
   await cluster.run(client.mutex('kept', { keepFor: 600_000 }).run(() => undefined));

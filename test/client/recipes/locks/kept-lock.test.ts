@@ -36,8 +36,8 @@ beforeEach(() => {
 
 const queue = (): ReturnType<ServerGrants['queueOf']> => grants.queueOf(`mutex/${name}`);
 
-describe('a mutex that keeps its lock', () => {
-  it('grants it again without a word to the cluster, each time with a higher token', async () => {
+describe('a mutex that caches its lock with keepFor', () => {
+  it('reacquires without a request, each time with a higher fencing token', async () => {
     const tokens: number[] = [];
     const before = await grants.changes();
     for (let use = 0; use < USES; use += 1) {
@@ -56,7 +56,7 @@ describe('a mutex that keeps its lock', () => {
     await next.release();
   });
 
-  it('gives it up at once for somebody else who waits for it, in this client or another', async () => {
+  it('releases the cached lock at once for a waiter in the same or another client', async () => {
     await (await mutex.acquire()).release();
     expect(await queue()).toEqual({ granted: 1, waiting: 0 });
     const other = await two.mutex(name).acquire({ timeout: 20_000 });
@@ -66,7 +66,7 @@ describe('a mutex that keeps its lock', () => {
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('is not disturbed in its use, and gives the lock back after it when somebody waits', async () => {
+  it('holds the lock while it is in use, and then hands it to a waiter', async () => {
     await (await mutex.acquire()).release();
     const lock = await mutex.acquire();
     const waiting = two.mutex(name).acquire();
@@ -84,7 +84,7 @@ describe('a mutex that keeps its lock', () => {
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('gives it back when nobody has used it for so long', async () => {
+  it('releases the lock after it has been idle for keepFor', async () => {
     const brief = one.mutex(name, { keepFor: 30 });
     await (await brief.acquire()).release();
     expect(await queue()).toEqual({ granted: 1, waiting: 0 });
@@ -92,7 +92,7 @@ describe('a mutex that keeps its lock', () => {
     expect((await brief.tryAcquire())?.state).toBe('held');
   });
 
-  it('is still refused to an object that uses it, and what is asked for otherwise is asked for anew', async () => {
+  it('rejects a reentrant acquire, and bypasses the cache when the options differ', async () => {
     await (await mutex.acquire()).release();
     const lock = await mutex.acquire();
     expect(await codeOf(mutex.acquire())).toBe('GRANT_OWNED');
@@ -112,7 +112,7 @@ describe('a mutex that keeps its lock', () => {
     await other.release();
   });
 
-  it('is not granted to somebody who has given up while it let others have their turns', async () => {
+  it('rejects with CANCELED if the signal aborts while acquire yields to the event loop', async () => {
     await (await mutex.acquire()).release();
     await new Promise((resolve) => setTimeout(resolve, 20));
     const aborter = new AbortController();
@@ -122,7 +122,7 @@ describe('a mutex that keeps its lock', () => {
     await (await mutex.acquire()).release();
   });
 
-  it('guards writes with each of its tokens, and a mark tells one use from the next', async () => {
+  it('rejects a write with the token of an earlier cached acquisition', async () => {
     const first = await mutex.acquire();
     await one.txn().require(first).then(put(name, '1')).commit();
     await first.release();
@@ -138,7 +138,7 @@ describe('a mutex that keeps its lock', () => {
     await second.release();
   });
 
-  it('does not grant again what an operator took away, or what ended with its lease', async () => {
+  it('does not reuse a lock that was force-released or whose lease was revoked', async () => {
     const lock = await mutex.acquire();
     await lock.release();
     await grants.force(`mutex/${name}`, lock.token);
@@ -156,7 +156,7 @@ describe('a mutex that keeps its lock', () => {
     expect(await codeOf(mutex.acquire({ lease }))).toBe('LEASE_LOST');
   });
 
-  it('lets others of the process have their turns, and who waits the lock, however short its uses are', async () => {
+  it('starves neither the event loop nor other waiters in a tight acquire loop', async () => {
     const busy = (ms: number): void => {
       for (const until = performance.now() + ms; performance.now() < until; );
     };
@@ -174,7 +174,7 @@ describe('a mutex that keeps its lock', () => {
     expect(usesBefore).toBeLessThan(USES / 4);
   });
 
-  it('does so for a hundred mutexes of a client, and the others do without', async () => {
+  it('caches at most 100 locks per client', async () => {
     const client = await connect(server, { timeout: 60_000 });
     const all = Array.from({ length: MUTEXES }, (_, place) => client.mutex(`${name}/${place}`, { keepFor: KEEP_MS }));
     for (const each of all) await (await each.acquire()).release();
@@ -183,14 +183,14 @@ describe('a mutex that keeps its lock', () => {
     await client.close();
   });
 
-  it('gives it back with the end of its client, and leaves no timer', async () => {
+  it('releases the cached lock when the client closes', async () => {
     const client = await connect(server);
     await (await client.mutex(name, { keepFor: KEEP_MS }).acquire()).release();
     await client.close();
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it.each([-1, Number.NaN])('is refused a time of %s', (keepFor) => {
+  it.each([-1, Number.NaN])('rejects keepFor: %s', (keepFor) => {
     const code = (error: unknown): boolean => isQuorateError(error, 'INVALID_ARGUMENT');
     expect(() => one.mutex(name, { keepFor })).toThrow(expect.toSatisfy(code));
   });

@@ -3,7 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import { SdkCluster } from '../../sdk-cluster.js';
 
-it('can take the lock itself once the body is over, and not sooner', async () => {
+it('async work started inside mutex.run can acquire that mutex only after the callback returns', async () => {
   const cluster = new SdkCluster(1, { seed: 3 });
   await cluster.startAll();
   const client = await cluster.connect();

@@ -79,7 +79,7 @@ async function killTheLeader({ cluster, random }: Rig): Promise<void> {
   await cluster.start(id);
 }
 
-describe('a leader that dies', longTimeout, () => {
+describe('a crash of the Raft leader', longTimeout, () => {
   /** Runs trials. In each, all clients take the lock once and the leader dies at a random moment. */
   const trialsOf = async (seed: number, trials: number): Promise<{ kills: number; grants: number; lost: number }> => {
     const rig = await rigged(seed);
@@ -133,8 +133,8 @@ describe('a leader that dies', longTimeout, () => {
   });
 });
 
-describe('a lease that dies in the queue', longTimeout, () => {
-  it('takes its place along at once, and the next one that lives gets the lock', async () => {
+describe('revoking the lease of a lock waiter', longTimeout, () => {
+  it('removes the waiter at once, and the next waiter gets the lock', async () => {
     const rig = await rigged(99);
     const { cluster, clients, random } = rig;
     const [one, two, three] = clients as [Client, Client, Client];

@@ -100,8 +100,8 @@ class Trouble {
   }
 }
 
-describe.runIf(requirePeer('quorate'))('five processes and one lock', () => {
-  it('lose nothing where the token is checked, and something where it is not', {
+describe.runIf(requirePeer('quorate'))('five processes that share a mutex under faults', () => {
+  it('lose no update with fencing tokens, and lose some without them', {
     timeout: durationMs + 2 * waitMs,
   }, async () => {
     await withCluster({ program: 'quorate' }, async (cluster) => {

@@ -30,7 +30,7 @@ afterAll(async () => {
 });
 
 describe('a mutex', () => {
-  it('is held by one, then by the next, with a higher token', async () => {
+  it('passes to the next waiter on release, with a higher fencing token', async () => {
     const name = fresh();
     const first = await one.mutex(name).acquire();
     expect(first.state).toBe('held');
@@ -47,7 +47,7 @@ describe('a mutex', () => {
     expect(await grants.queueOf(`mutex/${name}`)).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('that is being given back is not relied on any more: somebody else may have it before the answer comes', async () => {
+  it('counts as released as soon as release() is called, before the response arrives', async () => {
     const lock = await one.mutex(fresh()).acquire();
     const releasing = lock.release();
     expect([lock.state, lock.remainingMs]).toEqual(['released', 0]);
@@ -56,7 +56,7 @@ describe('a mutex', () => {
     expect(await releasing).toBe(true);
   });
 
-  it('that is given back is never told to be lost', async () => {
+  it("does not abort the lock's signal on a normal release", async () => {
     const locks = await Promise.all(Array.from({ length: 20 }, () => one.mutex(fresh()).acquire()));
     await pause(20);
     expect(await Promise.all(locks.map((lock) => lock.release()))).toEqual(locks.map(() => true));
@@ -64,7 +64,7 @@ describe('a mutex', () => {
     expect(locks.filter(({ signal }) => signal.aborted).length).toBe(0);
   });
 
-  it('is given back at the end of a block', async () => {
+  it('is released by Symbol.asyncDispose', async () => {
     const name = fresh();
     // This imitates `await using`, which the parser of the import linter does not support yet.
     const lock = await one.mutex(name).acquire();
@@ -73,7 +73,7 @@ describe('a mutex', () => {
     expect(await grants.queueOf(`mutex/${name}`)).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('that is taken is not waited for by a try, which leaves nothing', async () => {
+  it('returns null from tryAcquire while it is held, and queues no waiter', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
     expect(await two.mutex(name).tryAcquire()).toBeNull();
@@ -84,7 +84,7 @@ describe('a mutex', () => {
     await taken?.release();
   });
 
-  it('is refused at once to an object that has it, and inside its own run', async () => {
+  it('rejects a reentrant acquire with GRANT_OWNED, on the same object or inside run()', async () => {
     const name = fresh();
     const mutex = one.mutex(name);
     const lock = await mutex.acquire();
@@ -95,7 +95,7 @@ describe('a mutex', () => {
     expect(await codeOf(one.mutex(name).run(() => undefined))).toBe('ok');
   });
 
-  it('says what to do where it is refused', async () => {
+  it('suggests a fix in the error of a reentrant acquire', async () => {
     const mutex = one.mutex(fresh());
     const refusal = await mutex.run(() => one.mutex('other').run(() => mutex.acquire().catch(String)));
     expect(refusal).toContain('use the grant that run() passes');
@@ -104,7 +104,7 @@ describe('a mutex', () => {
     await lock.release();
   });
 
-  it('lets the calls of one object take turns where that is wanted', async () => {
+  it('runs concurrent calls on one object in FIFO order with queue: true', async () => {
     const name = fresh();
     const mutex = one.mutex(name, { queue: true, keepFor: 60_000 });
     const before = await grants.changes();
@@ -134,7 +134,7 @@ describe('a mutex', () => {
     expect((await mutex.tryAcquire())?.state).toBe('held');
   });
 
-  it('is not refused for what is left in the cluster of a call that failed', async () => {
+  it('can be acquired again while the request of a failed acquire is still queued on the server', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
     const client = await connect(server, { clock, timeout: 60_000 });
@@ -152,7 +152,7 @@ describe('a mutex', () => {
     await client.close();
   });
 
-  it('is refused to an object that has it also after a release that came too late', async () => {
+  it('still rejects a reentrant acquire after an expired lock was released', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
     const client = await connect(server, { clock, timeout: 60_000 });
@@ -167,7 +167,7 @@ describe('a mutex', () => {
     await client.close();
   });
 
-  it('serves two tasks of one process in turn', async () => {
+  it('serializes concurrent tasks of one client', async () => {
     const name = fresh();
     let inside = 0;
     let most = 0;
@@ -182,7 +182,7 @@ describe('a mutex', () => {
     expect(most).toBe(1);
   });
 
-  it('is waited for by more tasks than may have requests open at a time, or grants on one lease', async () => {
+  it('serves 1,200 waiters of one client, beyond the limits on in-flight requests and locks per lease', async () => {
     const name = fresh();
     let done = 0;
     const task = (): Promise<void> =>
@@ -198,7 +198,7 @@ describe('a mutex', () => {
     expect(done).toBe(1_200);
   }, 120_000);
 
-  it('leaves nothing of a wait that ran out of time or was given up', async () => {
+  it('removes a waiter that times out or is aborted', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
     // The message depends on the member having queued the request before the timeout.
@@ -215,7 +215,7 @@ describe('a mutex', () => {
     expect(await grants.queueOf(`mutex/${name}`)).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('leaves nothing at the signal of those who waited for it', async () => {
+  it("leaks no listener on the caller's AbortSignal", async () => {
     const name = fresh();
     const { signal } = new AbortController();
     for (let round = 0; round < 3; round += 1) {
@@ -232,7 +232,7 @@ describe('a mutex', () => {
     expect([getEventListeners(signal, 'abort').length, followers?.size ?? 0]).toEqual([0, 0]);
   });
 
-  it('is lost when an operator takes it, and the next one has it', async () => {
+  it('reports GRANT_LOST after a force-release, and passes to the next waiter', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
     const next = two.mutex(name).acquire();
@@ -246,7 +246,7 @@ describe('a mutex', () => {
     await (await next).release();
   });
 
-  it('is lost with its lease, and so is the place of who waits with one', async () => {
+  it('drops a holder or a waiter whose lease is revoked', async () => {
     const name = fresh();
     const lease = await one.lease.grant({ ttl: 60_000 });
     const other = await two.lease.grant({ ttl: 60_000 });
@@ -260,13 +260,13 @@ describe('a mutex', () => {
     expect(await grants.queueOf(`mutex/${name}`)).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('is refused as a loss where the cluster knows already that the lease is over', async () => {
+  it('rejects with LEASE_LOST if another client has revoked the given lease', async () => {
     const lease = await one.lease.grant({ ttl: 60_000 });
     await two.lease.revoke(lease.id);
     expect(await codeOf(one.mutex(fresh()).acquire({ lease }))).toBe('LEASE_LOST');
   });
 
-  it('shares one lease with the other locks of its client, and gives it back when all are idle', async () => {
+  it('shares one lease with the other locks of its client, and revokes the lease when idle', async () => {
     const client = await connect(server);
     const locks = await Promise.all(
       [fresh(), fresh(), fresh()].map((name) => client.mutex(name).acquire({ ttl: 2_000 })),
@@ -277,7 +277,7 @@ describe('a mutex', () => {
     await client.close();
   });
 
-  it('that runs a body keeps what the body throws, and waits for its end', async () => {
+  it('rethrows the error of a run() callback, and waits for the callback if the lock is lost', async () => {
     const name = fresh();
     const failure = new Error('mine');
     await expect(
@@ -299,8 +299,8 @@ describe('a mutex', () => {
   });
 });
 
-describe('several names', () => {
-  it('are taken all or none, in whatever order they are asked for', async () => {
+describe('multiLock', () => {
+  it('acquires all names or none, without deadlock in any order', async () => {
     const [a, b, c] = [fresh(), fresh(), fresh()] as [string, string, string];
     const lock = await one.mutex(b).acquire();
     expect(await two.multiLock([c, b, a]).tryAcquire()).toBeNull();
@@ -314,7 +314,7 @@ describe('several names', () => {
     expect(await Promise.all(turns.map((each) => codeOf(each.run(() => pause(2)))))).toEqual(['ok', 'ok', 'ok', 'ok']);
   });
 
-  it('may name one twice, as a transfer from an account to itself does', async () => {
+  it('accepts a duplicate name', async () => {
     const name = fresh();
     const lock = await one.multiLock([name, fresh(), name]).acquire();
     expect(await two.mutex(name).tryAcquire()).toBeNull();
@@ -323,7 +323,7 @@ describe('several names', () => {
 });
 
 describe('a read-write lock', () => {
-  it('is shared by readers, and no reader passes a writer that waits', async () => {
+  it('is shared by readers, and queues new readers behind a waiting writer', async () => {
     const name = fresh();
     const readers = await Promise.all([one.rwLock(name).read(), two.rwLock(name).read()]);
     const writing = one.rwLock(name).write();
@@ -338,7 +338,7 @@ describe('a read-write lock', () => {
     await (await late).release();
   });
 
-  it('does not make a writer of a reader', async () => {
+  it('rejects an upgrade from read to write', async () => {
     const lock = one.rwLock(fresh());
     const reader = await lock.read();
     expect(await codeOf(lock.write())).toBe('GRANT_OWNED');
@@ -347,7 +347,7 @@ describe('a read-write lock', () => {
 });
 
 describe('a semaphore', () => {
-  it('has so many permits, and each holder knows which', async () => {
+  it('grants at most `permits` permits, and gives each holder its permit numbers', async () => {
     const name = fresh();
     const gpu = one.semaphore(name, { permits: 3 });
     const two_ = await gpu.acquire({ weight: 2 });
@@ -361,13 +361,13 @@ describe('a semaphore', () => {
     await Promise.all([third.release(), next.release()]);
   });
 
-  it('needs a number of permits', () => {
+  it('rejects permits: 0', () => {
     expect(() => one.semaphore('x', { permits: 0 })).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
   });
 });
 
 describe('a transaction', () => {
-  it('runs under a grant that is current, and is fenced after it', async () => {
+  it('with require(lock) commits while the lock is held, and is rejected after its release', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
     const done = await one.txn().require(lock).then(put(name, 'v'), get(name)).commit();
@@ -380,7 +380,7 @@ describe('a transaction', () => {
     expect((await one.kv.get(name))?.text()).toBe('v');
   });
 
-  it('keeps a mark that only rises', async () => {
+  it('with fence() stores the highest token, and rejects a lower one with FENCED', async () => {
     const [name, mark] = [fresh(), fresh()];
     const old = await one.mutex(name).acquire();
     await old.release();
@@ -394,7 +394,7 @@ describe('a transaction', () => {
 });
 
 describe('an election', () => {
-  it('has one leader at a time, and tells who it is', async () => {
+  it('has one leader at a time, which observe() reports', async () => {
     const name = fresh();
     const aborter = new AbortController();
     const seen: (string | undefined)[] = [];
@@ -427,7 +427,7 @@ describe('an election', () => {
     expect(terms).toEqual(terms.toSorted((a, b) => a - b));
   });
 
-  it('begins a new term when one was lost, after the work of that one has settled', async () => {
+  it('campaigns again after a lost term, once the previous callback has returned', async () => {
     const name = fresh();
     let running = 0;
     const tokens: number[] = [];
@@ -446,7 +446,7 @@ describe('an election', () => {
     expect(tokens[1]).toBeGreaterThan(tokens[0] ?? Infinity);
   });
 
-  it('gives up on work that does not end with its term, and does not begin another one beside it', async () => {
+  it('rejects with TERM_OVERRUN if a callback outlives its term, and starts no concurrent callback', async () => {
     const name = fresh();
     const election = one.election(name);
     let end = nothing;
@@ -468,7 +468,7 @@ describe('an election', () => {
     await expect.poll(() => codeOf(election.lead(nothing))).toBe('ok');
   });
 
-  it('whose leader names somebody who does not wait goes on under it, and meanwhile does not rely on that', async () => {
+  it('suspends the leadership during resign({ to }), and keeps it if the successor is unknown', async () => {
     await one.election(fresh()).lead(async (term) => {
       const resigning = codeOf(term.resign({ to: 'nobody' }));
       expect(() => term.assertHeld()).toThrow(expect.objectContaining({ code: 'GRANT_LOST' }));
@@ -478,7 +478,7 @@ describe('an election', () => {
     });
   });
 
-  it('is led by the highest priority, and by whom the leader names', async () => {
+  it('elects the successor named in resign() first, and then candidates by priority', async () => {
     const name = fresh();
     const order: string[] = [];
     let handOver: (to: string) => void = nothing;
@@ -505,7 +505,7 @@ describe('an election', () => {
     expect(order).toEqual(['named', 'high', 'low']);
   });
 
-  it('ends when its signal is aborted while it waits', async () => {
+  it('rejects a waiting candidate with CANCELED when its signal is aborted', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
     const aborter = new AbortController();
@@ -522,8 +522,8 @@ describe('an election', () => {
   });
 });
 
-describe('a client that is closed', () => {
-  it('leaves no timer behind, whether its grants were given back or not', async () => {
+describe('client.close', () => {
+  it('leaves no timer, whether or not the locks were released', async () => {
     const clock = new CountingClock();
     const client = await connect(server, { clock });
     await client.mutex(fresh()).run(nothing);

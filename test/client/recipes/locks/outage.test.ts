@@ -338,7 +338,7 @@ const outages: Readonly<Record<string, Outage>> = {
 };
 
 describe.each(Object.entries(outages))(
-  'for a long time %s',
+  'after a long outage in which %s',
   (_, { rows: own, over: through = (network) => network, ...outage }) => {
     const results = new Map<string, unknown>();
 
@@ -373,7 +373,7 @@ describe.each(Object.entries(outages))(
       await cluster.run(Promise.all([client.close(), rival.close()]));
     }, 300_000);
 
-    it.each(own)('$title comes to its end', ({ title }) => {
+    it.each(own)('a pending $title completes', ({ title }) => {
       for (const when of ['before', 'during']) {
         const result = results.get(`${title}/${when}`);
         expect(result, when).toBeTruthy();

@@ -48,7 +48,7 @@ const kinds: Record<string, (client: Client) => Promise<Grant>> = {
   'write lock': (own) => (own === client ? own.rwLock('x').write() : own.rwLock('x').read()),
 };
 
-describe.each([6, 5])('releaseOp at feature level %i', (level) => {
+describe.each([6, 5])('lock.releaseOp() in a transaction, at cluster feature level %i', (level) => {
   beforeEach(() => open(level));
 
   scenario(`takes ${level === 6 ? 'two log entries instead of three' : 'three log entries'}`, async () => {
@@ -129,7 +129,7 @@ describe.each([6, 5])('releaseOp at feature level %i', (level) => {
   });
 });
 
-describe.each([6, 5])('releaseOp with failures at feature level %i', (level) => {
+describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level %i', (level) => {
   beforeEach(() => open(level));
 
   scenario('keeps the lock if the transaction is rejected', async () => {
@@ -195,7 +195,7 @@ describe.each([6, 5])('releaseOp with failures at feature level %i', (level) => 
   });
 });
 
-describe('releaseOp with restarting members', () => {
+describe('lock.releaseOp() with restarting members', () => {
   beforeEach(() => open(6));
 
   scenario('falls back while a member is down, and raises the level after its return', async () => {

@@ -67,8 +67,8 @@ class Rig {
 
 const codeOf = (error: unknown): string => (isQuorateError(error) ? error.code : String(error));
 
-describe('a grant that is given up', () => {
-  it('while nobody answers is given back as soon as somebody does, though others keep its lease alive', async () => {
+describe('releasing a lock', () => {
+  it('is retried with backoff in the background after release() times out', async () => {
     const rig = new Rig('DEADLINE_EXCEEDED', 'DEADLINE_EXCEEDED', 'SESSION_EXPIRED', true);
     expect(await rig.grant().release({ timeout: 1 }).catch(codeOf)).toBe('DEADLINE_EXCEEDED');
     // The retry comes after a short backoff, not immediately.
@@ -78,27 +78,27 @@ describe('a grant that is given up', () => {
     expect([rig.releases, rig.ends]).toEqual([4, [true]]);
   });
 
-  it('is given back also when too many calls of the client wait', async () => {
+  it('is retried after TOO_MANY_WAITING', async () => {
     const rig = new Rig('TOO_MANY_WAITING', 'TOO_MANY_WAITING', true);
     void releaseAbandoned(rig.ports, 'a', rig.use);
     await rig.clock.advance(50 + 100);
     expect([rig.releases, rig.ends]).toEqual([3, [true]]);
   });
 
-  it('is left to its lease once that is over', async () => {
+  it('sends no request if the lease is already lost', async () => {
     const rig = new Rig('DEADLINE_EXCEEDED', true);
     rig.leaseState = 'lost';
     await releaseAbandoned(rig.ports, 'a', rig.use);
     expect([rig.releases, rig.ends]).toEqual([0, [false]]);
   });
 
-  it('is left to its lease when the client is closed', async () => {
+  it('is not retried after the client is closed', async () => {
     const rig = new Rig('CLOSED', true);
     await releaseAbandoned(rig.ports, 'a', rig.use);
     expect([rig.releases, rig.ends]).toEqual([1, [false]]);
   });
 
-  it('leaves nothing at its lease, which others share', async () => {
+  it("removes the lock's abort listener from the shared lease", async () => {
     const rig = new Rig(true);
     const { signal } = rig.lease;
     const grant = rig.grant();
@@ -107,7 +107,7 @@ describe('a grant that is given up', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
-  it('soon after it was got is never asked about', async () => {
+  it('within 100 ms avoids the request that monitors the lock for loss', async () => {
     const rig = new Rig(true);
     const grant = rig.grant();
     await rig.clock.advance(99);

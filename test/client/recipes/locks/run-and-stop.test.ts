@@ -30,7 +30,7 @@ const locks: Record<string, (client: Client) => Runnable> = {
 };
 
 describe.each(Object.entries(locks))('%s', (_, lockOf) => {
-  it('is held during run, even against its own object, and released afterward', async () => {
+  it('is held during run(), even against a call on the same object, and is released afterward', async () => {
     const own = lockOf(a);
     const running = own.run(() => sleep(1_000).then(() => 'done'));
     await cluster.advance(500);
@@ -65,7 +65,7 @@ it('a read-write lock shares reads, and rejects a nested acquire instead of dead
   await expect(a.rwLock('x').run('shared' as never, () => 1)).rejects.toThrow("'read' or 'write', not shared");
 });
 
-it('a holder is shown by its name, however long that is, unless it has metadata', async () => {
+it('a lock holder is identified by its metadata, or else by its client name of any length', async () => {
   await a.mutex('x').acquire();
   await b.mutex('y').acquire({ metadata: 'import 7' });
   await (await cluster.connect('n'.repeat(5_000))).mutex('z').acquire();
@@ -96,7 +96,7 @@ it("a term's stopSignal is aborted when the term is lost", async () => {
   expect(await cluster.advanceUntil(reason)).toMatchObject({ code: 'GRANT_LOST' });
 });
 
-describe('a schedule', () => {
+describe('a cron schedule', () => {
   const every10s = { rule: '*/10 * * * * *', timezone: 'UTC' };
   const states = async () => (await b.schedules.history('job')).map(({ state }) => state).toReversed();
 
@@ -112,7 +112,7 @@ describe('a schedule', () => {
     expect(await states()).toEqual(['succeeded']);
   });
 
-  it('with replace takes the place of the old one, whose running job close still waits for', async () => {
+  it('with replace: true replaces the old one, and client.close still waits for the old job', async () => {
     const runs: string[] = [];
     await a.cron('job', every10s, () => sleep(3_000).then(() => runs.push('old')));
     await cluster.advance(11_000);

@@ -52,7 +52,7 @@ describe('partitions', () => {
     expect(shares()).toEqual(Array(32).fill(32));
   });
 
-  it('wait for the old function up to `handoverTimeout`, and then fence it', async () => {
+  it('are handed over after `handoverTimeout` if the old callback hangs, and its writes are fenced', async () => {
     const { cluster, client, other, join, startsIn, sleep } = await openWorkers({ count: 4, handoverTimeout: 5_000 });
     const old = join(client, ({ index, signal }) => (index === 3 ? never() : aborted(signal).then(() => sleep(2_000))));
     await startsIn(100);
@@ -87,7 +87,7 @@ describe('partitions', () => {
     },
   );
 
-  it('leave a worker that is cut off before another gets them, and come back after a long outage', async () => {
+  it('stop on a disconnected worker before they are reassigned, and rebalance when it returns', async () => {
     const { cluster, client, other, join, seen, shares, startsIn } = await openWorkers({ count: 4 });
     for (const one of [client, other]) join(one);
     await startsIn(100);
@@ -99,7 +99,7 @@ describe('partitions', () => {
     expect([shares(), seen.overlaps]).toEqual([[2, 2], 0]);
   });
 
-  it('start again after an error, and after an operator has released them', async () => {
+  it('restart their callback after it throws, and after their owner key is deleted', async () => {
     const { cluster, client, join, startsIn } = await openWorkers({ count: 1 });
     let calls = 0;
     join(client, ({ signal }) => ((calls += 1) < 3 ? Promise.reject(new Error('no')) : aborted(signal)));
@@ -119,7 +119,7 @@ describe('partitions', () => {
   });
 });
 
-it('plans give each free partition to exactly one worker, also with more workers than partitions', () => {
+it('planFor assigns each free partition to exactly one worker, even with more workers than partitions', () => {
   const workers = ['a', 'b', 'c', 'd', 'e'];
   const claims = (count: number) => workers.map((self) => planFor(self, workers, new Map([[1, 'd']]), count).claims);
   expect(claims(3)).toEqual([[0], [2], [], [], []]);

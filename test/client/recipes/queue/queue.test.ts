@@ -106,7 +106,7 @@ describe('a queue', () => {
     expect(await cluster.run(queue.add(1, { id: 'a' }))).toMatchObject({ added: true });
   });
 
-  it('makes a dead letter of a value that is no job or does not match the schema, without running it', async () => {
+  it('dead-letters a malformed job or one that fails the schema, without running it', async () => {
     const { cluster, client } = await openCluster();
     await cluster.run(client.kv.put('queue/jobs/ready/!', 'text'));
     await cluster.run(client.queue('jobs', { value: z.string() }).add('text', { id: 'a' }));

@@ -7,7 +7,7 @@ async function listed(client: Client): Promise<string> {
   return [...ready, ...unavailable].map(({ id, address, state }) => `${id} ${address} ${state}`).join();
 }
 
-describe('a registry', () => {
+describe('a service registry', () => {
   it('lists an instance as its check, `drain` and `close` change it, and costs no log entries while idle', async () => {
     const { cluster, client, other, commandsOf } = await openCluster();
     let check: (signal: AbortSignal) => unknown = () => false;
@@ -53,7 +53,7 @@ describe('a registry', () => {
     expect([lists.at(-1), await cluster.run(listed(other))]).toEqual(['1', 'a h:1 ready']);
   });
 
-  it('lets a newer registration replace one with the same ID, without a fight', async () => {
+  it('lets a newer registration replace one with the same ID, without repeated overwrites', async () => {
     const { cluster, client, other, commandsOf } = await openCluster();
     await cluster.run(client.registry('api').register({ id: 'a', address: 'old:1' }));
     const newer = await cluster.run(other.registry('api').register({ id: 'a', address: 'new:1' }));
@@ -86,7 +86,7 @@ describe('a registry', () => {
     expect(await cluster.run(listed(other))).toBe('a h:1 ready');
   });
 
-  it('picks in turns, or by key so that only the keys of a leaving instance move', async () => {
+  it('picks round robin, or by key so that only the keys of a removed instance move', async () => {
     const { cluster, client, other } = await openCluster();
     const registry = other.registry('api');
     expect(await cluster.run(registry.pick())).toBeUndefined();

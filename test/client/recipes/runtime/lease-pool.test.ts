@@ -41,8 +41,8 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
   );
 
-describe('a shared lease', () => {
-  it('is waited for by each for as long as it likes', async () => {
+describe('LeasePool', () => {
+  it('shares one LeaseGrant request among callers, each with its own timeout', async () => {
     const rig = new Rig();
     const { clock, pool, requests } = rig;
     const hasty = codeOf(pool.take(10_000, 50, undefined));
@@ -55,7 +55,7 @@ describe('a shared lease', () => {
     expect(requests.map(({ timeout }) => timeout)).toEqual([5_000]);
   });
 
-  it('is taken without a timer once it is granted', async () => {
+  it('returns an existing lease without setting a timer', async () => {
     const { clock, pool, requests, lease } = new Rig();
     const first = pool.take(10_000, 50, undefined);
     requests[0]?.answer(lease(1));
@@ -65,7 +65,7 @@ describe('a shared lease', () => {
     expect((await second).lease).toBe((await first).lease);
   });
 
-  it('that was not granted is asked for anew, and leaves no timer behind', async () => {
+  it('leaves no timer after a failed grant, and sends a new request for the next caller', async () => {
     const rig = new Rig();
     const { clock, pool, requests } = rig;
     const first = codeOf(pool.take(10_000, 1_000, undefined));
@@ -79,7 +79,7 @@ describe('a shared lease', () => {
     expect(await second).toBe('ok');
   });
 
-  it('is asked for until it is granted in time, for as long as anybody waits', async () => {
+  it('retries a grant after transient errors only while a caller is waiting', async () => {
     const { clock, pool, requests, lease } = new Rig();
     const taking = codeOf(pool.take(10_000, Infinity, undefined));
     for (const code of ['NO_LEADER', 'SESSION_EXPIRED', 'LEASE_LOST'] as const) {
@@ -97,7 +97,7 @@ describe('a shared lease', () => {
     expect(requests).toHaveLength(5);
   });
 
-  it('is revoked when nobody has used it for its ttl, and at once when something may hang on it', async () => {
+  it('revokes a lease that is idle for its TTL, and at once if a lock may still be attached', async () => {
     const rig = new Rig();
     const { clock, pool, requests, revoked } = rig;
     const taking = pool.take(10_000, 1_000, undefined);
@@ -115,7 +115,7 @@ describe('a shared lease', () => {
     expect(revoked).toEqual([1, 2]);
   });
 
-  it('has so many users, and is revoked after them when others use another one: no timer is left at the end', async () => {
+  it('grants a second lease beyond 900 users, and revokes the first when its users finish', async () => {
     const rig = new Rig();
     const { clock, pool, requests, revoked } = rig;
     const takings = Array.from({ length: 901 }, () => pool.take(10_000, 1_000, undefined));

@@ -8,18 +8,18 @@ const term = (token: number, from: number, to: number, candidate = `c${token}`):
   to,
 });
 
-describe('the judge of elections', () => {
-  it('is content with terms one after the other, in whatever order they are told', () => {
+describe('the election checker', () => {
+  it('accepts non-overlapping terms in any input order', () => {
     expect(judgeTerms([term(9, 30, 40), term(4, 10, 20), term(5, 21, 29)])).toEqual([]);
   });
 
-  it('sees two that lead at once, a later token that led first, and a token of two', () => {
+  it('detects overlapping terms, decreasing tokens and a duplicate token', () => {
     expect(judgeTerms([term(4, 10, 20), term(5, 19, 30)])).toHaveLength(1);
     expect(judgeTerms([term(5, 10, 20), term(4, 30, 40)])).toHaveLength(1);
     expect(judgeTerms([term(4, 10, 20, 'a'), term(4, 30, 40, 'b')])).toEqual(['token 4 of a and b']);
   });
 
-  it('sees an observer that goes back, and two that do not agree', () => {
+  it('detects an observer that sees an older leader, and observers that disagree', () => {
     const a = { token: 4, leader: 'a' };
     const b = { token: 5, leader: 'b' };
     expect(judgeSightings([[a, undefined, b], [b], [a]], [])).toEqual([]);
@@ -32,7 +32,7 @@ describe('the judge of elections', () => {
     expect(gapsOf([term(5, 25, 30), term(4, 10, 20)])).toEqual([{ from: 20, ms: 5 }]);
   });
 
-  it('gives more time only for an outage of the cluster that falls into it', () => {
+  it('extends the allowed time without a leader only for a cluster outage that overlaps it', () => {
     const gapLimits = { ttlMs: 20, graceMs: 10, silentMs: 40 };
     const outage = (from: number, leadsAt: number, to = leadsAt): Outage => ({
       from,
