@@ -328,8 +328,8 @@ describe('client.close', () => {
   });
 
   describe.each([
-    ['while the cluster answers', false],
-    ['while the cluster is silent', true],
+    ['while the cluster responds', false],
+    ['while the cluster does not respond', true],
   ])('%s', (_name, isSilent) => {
     it.each(rows)('settles a pending %s, and leaks no timer or call', async (_method, row) => {
       const clock = new CountingClock();

@@ -71,7 +71,7 @@ async function failureOf(connecting: Promise<unknown>): Promise<QuorateError> {
 
 describe('the error of a failed connect', () => {
   it.each([
-    ['a port nobody listens on', freeAddress, '', 'connection refused'],
+    ['a closed port', freeAddress, '', 'connection refused'],
     ['a web server', () => listening(createHttp1Server()), '', 'does not speak HTTP/2: another service'],
     ['an HTTP/2 web server', () => listening(createHttp2Server((_, answer) => answer.end())), '', 'not speak gRPC'],
     ['http against TLS', () => listening(createSecureServer()), 'http://', 'use https://'],

@@ -28,22 +28,37 @@ async function warningsOf(
 
 const file = '/etc/some.pem';
 
-describe('connect warns of', () => {
+describe('connect', () => {
   it.each([
     ['a misspelt option', 'a:1', { timeOut: 5 }, ['connect ignores "timeOut": its options are namespace, tls']],
     [
-      'a login beside auth',
+      'credentials outside the auth option',
       'a:1',
       { username: 'u', password: 'p' },
       ['connect ignores "username"', 'connect ignores "password"'],
     ],
-    ['a name of Node.js', 'a:1', { tls: { rejectUnauthorized: false } }, ['tls ignores "rejectUnauthorized"']],
-    ['half a certificate', 'a:1', { tls: { certFile: file } }, ['tls needs both the client certificate and its key']],
-    ['plain text to https', 'https://a:1', { tls: false }, ['the endpoints use https, but tls is false']],
-    ['TLS to http', 'http://a:1', { tls: true }, ['the endpoints use http, but tls is set']],
-    ['nothing that fits', 'https://a:1', { tls: { caFile: file }, timeout: 500, name: undefined, of: undefined }, []],
+    [
+      'an unsupported Node.js TLS option',
+      'a:1',
+      { tls: { rejectUnauthorized: false } },
+      ['tls ignores "rejectUnauthorized"'],
+    ],
+    [
+      'a client certificate without a key',
+      'a:1',
+      { tls: { certFile: file } },
+      ['tls needs both the client certificate and its key'],
+    ],
+    ['tls: false with https endpoints', 'https://a:1', { tls: false }, ['the endpoints use https, but tls is false']],
+    ['tls: true with http endpoints', 'http://a:1', { tls: true }, ['the endpoints use http, but tls is set']],
+    [
+      'nothing for valid options',
+      'https://a:1',
+      { tls: { caFile: file }, timeout: 500, name: undefined, of: undefined },
+      [],
+    ],
     ['nothing without options', 'http://a:1', {}, []],
-  ])('%s', async (_name, endpoint, options, expected) => {
+  ])('warns of %s', async (_name, endpoint, options, expected) => {
     expect(await warningsOf(endpoint, options)).toEqual(expected.map((text) => expect.stringContaining(text)));
   });
 });

@@ -115,9 +115,9 @@ describe('the TLS error of connect', () => {
 
   it.each<[name: string, server: () => object, tls: () => object, reason: string]>([
     ['no certificate', () => ({}), () => ({ ca: authority.cert }), 'the client certificate is missing'],
-    ['another authority of the client', () => ({}), () => ({ ...own(), ca: new Authority().cert }), 'was refused'],
+    ['an untrusted CA', () => ({}), () => ({ ...own(), ca: new Authority().cert }), 'was refused'],
     [
-      'a certificate of the server that has ended',
+      'an expired server certificate',
       () => {
         const { certFile, keyFile } = authority.issue('old', { fromDays: -9, toDays: -1 });
         return { 'cert-file': certFile, 'key-file': keyFile };
@@ -126,7 +126,7 @@ describe('the TLS error of connect', () => {
       'certificate has expired',
     ],
     [
-      'another name of the server',
+      'a host name mismatch',
       () => {
         const { certFile, keyFile } = authority.issue('else', { san: 'DNS:else.test' });
         return { 'cert-file': certFile, 'key-file': keyFile };

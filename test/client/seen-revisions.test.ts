@@ -36,9 +36,9 @@ describe("the client's seenRevision", () => {
   const missing = (error: unknown): void => expect(error).toMatchObject({ code: 'KEY_NOT_FOUND' });
 
   it.each<[string, () => Promise<unknown>]>([
-    ['a write that was refused', () => second.kv.put('missing', '', { keepLease: true }).catch(missing)],
-    ['a lease that has ended', () => second.lease.timeToLive(leaseIdFrom(1n))],
-    ['a release', () => lock.release()],
+    ['a rejected write', () => second.kv.put('missing', '', { keepLease: true }).catch(missing)],
+    ['timeToLive of an unknown lease', () => second.lease.timeToLive(leaseIdFrom(1n))],
+    ['a lock release', () => lock.release()],
   ])('advances to the current revision after %s', async (_name, ask) => {
     const { revision } = await first.kv.put('before', '');
     expect(second.stats().seenRevision).toBeLessThan(revision);

@@ -10,7 +10,7 @@ import { requirePeer, useMembers } from '../harness/etcd.js';
 const run = promisify(execFile);
 const client = resolve(import.meta.dirname, '../../client/dist/index.js');
 
-/** Grants a lease of 6 s, blocks the loop for so long after the first renewal, and says what it thinks of it then. */
+/** Grants a lease of 6 s, blocks the loop after the first renewal, and prints the state of the lease. */
 const program = `
   const [, endpoint, renewer, blockMs] = process.argv;
   const { channel } = await import('node:diagnostics_channel');
@@ -30,7 +30,7 @@ const program = `
   await client.close();
 `;
 
-describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a blocked main loop', () => {
+describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a client with a blocked event loop', () => {
   const cluster = useMembers('etcd 3.4', 1);
 
   const afterBlock = async (renewer: 'loop' | 'worker', blockMs: number): Promise<unknown> => {
@@ -67,21 +67,18 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a blocked main 
   });
 });
 
-it.skipIf(!requirePeer('quorate')).concurrent(
-  'a thread renews at members that only the cluster has told of',
-  async () => {
-    const { connect } = (await import(client)) as typeof Client;
-    await withCluster({ program: 'quorate' }, async (cluster) => {
-      const [named] = cluster.members;
-      if (named === undefined) throw new Error('a cluster without members');
-      const user = await connect(named.spec.endpoint, { leaseRenewer: 'worker' });
-      const lease = await user.lease.grant({ ttl: 3_000 });
-      named.process.signal('SIGKILL');
-      await named.exited();
-      await user.kv.put('k', 'v');
-      await new Promise((done) => setTimeout(done, 8_000));
-      expect(lease.state).toBe('held');
-      await user.close();
-    });
-  },
-);
+it.skipIf(!requirePeer('quorate')).concurrent('the lease renewal thread fails over to discovered members', async () => {
+  const { connect } = (await import(client)) as typeof Client;
+  await withCluster({ program: 'quorate' }, async (cluster) => {
+    const [named] = cluster.members;
+    if (named === undefined) throw new Error('a cluster without members');
+    const user = await connect(named.spec.endpoint, { leaseRenewer: 'worker' });
+    const lease = await user.lease.grant({ ttl: 3_000 });
+    named.process.signal('SIGKILL');
+    await named.exited();
+    await user.kv.put('k', 'v');
+    await new Promise((done) => setTimeout(done, 8_000));
+    expect(lease.state).toBe('held');
+    await user.close();
+  });
+});

@@ -176,18 +176,22 @@ describe('UnaryCaller', () => {
   });
 
   it.each<[string, CallStatus, Partial<QuorateError>]>([
-    ['etcd refuses', status('NOT_FOUND', 'etcdserver: requested lease not found'), { code: 'LEASE_NOT_FOUND' }],
     [
-      'etcd has no room',
+      'etcd rejects the request',
+      status('NOT_FOUND', 'etcdserver: requested lease not found'),
+      { code: 'LEASE_NOT_FOUND' },
+    ],
+    [
+      'etcd is out of space',
       status('RESOURCE_EXHAUSTED', 'etcdserver: mvcc: database space exceeded'),
       { code: 'NO_SPACE' },
     ],
     [
-      'a member of Quorate names the code',
+      'Quorate returns its own error code',
       status('OUT_OF_RANGE', 'x', { quorateCode: 'COMPACTED' }),
       { code: 'COMPACTED' },
     ],
-    ['the call is unknown', status('UNIMPLEMENTED', 'unknown method'), { code: 'UNIMPLEMENTED' }],
+    ['the method is unimplemented', status('UNIMPLEMENTED', 'unknown method'), { code: 'UNIMPLEMENTED' }],
   ])('fails with outcome `notApplied` and no retry when %s', async (_name, refusal, expected) => {
     const setup = new Setup(refusal);
     expect(await failureOf(setup, setup.put())).toMatchObject({ ...expected, outcome: 'notApplied', attempts: 1 });
@@ -196,8 +200,12 @@ describe('UnaryCaller', () => {
   it.each<[string, CallStatus, Partial<QuorateError>]>([
     ['times out', status('UNAVAILABLE', 'etcdserver: request timed out'), { code: 'UNAVAILABLE' }],
     ['loses its leader', status('UNAVAILABLE', 'etcdserver: leader changed'), { code: 'LEADER_CHANGED' }],
-    ['says something new', status('DATA_LOSS', 'boom'), { code: 'UNRECOGNIZED' }],
-    ['names doubt', status('UNAVAILABLE', 'x', { quorateCode: 'OUTCOME_UNKNOWN' }), { code: 'OUTCOME_UNKNOWN' }],
+    ['returns an unrecognized error', status('DATA_LOSS', 'boom'), { code: 'UNRECOGNIZED' }],
+    [
+      'returns OUTCOME_UNKNOWN',
+      status('UNAVAILABLE', 'x', { quorateCode: 'OUTCOME_UNKNOWN' }),
+      { code: 'OUTCOME_UNKNOWN' },
+    ],
   ])('reports an unknown outcome for a write when the member %s', async (_name, refusal, expected) => {
     const setup = new Setup(refusal);
     expect(await failureOf(setup, setup.put())).toMatchObject({ ...expected, outcome: 'unknown', attempts: 1 });

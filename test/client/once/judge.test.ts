@@ -73,9 +73,9 @@ describe('the exactly-once checker', () => {
   });
 
   it.each<[string, Evidence, readonly ViolationKind[]]>([
-    ['a write that happened twice', withPut(7, { value: 'a' }), ['miscounted', 'twice']],
+    ['a write that was applied twice', withPut(7, { value: 'a' }), ['miscounted', 'twice']],
     [
-      'one of unknown outcome that did',
+      'a write with an unknown outcome that was applied twice',
       {
         ...story,
         log: [...log, put(9, 'hot/1', 'd', 4)],
@@ -85,24 +85,36 @@ describe('the exactly-once checker', () => {
       ['miscounted', 'twice'],
     ],
     [
-      'a success that never happened',
+      'a lost acknowledged write',
       { ...story, calls: [...calls, call('h', ['hot/2'], ok(9, 'hot/2'))] },
       ['lost', 'miscounted'],
     ],
-    ['an `applied` that never happened', withCall(call('g', ['hot/2'], failed('applied'))), ['lost', 'miscounted']],
-    ['a denial of what happened', withCall(call('d', ['hot/1'], failed('notApplied'))), ['denied', 'miscounted']],
-    ['another revision than it was told', withCall(call('b', ['hot/1'], ok(6, 'hot/1'))), ['misplaced']],
-    ['another branch than it was told', withCall(call('c', marked, ok(6, 'refused/0'))), ['miscounted', 'misplaced']],
-    ['a key that it never named', withCall(call('d', ['hot/9'], failed('unknown'))), ['misplaced']],
-    ['another previous value', withCall(call('b', ['hot/1'], ok(5, 'hot/1', null))), ['wrongPrev']],
     [
-      'a later write first',
-      { ...story, calls: [calls[1], calls[0], ...calls.slice(2)] as WriteCall[] },
-      ['disordered'],
+      'a lost write with the outcome `applied`',
+      withCall(call('g', ['hot/2'], failed('applied'))),
+      ['lost', 'miscounted'],
     ],
-    ['a write of nobody', { ...story, calls: calls.slice(0, -3).concat(calls.slice(-2)) }, ['foreign', 'miscounted']],
+    [
+      'an applied write with the outcome `notApplied`',
+      withCall(call('d', ['hot/1'], failed('notApplied'))),
+      ['denied', 'miscounted'],
+    ],
+    ['a response with the wrong revision', withCall(call('b', ['hot/1'], ok(6, 'hot/1'))), ['misplaced']],
+    [
+      'a response with the wrong transaction branch',
+      withCall(call('c', marked, ok(6, 'refused/0'))),
+      ['miscounted', 'misplaced'],
+    ],
+    ['a write to the wrong key', withCall(call('d', ['hot/9'], failed('unknown'))), ['misplaced']],
+    ['a wrong previous value', withCall(call('b', ['hot/1'], ok(5, 'hot/1', null))), ['wrongPrev']],
+    ['reordered writes', { ...story, calls: [calls[1], calls[0], ...calls.slice(2)] as WriteCall[] }, ['disordered']],
+    [
+      'a write that no client sent',
+      { ...story, calls: calls.slice(0, -3).concat(calls.slice(-2)) },
+      ['foreign', 'miscounted'],
+    ],
     ['a version too high', { ...story, versions: new Map(versions).set('hot/1', 4) }, ['miscounted']],
-    ['units that appear', withPut(5, { value: '14' }), ['unbalanced']],
+    ['a changed total balance', withPut(5, { value: '14' }), ['unbalanced']],
     ['a revision that is missing', withPut(7, { revision: 8 }), ['incomplete']],
     ['a version that is missing', withPut(7, { version: 4 }), ['incomplete']],
     ['a log that ends too early', { ...story, lastRevision: 9 }, ['incomplete']],

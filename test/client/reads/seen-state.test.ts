@@ -10,15 +10,15 @@ function state(): SeenState {
 }
 
 it.each<[string, 0 | 1, modRevision: number, revision: number, broken: readonly BrokenPromise[]]>([
-  ['what it wrote', 0, 5, 8, []],
-  ['what another one wrote over it', 0, 9, 9, []],
-  ['the same again', 1, 7, 8, []],
-  ['something newer', 1, 9, 12, []],
-  ['what was before its write', 0, 0, 4, ['ownWrite', 'backwards']],
-  ['what was before its write, as of later', 0, 3, 9, ['ownWrite', 'torn']],
+  ['the last own write', 0, 5, 8, []],
+  ['a later write of another client', 0, 9, 9, []],
+  ['an unchanged value', 1, 7, 8, []],
+  ['a newer value', 1, 9, 12, []],
+  ['a value from before the last own write', 0, 0, 4, ['ownWrite', 'backwards']],
+  ['an overwritten value at a newer revision', 0, 3, 9, ['ownWrite', 'torn']],
   ['an older state of the store', 0, 5, 7, ['backwards']],
   ['an older state of the key', 1, 6, 8, ['backwards']],
-  ['what is newer than the store', 1, 10, 9, ['torn']],
+  ['a key that is newer than the header revision', 1, 10, 9, ['torn']],
 ])('the session consistency checker classifies a read that returns %s', (_, key, modRevision, revision, broken) => {
   const seen = state();
   expect(seen.read(seen.floor(key), modRevision, revision)).toEqual(broken);

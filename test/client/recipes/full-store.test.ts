@@ -1,4 +1,4 @@
-/** During a NOSPACE alarm, producers are refused, and the work that frees space or keeps an application safe goes on. */
+/** During a NOSPACE alarm, producers are refused, and the work that frees space or keeps an application safe continues. */
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { append, del, put } from '../../../client/index.js';

@@ -64,11 +64,11 @@ const judge = (params: WatchParams, list: readonly RecordedBatch[]): readonly st
 describe('the watch checker on a correct history', () => {
   it.each([
     ['from the first revision', fromTheFirst, whole],
-    ['from now on', live, [word('synced', 4), events(c5, a6), events(b7)]],
-    ['with the state, before and after a compaction', withState, torn],
-    ['over a compaction', fromTheFirst, compacted],
+    ['from the current revision', live, [word('synced', 4), events(c5, a6), events(b7)]],
+    ['with a snapshot before and after a compaction', withState, torn],
+    ['across a compaction', fromTheFirst, compacted],
     [
-      'with a state that a compaction tore',
+      'whose snapshot is interrupted by a compaction',
       withState,
       [state(3, a2), word('resync', 3, 4), state(6, a6, b4, c5), word('synced', 6, 4), events(b7)],
     ],
@@ -93,14 +93,10 @@ describe('the watch checker on a corrupted history', () => {
   });
 
   it.each([
-    [
-      'a compaction of nothing that was needed',
-      fromTheFirst,
-      [...whole.slice(0, 3), word('resync', 4, 4), ...whole.slice(3)],
-    ],
-    ['an event before any mark', live, [events(c5), events(a6), events(b7)]],
-    ['a state that nobody asked for', live, [state(4, a4, b4), word('synced', 4), events(c5, a6, b7)]],
-    ['a state without its mark', withState, [state(7, a6, b7, c5)]],
+    ['an unnecessary resync', fromTheFirst, [...whole.slice(0, 3), word('resync', 4, 4), ...whole.slice(3)]],
+    ['an event before the synced batch', live, [events(c5), events(a6), events(b7)]],
+    ['a snapshot that was not requested', live, [state(4, a4, b4), word('synced', 4), events(c5, a6, b7)]],
+    ['a snapshot without a synced batch', withState, [state(7, a6, b7, c5)]],
   ] as const)('detects %s', (_, params, list) => {
     expect(judge(params, list)).not.toEqual([]);
   });

@@ -42,36 +42,36 @@ const swapped: Mutation = (told) => {
 
 export const mutations: Readonly<Record<string, Mutation>> = {
   'a batch is lost': changed('events', isRequired, () => []),
-  'a batch comes twice': changed('events', always, (batch) => [batch, batch]),
-  'two batches change places': swapped,
+  'a batch is duplicated': changed('events', always, (batch) => [batch, batch]),
+  'two batches are swapped': swapped,
   'the first event of a batch is lost': changed('events', isMultiple, (batch) => [
     { ...batch, events: batch.events.slice(1) },
   ]),
   'the last event of a batch is lost': changed('events', isMultiple, (batch) => [
     { ...batch, events: batch.events.slice(0, -1) },
   ]),
-  'an event comes twice': changed('events', always, (batch) => [
+  'an event is duplicated': changed('events', always, (batch) => [
     { ...batch, events: [...batch.events, ...batch.events.slice(-1)] },
   ]),
-  'the events of a batch are turned round': changed('events', isMultiple, (batch) => [
+  'the events of a batch are reversed': changed('events', isMultiple, (batch) => [
     { ...batch, events: batch.events.toReversed() },
   ]),
   'a revision is split in two': changed('events', isTxn, (batch) => [
     { ...batch, events: batch.events.slice(0, -1) },
     { ...batch, events: batch.events.slice(-1) },
   ]),
-  'a batch says that it goes further': changed('events', always, (batch) => [
+  'the revision of a batch is too high': changed('events', always, (batch) => [
     { ...batch, revision: batch.revision + 200 },
   ]),
   'an event of another key': changed('events', always, (batch) => [
     { ...batch, events: batch.events.map((event) => ({ ...event, kv: { ...event.kv, key: 'elsewhere' } })) },
   ]),
-  'another value': changed(
+  'a wrong value': changed(
     'events',
     ({ events }) => events[0]?.type === 'put',
     (batch) => [{ ...batch, events: batch.events.map((event) => ({ ...event, kv: { ...event.kv, value: 'else' } })) }],
   ),
-  'a change that claims to be a creation': changed(
+  'an update reported as a creation': changed(
     'events',
     ({ events }) => events.some(({ kv }) => kv.version > 1),
     (batch) => [
@@ -81,7 +81,7 @@ export const mutations: Readonly<Record<string, Mutation>> = {
       },
     ],
   ),
-  'what was before is that of another time': changed(
+  'a wrong prevKv': changed(
     'events',
     ({ events }) => events.some(({ prevKv }) => prevKv !== undefined),
     (batch) => [
@@ -94,19 +94,23 @@ export const mutations: Readonly<Record<string, Mutation>> = {
       },
     ],
   ),
-  'the mark is too high': changed('synced', always, (mark) => [{ ...mark, revision: mark.revision + 1_000 }]),
-  'a mark amid events': changed('events', always, (batch) => [
+  'the synced revision is too high': changed('synced', always, (mark) => [
+    { ...mark, revision: mark.revision + 1_000 },
+  ]),
+  'a synced batch between events': changed('events', always, (batch) => [
     batch,
     { kind: 'synced', revision: batch.revision, compactedRevision: batch.compactedRevision },
   ]),
-  'a key of the state is lost': changed('initial', always, (state) => [{ ...state, entries: state.entries.slice(1) }]),
-  'a key of the state is old': changed('initial', always, (state) => [
+  'a key of the snapshot is lost': changed('initial', always, (state) => [
+    { ...state, entries: state.entries.slice(1) },
+  ]),
+  'a key of the snapshot is stale': changed('initial', always, (state) => [
     { ...state, entries: state.entries.map((entry) => ({ ...entry, version: entry.version + 1 })) },
   ]),
-  'a compaction is not told': changed('resync', always, () => []),
-  'a compaction that never was': changed('events', always, (batch) => [
+  'a compaction is not reported': changed('resync', always, () => []),
+  'a resync without a compaction': changed('events', always, (batch) => [
     batch,
     { kind: 'resync', revision: batch.revision + 1_000, compactedRevision: batch.compactedRevision },
   ]),
-  'the end is lost': (told) => told.slice(0, -1),
+  'the last batch is lost': (told) => told.slice(0, -1),
 };

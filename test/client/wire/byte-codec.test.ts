@@ -100,11 +100,11 @@ describe('ByteReader', () => {
   });
 
   it.each<[string, readonly number[]]>([
-    ['a number that ends too early', [8, 0x80]],
+    ['a truncated varint', [8, 0x80]],
     ['bytes beyond the end', [10, 5, 1]],
     ['a fixed field beyond the end', [9, 1, 2]],
-    ['an unknown way of writing', [11]],
-    ['a number without end', [8, ...Array.from({ length: 12 }, () => 0xff)]],
+    ['an unknown wire type', [11]],
+    ['an overlong varint', [8, ...Array.from({ length: 12 }, () => 0xff)]],
   ])('rejects %s', (_name, bytes) => {
     const reader = new ByteReader(Uint8Array.from(bytes));
     expect(() => reader.skip(reader.tag())).toThrow(MalformedMessage);

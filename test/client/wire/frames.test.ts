@@ -167,7 +167,7 @@ describe('the decoder of session response frames', () => {
   });
 
   it.each([
-    ['a member that tells its time', { wallTimeMs: 1_767_268_800_123n }, 1_767_268_800_123],
+    ['a member that sends its time', { wallTimeMs: 1_767_268_800_123n }, 1_767_268_800_123],
     ['an older member', {}, 0],
   ])("returns the frame's timestamp, or 0 without one, for %s", (_name, said, wallTime) => {
     const numbers: number[] = [];

@@ -191,14 +191,14 @@ describe('the watch stream', () => {
   });
 
   it.each([
-    ['no leader', () => ({ name: 'UNAVAILABLE', text: 'etcdserver: no leader', wasSent: true }) as const],
+    ['a "no leader" error', () => ({ name: 'UNAVAILABLE', text: 'etcdserver: no leader', wasSent: true }) as const],
     [
-      'a member that learns',
+      'a rejection by a learner',
       () =>
         ({ name: 'FAILED_PRECONDITION', text: 'etcdserver: rpc not supported for learner', wasSent: true }) as const,
     ],
-    ['an odd status', () => ({ name: 'DATA_LOSS', text: 'boom', wasSent: true }) as const],
-    ['an end without reason', () => ({ name: 'OK', text: '', wasSent: true }) as const],
+    ['an unexpected status', () => ({ name: 'DATA_LOSS', text: 'boom', wasSent: true }) as const],
+    ['an end with status OK', () => ({ name: 'OK', text: '', wasSent: true }) as const],
   ])('reconnects after %s', async (_name, status) => {
     const setup = new Setup();
     setup.members.last.end(status());

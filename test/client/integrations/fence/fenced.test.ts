@@ -190,11 +190,11 @@ describe('fenced()', () => {
   const failure = (facts: object): Error => Object.assign(new Error('COMMIT failed'), facts);
   it.each([
     { name: 'a broken connection', error: failure({ code: 'ECONNRESET' }), code: 'OUTCOME_UNKNOWN' },
-    { name: 'an error without a state', error: failure({}), code: 'OUTCOME_UNKNOWN' },
+    { name: 'an error without SQLSTATE', error: failure({}), code: 'OUTCOME_UNKNOWN' },
     { name: 'a shutdown', error: failure({ code: '57P01' }), code: 'OUTCOME_UNKNOWN' },
-    { name: 'a database that does not know', error: failure({ code: '40003' }), code: 'OUTCOME_UNKNOWN' },
+    { name: 'statement_completion_unknown', error: failure({ code: '40003' }), code: 'OUTCOME_UNKNOWN' },
     { name: 'a conflict', error: failure({ code: '40001' }), code: 'ROLLED_BACK' },
-    { name: 'a late constraint', error: failure({ code: '23505' }), code: 'ROLLED_BACK' },
+    { name: 'a deferred constraint violation', error: failure({ code: '23505' }), code: 'ROLLED_BACK' },
     {
       name: 'a conflict in MySQL',
       error: failure({ code: 'ER_LOCK_DEADLOCK', sqlState: '40001' }),
@@ -211,11 +211,11 @@ describe('fenced()', () => {
   it.each([
     { what: 'no name', name: '', token: 1 },
     { what: 'a name of 256 bytes', name: 'ü'.repeat(128), token: 1 },
-    { what: 'half a character', name: 'a\ud800', token: 1 },
+    { what: 'a lone surrogate', name: 'a\ud800', token: 1 },
     { what: 'NUL', name: 'a\0', token: 1 },
     { what: 'token 0', name: 'n', token: 0 },
-    { what: 'half a token', name: 'n', token: 1.5 },
-    { what: 'a token that is no longer exact', name: 'n', token: 2 ** 53 },
+    { what: 'a fractional token', name: 'n', token: 1.5 },
+    { what: 'a token above MAX_SAFE_INTEGER', name: 'n', token: 2 ** 53 },
   ])('rejects $what and sends nothing', async ({ name, token }) => {
     const trace = new Trace();
     const refused = fenced(new PgFake(trace), trace.claim(token, name), body(trace));
@@ -297,7 +297,11 @@ describe('fencedRedis()', () => {
 
   it.each([
     { what: 'a command of 7,998 arguments', lengths: [7_998], detail: /at most 7997 .* this SADD has 7998/ },
-    { what: 'more than 100,000 words', lengths: Array<number>(13).fill(7_997), detail: /at most 100000 .* these have/ },
+    {
+      what: 'more than 100,000 arguments in total',
+      lengths: Array<number>(13).fill(7_997),
+      detail: /at most 100000 .* these have/,
+    },
   ])('rejects $what and sends nothing', async ({ lengths, detail }) => {
     const redis = { call: (): never => expect.unreachable() };
     const commands = lengths.map((length): RedisCommand => ['SADD', 'k', ...Array<string>(length).fill('m')]);

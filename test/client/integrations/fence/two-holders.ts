@@ -44,7 +44,7 @@ export const unheld = (token: number): FencingGrant => ({ token, assertHeld: () 
 export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slow' = 'fast'): void {
   const schedules = speed === 'fast' ? seeds : Math.ceil(seeds / 3);
 
-  it(`loses no update of two holders who claim, then read, over ${schedules} schedules`, async () => {
+  it(`loses no update if two lock holders store their token before reading, in ${schedules} interleavings`, async () => {
     let fenced = 0;
     for (let seed = 1; seed <= schedules; seed += 1) {
       const tally = await anySchedule(await open(), seed, true);
@@ -55,7 +55,7 @@ export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slo
     expect(fenced).toBeGreaterThan(schedules);
   });
 
-  it('loses updates of those who read before they claim, by the same schedules', async () => {
+  it('loses updates if the holders read before they store their token (control)', async () => {
     let lost = 0;
     for (let seed = 1; seed <= schedules; seed += 1) lost += (await anySchedule(await open(), seed, false)).lost;
     console.info(`without the claim before the read: ${lost} updates lost over ${schedules} schedules`);

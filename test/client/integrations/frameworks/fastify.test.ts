@@ -139,7 +139,7 @@ describe('fastifyQuorate', () => {
   });
 });
 
-describe('Fastify idempotency key', () => {
+describe('a Fastify idempotency key', () => {
   const idempotent = async (handler = count, options = {}, own = client): Promise<FastifyInstance> =>
     addRoute(await create({ client: own }), { idempotency: { scope, ...options } }, handler);
   const visible = ({ statusCode, headers, rawPayload }: Response): unknown => ({

@@ -20,7 +20,7 @@ const TIMEOUT_MS = 60_000;
 const GAP_SECONDS = 10;
 const SHARE = 0.85;
 
-describe.runIf(requirePeer('quorate')).concurrent('instances in processes of their own', () => {
+describe.runIf(requirePeer('quorate')).concurrent('cron instances in separate processes', () => {
   const cluster = useMembers('quorate', 3);
 
   /** Starts one instance for each of `names`, and kills the instances when the test ends. */

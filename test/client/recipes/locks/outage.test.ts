@@ -244,19 +244,19 @@ const more: Readonly<Record<string, Scenario>> = {
     await Promise.all([changed, mirror.waitFor((await write().catch(write)).revision)]);
     return mirror.get('a') === 1 && config.value === 1;
   },
-  async 'a lock that a mutex keeps'({ client, name, begin }) {
+  async 'mutex.run with keepFor'({ client, name, begin }) {
     const mutex = client.mutex(name, { keepFor: 2 * HOUR_MS });
     await mutex.run(() => undefined);
     await begin;
     return mutex.run((lock) => lock.token);
   },
-  async 'calls that queue at one mutex'({ client, name, begin }) {
+  async 'mutex.run with a local queue'({ client, name, begin }) {
     const mutex = client.mutex(name, { queue: true });
     await begin;
     const tokens = await Promise.all([1, 2, 3].map(() => mutex.run((lock) => lock.token)));
     return tokens.every((token, place) => place === 0 || token > (tokens[place - 1] ?? 0));
   },
-  async 'a schedule'({ client, name, begin, outageOver }) {
+  async 'the next cron run'({ client, name, begin, outageOver }) {
     let isOver = false;
     void outageOver.then(() => {
       isOver = true;
@@ -270,7 +270,7 @@ const more: Readonly<Record<string, Scenario>> = {
     await schedule.close();
     return 'it goes on';
   },
-  async 'a leader whose writes wait for as long as its term'({ client, name, begin, outageOver }) {
+  async 'election.lead with writes that have no timeout'({ client, name, begin, outageOver }) {
     let isOver = false;
     void outageOver.then(() => {
       isOver = true;
@@ -282,7 +282,7 @@ const more: Readonly<Record<string, Scenario>> = {
       return term.token;
     });
   },
-  async 'a body that ends while the cluster is away'({ client, name, begin, outageOver }) {
+  async 'mutex.run whose callback returns during the outage'({ client, name, begin, outageOver }) {
     let isOver = false;
     void outageOver.then(() => {
       isOver = true;
@@ -373,7 +373,7 @@ describe.each(Object.entries(outages))(
       await cluster.run(Promise.all([client.close(), rival.close()]));
     }, 300_000);
 
-    it.each(own)('a pending $title completes', ({ title }) => {
+    it.each(own)('$title completes', ({ title }) => {
       for (const when of ['before', 'during']) {
         const result = results.get(`${title}/${when}`);
         expect(result, when).toBeTruthy();
