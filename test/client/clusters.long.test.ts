@@ -294,10 +294,10 @@ describe.skipIf(!requirePeer('etcd 3.4'))('the client on a broken connection to 
     await later(200);
     const put = client.kv.put('unsent', 'v', { timeout: 1_000 }).catch((error: unknown) => error);
     expect(await put).toMatchObject({ outcome: 'notApplied', retryable: true, attempts: 0 });
-    const patient = client.kv.put('patient', 'v', { timeout: 10_000 });
+    const longTimeout = client.kv.put('patient', 'v', { timeout: 10_000 });
     await later(300);
     await proxy.listen();
-    expect(await patient).toHaveProperty('revision');
+    expect(await longTimeout).toHaveProperty('revision');
     expect(await direct.kv.get('unsent')).toBeNull();
   });
 });

@@ -13,14 +13,14 @@ import { type Cluster, withCluster } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { ArmedFaults, type FaultKind } from '../harness/random-faults.js';
-import { judge, type Verdict } from './once/judge.js';
-import { LeaderKills } from './once/leader-kills.js';
-import { openAccounts, runLoad, total } from './once/load.js';
-import { NaiveWriter } from './once/naive-writer.js';
-import { SdkWriter } from './once/sdk-writer.js';
-import { logOf, WatchedLog } from './once/watched-log.js';
-import type { WriteCall } from './once/write-call.js';
-import type { Writer } from './once/writer.js';
+import { checkHistory, type Verdict } from './exactly-once/checker.js';
+import { LeaderKills } from './exactly-once/leader-kills.js';
+import { openAccounts, runLoad, total } from './exactly-once/load.js';
+import { NaiveWriter } from './exactly-once/naive-writer.js';
+import { SdkWriter } from './exactly-once/sdk-writer.js';
+import { logOf, WatchedLog } from './exactly-once/watched-log.js';
+import type { WriteCall } from './exactly-once/write-call.js';
+import type { Writer } from './exactly-once/writer.js';
 import { isExploring } from '../harness/seed.js';
 
 interface Size {
@@ -38,7 +38,7 @@ const size: Size = isExploring
 const controlSize: Size = isExploring
   ? { puts: 400, transfers: 200, callsPerKill: 300, callsPerFault: 8 }
   : { puts: 200, transfers: 100, callsPerKill: 300, callsPerFault: 8 };
-const doorCount = 5;
+const writerCount = 5;
 const longTimeoutMs = 120_000;
 const violationsShown = 20;
 
@@ -54,7 +54,7 @@ interface Run {
   readonly seconds: number;
 }
 
-type DoorKind = 'sdk' | 'naive';
+type WriterKind = 'sdk' | 'naive';
 
 /** Runs a cluster whose members advertise the addresses of fault-injecting proxies. */
 async function withProxies<T>(
@@ -79,14 +79,14 @@ async function withProxies<T>(
   }
 }
 
-async function run(kind: DoorKind, { puts, transfers, callsPerKill, callsPerFault }: Size): Promise<Run> {
+async function run(kind: WriterKind, { puts, transfers, callsPerKill, callsPerFault }: Size): Promise<Run> {
   const random = seededRandom(seed);
   const faults = new ArmedFaults(random);
   return withProxies(faults, async (cluster, behind) => {
     const direct = cluster.members.map(({ spec }) => spec.endpoint);
     await openAccounts(async (key, value) => cluster.members[0]?.client.put(key, value, longTimeoutMs));
     const log = new WatchedLog(direct);
-    const opened = await openDoors(kind, behind);
+    const opened = await openWriters(kind, behind);
     const { writers } = opened;
     const kills = new LeaderKills(cluster, random);
     const beganMs = performance.now();
@@ -106,9 +106,9 @@ async function run(kind: DoorKind, { puts, transfers, callsPerKill, callsPerFaul
     log.stop();
     for (const endpoint of direct) {
       const again = await logOf(endpoint, lastRevision, longTimeoutMs);
-      if (JSON.stringify(again) !== JSON.stringify(log.puts)) throw new Error(`${endpoint} tells another story`);
+      if (JSON.stringify(again) !== JSON.stringify(log.puts)) throw new Error(`${endpoint} returns another history`);
     }
-    const verdict = judge({ calls, log: log.puts, lastRevision, versions: await versionsIn(cluster), total });
+    const verdict = checkHistory({ calls, log: log.puts, lastRevision, versions: await versionsIn(cluster), total });
     return {
       calls,
       verdict,
@@ -123,13 +123,13 @@ async function run(kind: DoorKind, { puts, transfers, callsPerKill, callsPerFaul
   });
 }
 
-interface Doors {
+interface Writers {
   readonly writers: readonly Writer[];
   readonly close: () => Promise<void>;
 }
 
-async function openDoors(kind: DoorKind, behind: readonly string[]): Promise<Doors> {
-  const numbers = Array.from({ length: doorCount }, (_, number) => number);
+async function openWriters(kind: WriterKind, behind: readonly string[]): Promise<Writers> {
+  const numbers = Array.from({ length: writerCount }, (_, number) => number);
   if (kind === 'naive') {
     const writers = numbers.map(() => new NaiveWriter(behind));
     return { writers, close: async () => void (await Promise.all(writers.map((writer) => writer.close()))) };
@@ -163,7 +163,7 @@ async function versionsIn(cluster: Cluster): Promise<ReadonlyMap<string, number>
     }),
   );
   const [first, ...others] = stories;
-  for (const story of others) expect(story).toEqual(first);
+  for (const history of others) expect(history).toEqual(first);
   return new Map(first);
 }
 
@@ -173,7 +173,7 @@ function countsBy(texts: readonly string[]): Readonly<Record<string, number>> {
   return counts;
 }
 
-function report(kind: DoorKind, outcome: Run): void {
+function report(kind: WriterKind, outcome: Run): void {
   const { calls, verdict, injected, kills, retries, reconnects, lastRevision, resumed, seconds } = outcome;
   const puts = calls.filter(({ keys }) => keys.length === 1).length;
   const codes = countsBy(calls.flatMap(({ ending }) => ('code' in ending ? [`${ending.outcome} ${ending.code}`] : [])));

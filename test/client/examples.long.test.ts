@@ -16,7 +16,7 @@ import { isExploring } from '../harness/seed.js';
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-example-project-'));
 const tsx = createRequire(import.meta.url).resolve('tsx');
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 /** The TTL that the examples use. */
 const TTL_MS = 3_000;
 const TAKEOVER_MS = 10_000;
@@ -51,10 +51,10 @@ class Program {
     return this.ended();
   }
 
-  untilSaid(pattern: RegExp): Promise<RegExpExecArray> {
+  untilPrinted(pattern: RegExp): Promise<RegExpExecArray> {
     return until(
       `${pattern} in ${this.stdout}${this.stderr}`,
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       async () => pattern.exec(this.stdout) ?? undefined,
     );
   }
@@ -62,7 +62,7 @@ class Program {
 
 afterAll(() => rm(project, { recursive: true }));
 
-describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeout: 4 * PATIENCE_MS }, () => {
+describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeout: 4 * WAIT_TIMEOUT_MS }, () => {
   const cluster = useMembers('quorate', 1);
 
   const startOne = ({ onTestFinished }: TestContext, file: string, name: string): Program => {
@@ -92,14 +92,14 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
 
   it('singleton-worker: one of two workers is active, and the other takes over after a kill', async (context) => {
     const programs = start(context, 'singleton-worker.ts', ['a', 'b']);
-    const said = programs.map((program) => program.untilSaid(/works, term (\d+)/));
-    const [first] = await Promise.race(said.map(async (one, place) => [place, await one] as const));
+    const output = programs.map((program) => program.untilPrinted(/works, term (\d+)/));
+    const [first] = await Promise.race(output.map(async (one, place) => [place, await one] as const));
     const [leader, other] = first === 0 ? programs : programs.toReversed();
     if (leader === undefined || other === undefined) throw new Error('two programs');
     expect(other.stdout).toBe('');
     leader.child.kill('SIGKILL');
     const killedMs = performance.now();
-    await other.untilSaid(/works, term (\d+)/);
+    await other.untilPrinted(/works, term (\d+)/);
     if (isExploring) expect(performance.now() - killedMs).toBeLessThan(TTL_MS + TAKEOVER_MS);
     other.child.kill('SIGTERM');
     expect(await other.ended()).toEqual({ code: 0, stderr: '' });
@@ -115,11 +115,11 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   it('nightly-report: each report runs once, even after the reporting instance is killed', async (context) => {
     const programs = start(context, 'nightly-report.js', ['a', 'b', 'c']);
     const reported = /(\w) reports for (\S+), token \d+\n.*\n/s;
-    const first = await Promise.race(programs.map((program) => program.untilSaid(reported)));
+    const first = await Promise.race(programs.map((program) => program.untilPrinted(reported)));
     const dead = programs['abc'.indexOf(first[1] ?? '')];
     dead?.child.kill('SIGKILL');
     const others = programs.filter((program) => program !== dead);
-    await Promise.race(others.map((program) => program.untilSaid(reported)));
+    await Promise.race(others.map((program) => program.untilPrinted(reported)));
     for (const { child } of others) child.kill('SIGTERM');
     for (const program of others) expect(await program.ended()).toEqual({ code: 0, stderr: '' });
     const slots = programs.flatMap(({ lines }) => lines.flatMap((line) => /for (\S+),/.exec(line)?.[1] ?? []));
@@ -129,7 +129,9 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
 
   it('two instances of the HTTP API charge a repeated request once, and share a rate limit', async (context) => {
     const programs = start(context, 'http-api.js', ['a', 'b']);
-    const urls = await Promise.all(programs.map(async (program) => (await program.untilSaid(/listens on (\S+)/))[1]));
+    const urls = await Promise.all(
+      programs.map(async (program) => (await program.untilPrinted(/listens on (\S+)/))[1]),
+    );
     const post = (instance: number, customer: string, key: string): Promise<Response> =>
       fetch(`${urls[instance % 2]}/customers/${customer}/charges`, {
         method: 'POST',
@@ -154,7 +156,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
 
   it.sequential("leader-address: all instances see the leader's address, and the new one after a kill", async (context) => {
     const programs = start(context, 'leader-address.js', ['a', 'b', 'c']);
-    const seen = await Promise.all(programs.map((program) => program.untilSaid(/sees (\S+), term (\d+)/)));
+    const seen = await Promise.all(programs.map((program) => program.untilPrinted(/sees (\S+), term (\d+)/)));
     expect(new Set(seen.map(([, address]) => address)).size).toBe(1);
     const answer = await (await fetch(seen[0]?.[1] ?? '')).text();
     const [name = '', , , , term] = answer.trim().split(' ');
@@ -164,7 +166,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     const others = programs.filter((program) => program !== leader);
     expect(others).toHaveLength(2);
     const next = await Promise.all(
-      others.map((program) => program.untilSaid(new RegExp(`sees (\\S+), term (?!${term}\\b)\\d+`))),
+      others.map((program) => program.untilPrinted(new RegExp(`sees (\\S+), term (?!${term}\\b)\\d+`))),
     );
     expect(new Set(next.map(([, address]) => address)).size).toBe(1);
     expect(await (await fetch(next[0]?.[1] ?? '')).text()).toContain('answers in term');
@@ -173,18 +175,18 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   it('instances of a service list each other, and a stopped instance leaves the list', async (context) => {
     const a = startOne(context, 'service-registry.js', 'a');
     const b = startOne(context, 'service-registry.js', 'b');
-    const [, address] = await a.untilSaid(/^ready: a at \S+, b at (\S+)$/m);
+    const [, address] = await a.untilPrinted(/^ready: a at \S+, b at (\S+)$/m);
     expect(await (await fetch(`http://${address}`)).text()).toBe('hello from b\n');
     expect(await b.stop()).toEqual({ code: 0, stderr: '' });
-    await a.untilSaid(/b at \S+\nready: a at \S+\n/);
+    await a.untilPrinted(/b at \S+\nready: a at \S+\n/);
     expect(await a.stop()).toEqual({ code: 0, stderr: '' });
   });
 
   it('a second worker takes half of the partitions, and continues at their checkpoints', async (context) => {
     const a = startOne(context, 'partitioned-worker.js', 'a');
-    await a.untilSaid(/(starts.*){6}/s);
+    await a.untilPrinted(/(starts.*){6}/s);
     const b = startOne(context, 'partitioned-worker.js', 'b');
-    await Promise.all([a.untilSaid(/(stops.*\n.*){3}/s), b.untilSaid(/(starts.*\n.*){3}/s)]);
+    await Promise.all([a.untilPrinted(/(stops.*\n.*){3}/s), b.untilPrinted(/(starts.*\n.*){3}/s)]);
     const checkpoints = ({ stdout }: Program, verb: string): readonly string[] =>
       stdout.match(new RegExp(`(?<=${verb} partition )\\d at [1-9]\\d*`, 'g'))?.toSorted() ?? [];
     expect(checkpoints(b, 'starts')).toHaveLength(3);
@@ -195,7 +197,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
   it('two queue consumers complete each job once, and retry the jobs that fail', async (context) => {
     const programs = start(context, 'job-queue.js', ['a', 'b']);
     const printed = (): readonly string[] => programs.flatMap(({ stdout }) => stdout.match(/(?<=invoice ).*/g) ?? []);
-    await until('six invoices', PATIENCE_MS, async () => printed()[5]);
+    await until('six invoices', WAIT_TIMEOUT_MS, async () => printed()[5]);
     const ends = await Promise.all(programs.map((program) => program.stop()));
     expect(ends.map(({ code }) => code)).toEqual([0, 0]);
     expect(printed().toSorted()).toEqual(
@@ -205,14 +207,14 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
 
   it('one relay publishes the outbox, and the next relay repeats no message', async (context) => {
     const a = startOne(context, 'outbox-relay.js', 'a');
-    await a.untilSaid(/order of a/);
+    await a.untilPrinted(/order of a/);
     const b = startOne(context, 'outbox-relay.js', 'b');
-    await a.untilSaid(/order of b/);
+    await a.untilPrinted(/order of b/);
     expect(await a.stop()).toEqual({ code: 0, stderr: '' });
     const client = await connect(cluster().endpoints[0] ?? '');
     context.onTestFinished(() => client.close());
     await client.kv.append('app/outbox/', 'the last order');
-    await b.untilSaid(/last order/);
+    await b.untilPrinted(/last order/);
     expect(await b.stop()).toEqual({ code: 0, stderr: '' });
     expect([a.lines, b.lines]).toEqual([
       ['a publishes the order of a', 'a publishes the order of b'],

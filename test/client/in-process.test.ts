@@ -67,17 +67,17 @@ describe('a client of an in-process member', () => {
 
   it("delivers a watch's snapshot, then put and delete events", async () => {
     await client.kv.put('w/1', 'v');
-    const told: string[] = [];
+    const received: string[] = [];
     for await (const batch of client.watch({ prefix: 'w/' }, { initial: true })) {
-      if (batch.kind === 'initial') told.push(...batch.entries.map(({ key }) => key));
+      if (batch.kind === 'initial') received.push(...batch.entries.map(({ key }) => key));
       if (batch.kind === 'synced') {
         await client.kv.put('w/2', 'v');
         await client.kv.delete('w/1');
       }
-      if (batch.kind === 'events') told.push(...batch.events.map((event) => event.kind));
-      if (told.length === 3) break;
+      if (batch.kind === 'events') received.push(...batch.events.map((event) => event.kind));
+      if (received.length === 3) break;
     }
-    expect(told).toEqual(['w/1', 'put', 'delete']);
+    expect(received).toEqual(['w/1', 'put', 'delete']);
   });
 
   it('reports a revoked lease as the cause of a delete event', async () => {
@@ -119,7 +119,7 @@ describe('a client of an in-process member', () => {
 
   it('rejects invalid arguments without sending a request', async () => {
     const { sent } = client.stats();
-    const nonsense = [
+    const invalidCalls = [
       client.kv.put('', 'v'),
       client.kv.put('k', 7 as never),
       client.kv.get(undefined as never),
@@ -141,7 +141,7 @@ describe('a client of an in-process member', () => {
       client.lease.grant({ ttl: 0 }),
       client.lease.grant({ ttl: Number.NaN }),
     ];
-    for (const result of await Promise.allSettled(nonsense)) {
+    for (const result of await Promise.allSettled(invalidCalls)) {
       expect(result).toMatchObject({ status: 'rejected', reason: { outcome: 'notApplied', attempts: 0 } });
     }
     expect(() => client.watch('')).toThrow('EMPTY_KEY');
@@ -193,12 +193,12 @@ describe('a client of an in-process member', () => {
     async (name) => {
       const traced: unknown[] = [];
       const listen = (message: unknown): void => void traced.push(message);
-      const heard = tracingChannel('quorate:request')[name];
-      heard.subscribe(listen);
+      const published = tracingChannel('quorate:request')[name];
+      published.subscribe(listen);
       await expect(client.kv.get('traced', { consistency: { revision: 1e9 as never } })).rejects.toThrow(
         'FUTURE_REVISION',
       );
-      heard.unsubscribe(listen);
+      published.unsubscribe(listen);
       expect(traced).toMatchObject([{ kind: 'range' }]);
     },
   );
@@ -225,16 +225,16 @@ describe('a client of an in-process member', () => {
 
   it('ends status() with `closed`, and marks its leases as lost, on close', async () => {
     const other = await connect(server);
-    const heard: string[] = [];
+    const published: string[] = [];
     const listening = (async () => {
-      for await (const status of other.status()) heard.push(status.kind);
+      for await (const status of other.status()) published.push(status.kind);
     })();
     const lease = await other.lease.grant({ ttl: 30_000 });
     await client.lease.revoke(lease.id);
     await other.close();
     await listening;
     // The client would only notice the revocation at the next renewal, which is never sent.
-    expect(heard).toEqual(['closed']);
+    expect(published).toEqual(['closed']);
     expect(lease.state).toBe('lost');
     for await (const _status of other.status()) throw new Error('a closed client has nothing to tell');
   });

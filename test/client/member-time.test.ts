@@ -14,12 +14,12 @@ afterEach(() => {
 
 it('the client estimates the time of a member whose clock is a day behind', async () => {
   vi.spyOn(memberClock, 'wallTime').mockImplementation(() => Date.now() - DAY_MS);
-  const heard = vi.spyOn(MemberTime.prototype, 'update');
+  const published = vi.spyOn(MemberTime.prototype, 'update');
   const server = await startServer({ dataDir: ':memory:' });
   const client = await connect(server, { timeout: 15_000 });
   const before = Date.now() - DAY_MS;
   await client.kv.put('k', 'v');
-  const memberTime = heard.mock.contexts.at(-1) as MemberTime;
+  const memberTime = published.mock.contexts.at(-1) as MemberTime;
   const time = memberTime.wallTime(systemClock.now());
   expect(time).toBeGreaterThanOrEqual(before);
   // Allow for drift, and for reading the two clocks at different times.

@@ -16,9 +16,9 @@ afterAll(async () => {
   await server.stop();
 });
 
-type Ask = (value: number) => Promise<unknown>;
+type Call = (value: number) => Promise<unknown>;
 
-const times: readonly (readonly [name: string, ask: Ask])[] = [
+const times: readonly (readonly [name: string, call: Call])[] = [
   ['timeout', (timeout) => client.kv.get('k', { timeout })],
   ['timeout', (timeout) => client.kv.update('k', () => 'v', { timeout })],
   ['timeout', (timeout) => client.mutex('m').run(() => undefined, { timeout })],
@@ -38,14 +38,14 @@ const times: readonly (readonly [name: string, ask: Ask])[] = [
 ];
 
 describe('duration options', () => {
-  it.each(times)('%s accepts very large values, and rejects NaN, strings and null', async (name, ask) => {
-    for (const value of [2 ** 31, 2 ** 32 + 1, 2 ** 53, Infinity]) await ask(value);
+  it.each(times)('%s accepts very large values, and rejects NaN, strings and null', async (name, call) => {
+    for (const value of [2 ** 31, 2 ** 32 + 1, 2 ** 53, Infinity]) await call(value);
     for (const value of [NaN, '5000', null]) {
       const refusal = {
         code: 'INVALID_ARGUMENT',
         detail: expect.stringMatching(new RegExp(`^${name} must .*, not "?${value}"?$`)),
       };
-      await expect((async () => ask(value as number))()).rejects.toMatchObject(refusal);
+      await expect((async () => call(value as number))()).rejects.toMatchObject(refusal);
     }
   });
 });
@@ -69,7 +69,7 @@ describe('the ttl of a lease', () => {
   });
 });
 
-const counts: readonly (readonly [name: string, ask: Ask, max: string])[] = [
+const counts: readonly (readonly [name: string, call: Call, max: string])[] = [
   ['limit', (limit) => client.kv.list({ prefix: '' }, { limit }), ''],
   ['pageSize', (pageSize) => client.kv.scan({ prefix: '' }, { pageSize }).next(), ''],
   ['revision', (revision) => client.kv.get('k', { consistency: { revision: revision as never } }), ''],
@@ -82,19 +82,19 @@ const counts: readonly (readonly [name: string, ask: Ask, max: string])[] = [
 ];
 
 describe('integer options', () => {
-  it.each(counts)('%s rejects non-integers and values out of range', async (name, ask, max) => {
+  it.each(counts)('%s rejects non-integers and values out of range', async (name, call, max) => {
     const bad = [NaN, Infinity, 0.5, 2 ** 53, ...(max === '' ? [] : [2 ** 32 + 1])];
     for (const value of bad) {
       const detail = expect.stringMatching(
         new RegExp(`^${name} must be a whole number from -?\\d+${max}, not ${String(value)}$`),
       );
-      await expect((async () => ask(value))()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail });
+      await expect((async () => call(value))()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail });
     }
   });
 
   it("lockDelay above the server's limit is rejected with an error that states the limit", async () => {
-    const asked = client.mutex('m').acquire({ lockDelay: 3_600_001 });
-    await expect(asked).rejects.toMatchObject({
+    const requested = client.mutex('m').acquire({ lockDelay: 3_600_001 });
+    await expect(requested).rejects.toMatchObject({
       code: 'INVALID_GRANT',
       detail: expect.stringContaining('a lock-delay in ms of 3600001, from 0 to 3600000'),
     });

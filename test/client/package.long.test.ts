@@ -232,10 +232,10 @@ describe('the npm packages', () => {
           },
         );
         // The Node.js type definitions do not compile with these settings.
-        const complaints = stdout
+        const violations = stdout
           .split('\n')
           .filter((line) => line.includes('error') && !line.includes('/@types/node/'));
-        expect(complaints).toEqual([]);
+        expect(violations).toEqual([]);
       },
     );
   });

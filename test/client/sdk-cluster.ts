@@ -49,8 +49,8 @@ export class SdkCluster {
 
   async start(id: bigint): Promise<void> {
     const { kv, leases, sessions, grants, auth, diagnosis, stats, process } = await this.nodes.start(id);
-    const door = new InProcessServer(process);
-    registerClientServices(door.methods, new RequestLimiter(), {
+    const server = new InProcessServer(process);
+    registerClientServices(server.methods, new RequestLimiter(), {
       member: kv,
       watches: kv,
       leases,
@@ -67,8 +67,8 @@ export class SdkCluster {
       electionMs: TEST_OPTIONS.electionMs,
       watchProgressIntervalMs: 600_000,
     });
-    this.network.listen(`m${id}:1`, door);
-    this.quiet.listen(`m${id}:1`, door);
+    this.network.listen(`m${id}:1`, server);
+    this.quiet.listen(`m${id}:1`, server);
     void kv.admin.publish(`m${id}`, [`http://m${id}:1`]);
   }
 
@@ -97,20 +97,20 @@ export class FaultyNetwork implements Transport {
   /** Chooses the fault for each stream message, in both directions. */
   fault: (address: string, direction: 'request' | 'reply') => MessageFault = () => 'none';
   readonly #clock: VirtualClock;
-  readonly #doors = new Map<string, InProcessServer>();
+  readonly #servers = new Map<string, InProcessServer>();
   readonly #streams = new Set<FaultyStream>();
 
   constructor(clock: VirtualClock) {
     this.#clock = clock;
   }
 
-  listen(address: string, door: InProcessServer): void {
-    this.#doors.set(address, door);
+  listen(address: string, server: InProcessServer): void {
+    this.#servers.set(address, server);
   }
 
   /** Breaks the streams to `address` and refuses new ones, as after a crash. */
   refuse(address: string): void {
-    this.#doors.delete(address);
+    this.#servers.delete(address);
     this.cut(address);
   }
 
@@ -121,19 +121,19 @@ export class FaultyNetwork implements Transport {
   connect(address: string): Connection {
     return {
       unary: (method, request, options, done) => {
-        const door = this.#doors.get(address);
-        if (door !== undefined) return door.unary(method, request, options, done);
+        const server = this.#servers.get(address);
+        if (server !== undefined) return server.unary(method, request, options, done);
         this.#clock.defer(() => done(REFUSED, undefined));
         return () => undefined;
       },
       stream: (method, metadata, handler) => {
-        const door = this.#doors.get(address);
+        const server = this.#servers.get(address);
         const stream = new FaultyStream(address, this.#clock, handler, {
           fault: (direction) => this.fault(address, direction),
           onOver: (over) => this.#streams.delete(over),
         });
-        if (door === undefined) stream.end(REFUSED);
-        else stream.join((toClient) => door.stream(method, metadata, toClient));
+        if (server === undefined) stream.end(REFUSED);
+        else stream.join((toClient) => server.stream(method, metadata, toClient));
         this.#streams.add(stream);
         return stream;
       },

@@ -39,10 +39,10 @@ describe("the client's seenRevision", () => {
     ['a rejected write', () => second.kv.put('missing', '', { keepLease: true }).catch(missing)],
     ['timeToLive of an unknown lease', () => second.lease.timeToLive(leaseIdFrom(1n))],
     ['a lock release', () => lock.release()],
-  ])('advances to the current revision after %s', async (_name, ask) => {
+  ])('advances to the current revision after %s', async (_name, call) => {
     const { revision } = await first.kv.put('before', '');
     expect(second.stats().seenRevision).toBeLessThan(revision);
-    await ask();
+    await call();
     expect(second.stats().seenRevision).toBeGreaterThanOrEqual(revision);
   });
 });

@@ -14,7 +14,7 @@ import { DelayedLinks } from '../harness/delayed-links.js';
 import { requirePeer } from '../harness/etcd.js';
 import { CountingTransport, type ReadCounts } from './reads/counting-transport.js';
 import { type LagCounts, LaggingMembers } from './reads/lagging-members.js';
-import { type Broken, brokenBy, ReadingClient, type ReadKind } from './reads/reading-client.js';
+import { type Broken, violationsOf, ReadingClient, type ReadKind } from './reads/reading-client.js';
 import { isExploring } from '../harness/seed.js';
 
 const readsMin = isExploring ? 1_000_000 : 20_000;
@@ -49,7 +49,7 @@ async function run(cluster: Cluster, links: DelayedLinks): Promise<Run> {
     endpoints.every((one) => (transport.counts.get(one)?.answers ?? 0) > answersMin);
   // The number of reads that meet a lagging member depends on the speed of the machine.
   const hasLagged = (): boolean => {
-    const { ownWrite, backwards } = brokenBy(clients, 'serializable');
+    const { ownWrite, backwards } = violationsOf(clients, 'serializable');
     const isOvertaken = [...transport.counts.values()].some(({ overtaken }) => overtaken > readsMin / 1_000);
     return ownWrite > staleMin.ownWrite && backwards > staleMin.backwards && isOvertaken;
   };
@@ -76,7 +76,7 @@ async function run(cluster: Cluster, links: DelayedLinks): Promise<Run> {
   await Promise.all(sdk.map((client) => client.close()));
   return {
     reads: { session: sessionReads(), serializable: clients.reduce((sum, { reads }) => sum + reads.serializable, 0) },
-    broken: { session: brokenBy(clients, 'session'), serializable: brokenBy(clients, 'serializable') },
+    broken: { session: violationsOf(clients, 'session'), serializable: violationsOf(clients, 'serializable') },
     examples: clients.flatMap(({ examples }) => examples),
     writes: clients.reduce((sum, { writes }) => sum + writes, 0),
     counts: endpoints.map((endpoint) => transport.counts.get(endpoint) ?? { answers: 0, overtaken: 0 }),

@@ -18,7 +18,7 @@ import {
   type WorkTrace,
 } from '../../client/index.js';
 import { type RunningServer, startServer } from '../../server/index.js';
-import { answered } from './answered.js';
+import { nextResponse } from './next-response.js';
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const spanOf = (number: number): string => `00-${TRACE}-${String(number).padStart(16, '0')}-01`;
@@ -38,7 +38,7 @@ afterAll(async () => {
 });
 
 /** Returns the messages that are published on a channel while `work` runs. */
-async function told<Message>(name: string, work: () => Promise<unknown>): Promise<readonly Message[]> {
+async function collect<Message>(name: string, work: () => Promise<unknown>): Promise<readonly Message[]> {
   const messages: Message[] = [];
   const listen = (message: unknown): void => void messages.push(message as Message);
   channel(name).subscribe(listen);
@@ -54,7 +54,7 @@ describe('the quorate:request tracing channel', () => {
   const ended = 'tracing:quorate:request:asyncEnd';
 
   it('publishes the operation, member and result of each request, without keys', async () => {
-    const requests = await told<RequestTrace>(ended, async () => {
+    const requests = await collect<RequestTrace>(ended, async () => {
       await client.kv.put('secret', 'v');
       await client.kv.get('secret');
       await client.kv.list({ prefix: 'secret' });
@@ -79,7 +79,9 @@ describe('the quorate:request tracing channel', () => {
 
   it('publishes zero attempts for a request that was never sent', async () => {
     const signal = AbortSignal.abort();
-    const requests = await told<RequestTrace>(ended, () => client.kv.put('k', 'v', { signal }).catch(() => undefined));
+    const requests = await collect<RequestTrace>(ended, () =>
+      client.kv.put('k', 'v', { signal }).catch(() => undefined),
+    );
     expect(requests).toMatchObject([{ attempts: 0, member: undefined, revision: undefined, outcome: 'notApplied' }]);
   });
 
@@ -96,18 +98,18 @@ describe('the quorate:request tracing channel', () => {
 });
 
 describe('the quorate:grant diagnostics channel', () => {
-  const events = (work: () => Promise<unknown>): Promise<readonly GrantEvent[]> => told('quorate:grant', work);
+  const events = (work: () => Promise<unknown>): Promise<readonly GrantEvent[]> => collect('quorate:grant', work);
 
   it('publishes requested, granted and released for each lock, even a cached one', async () => {
     const mutex = client.mutex('kept', { keepFor: 1_000 });
-    const heard = await events(async () => {
+    const published = await events(async () => {
       await mutex.run(() => undefined);
       await mutex.run(() => undefined);
       await (await client.semaphore('s', { permits: 2 }).acquire()).release();
     });
     const kinds = ['requested', 'granted', 'released'];
-    expect(heard.map(({ kind }) => kind)).toEqual([...kinds, ...kinds, ...kinds]);
-    const grants = [...new Set(heard.map(({ grant }) => grant))];
+    expect(published.map(({ kind }) => kind)).toEqual([...kinds, ...kinds, ...kinds]);
+    const grants = [...new Set(published.map(({ grant }) => grant))];
     expect(grants).toMatchObject([
       { target: 'mutex', mode: 'exclusive', names: 1, token: expect.any(Number), waitedFor: [], error: undefined },
       { target: 'mutex', token: (grants[0]?.token ?? 0) + 1 },
@@ -117,13 +119,13 @@ describe('the quorate:grant diagnostics channel', () => {
 
   it("publishes `lost` when a lock's lease is revoked", async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
-    const heard = await events(async () => {
+    const published = await events(async () => {
       const grant = await client.mutex('lost').acquire({ lease });
       await lease.revoke();
       expect(await grant.release()).toBe(false);
     });
-    expect(heard.map(({ kind }) => kind)).toEqual(['requested', 'granted', 'lost']);
-    expect(heard[2]?.grant.error).toMatchObject({ code: 'GRANT_LOST' });
+    expect(published.map(({ kind }) => kind)).toEqual(['requested', 'granted', 'lost']);
+    expect(published[2]?.grant.error).toMatchObject({ code: 'GRANT_LOST' });
   });
 
   it("publishes the holder's traceparent for a waiter, whether it acquires or aborts", async () => {
@@ -133,24 +135,24 @@ describe('the quorate:grant diagnostics channel', () => {
       if (kind === 'requested') grant.traceparent = spanOf((spans += 1));
     };
     channel('quorate:grant').subscribe(trace);
-    const heard = await events(async () => {
+    const published = await events(async () => {
       const [first, second] = [client.mutex('contended'), other.mutex('contended')];
       const holder = await first.acquire({ metadata: 'of the user' });
       expect(await second.tryAcquire()).toBeNull();
       const impatience = new AbortController();
-      let isQueued = answered('grantAcquire');
+      let isQueued = nextResponse('grantAcquire');
       const inVain = second.acquire({ signal: impatience.signal });
       await isQueued;
       impatience.abort();
       await expect(inVain).rejects.toThrow('CANCELED');
-      isQueued = answered('grantAcquire');
+      isQueued = nextResponse('grantAcquire');
       const waiter = second.acquire();
       await isQueued;
       await holder.release();
       await (await waiter).release();
     });
     channel('quorate:grant').unsubscribe(trace);
-    const ends = heard.filter(({ kind }) => kind === 'granted' || kind === 'refused');
+    const ends = published.filter(({ kind }) => kind === 'granted' || kind === 'refused');
     expect(ends.map(({ kind, grant }) => [kind, grant.traceparent, grant.waitedFor])).toEqual([
       ['granted', spanOf(1), []],
       ['refused', spanOf(2), []],
@@ -164,7 +166,7 @@ describe('the quorate:grant diagnostics channel', () => {
 
 describe('the quorate:watch diagnostics channel', () => {
   it('publishes when a watch starts, falls behind and misses compacted events', async () => {
-    const heard = await told<WatchTrace>('quorate:watch', async () => {
+    const published = await collect<WatchTrace>('quorate:watch', async () => {
       const batches = client.watch('w')[Symbol.asyncIterator]();
       await batches.next();
       for (let count = 0; count < 200; count += 1) await client.kv.put('w', String(count));
@@ -175,7 +177,7 @@ describe('the quorate:watch diagnostics channel', () => {
       expect(await late.next()).toMatchObject({ value: { kind: 'resync' } });
       await late.return?.();
     });
-    const [opened, behind, ...rest] = heard;
+    const [opened, behind, ...rest] = published;
     expect([opened, behind]).toMatchObject([{ kind: 'opened' }, { kind: 'behind', watch: opened?.watch }]);
     expect(behind?.revision).toBeGreaterThan(opened?.revision ?? Infinity);
     expect(rest.at(-1)).toMatchObject({ kind: 'resynced', watch: (opened?.watch ?? 0) + 1 });

@@ -14,8 +14,8 @@ import { until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { seededRandom } from '../../server/lib/random.js';
-import { HistoryWitness } from './watches/history-witness.js';
-import { judgeWatched } from './watches/judge.js';
+import { HistoryRecorder } from './watches/history-recorder.js';
+import { checkWatch } from './watches/checker.js';
 import { mutations } from './watches/mutations.js';
 import { Reader, type ReaderOptions } from './watches/reader.js';
 import { StoreHistory } from './watches/store-history.js';
@@ -35,7 +35,7 @@ const KILLS = [0.2, 0.45, 0.8];
 const COMPACTIONS = [0.33, 0.66];
 /** The part of the run in which the slow readers are paused. It includes the second compaction. */
 const PAUSE = { from: 0.6, to: 0.75 };
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 /** If no reconnect is reported within this time, the cut hit a connection that was not in use yet. */
 const NOTICE_MS = 1_000;
 
@@ -57,7 +57,7 @@ describe.skipIf(!requirePeer('quorate'))('client watches', () => {
   let proxies: readonly FaultProxy[] = [];
   let writer: Client;
   let client: Client;
-  let witness: HistoryWitness;
+  let observer: HistoryRecorder;
   let reconnects = 0;
 
   beforeAll(async () => {
@@ -68,14 +68,14 @@ describe.skipIf(!requirePeer('quorate'))('client watches', () => {
       proxies.map(({ endpoint }) => endpoint),
       { connectTimeout: 60_000, timeout: 30_000 },
     );
-    // The witness watches the member that is never killed.
-    witness = await HistoryWitness.start(endpoints[0] ?? '');
+    // The observer watches the member that is never killed.
+    observer = await HistoryRecorder.start(endpoints[0] ?? '');
     void (async () => {
       for await (const { kind } of client.status()) if (kind === 'reconnecting') reconnects += 1;
     })();
   }, 60_000);
   afterAll(async () => {
-    witness.end();
+    observer.end();
     await Promise.all([client.close(), writer.close()]);
     await Promise.all(proxies.map((proxy) => proxy.stop()));
   });
@@ -84,7 +84,7 @@ describe.skipIf(!requirePeer('quorate'))('client watches', () => {
   async function cut(bytes: number): Promise<void> {
     const before = reconnects;
     for (let attempt = 0; reconnects === before; attempt += 1) {
-      expect(attempt, 'cuts that nobody has noticed').toBeLessThan(PATIENCE_MS / NOTICE_MS);
+      expect(attempt, 'cuts that nobody has noticed').toBeLessThan(WAIT_TIMEOUT_MS / NOTICE_MS);
       await Promise.race(proxies.map((proxy) => proxy.cutAfter(bytes)));
       for (const proxy of proxies) proxy.disarm();
       for (let waited = 0; waited < NOTICE_MS && reconnects === before; waited += 10) await delay(10);
@@ -93,7 +93,9 @@ describe.skipIf(!requirePeer('quorate'))('client watches', () => {
 
   async function hasGoneOn(reader: Reader | undefined): Promise<void> {
     const before = reader?.revision ?? 0;
-    await until('a reader to go on', PATIENCE_MS, async () => ((reader?.revision ?? 0) > before ? true : undefined));
+    await until('a reader to go on', WAIT_TIMEOUT_MS, async () =>
+      (reader?.revision ?? 0) > before ? true : undefined,
+    );
   }
 
   it('deliver every revision once, in order and complete, under broken connections and member kills', {
@@ -110,7 +112,7 @@ describe.skipIf(!requirePeer('quorate'))('client watches', () => {
 
     /** Waits until every reader has received its start revision or initial state, and is past the last compaction. */
     const areAbreast = (some: readonly Reader[]): Promise<true> =>
-      until('readers to come abreast', PATIENCE_MS, async () =>
+      until('readers to come abreast', WAIT_TIMEOUT_MS, async () =>
         some.every((reader) => reader.revision > Math.max(compacted, 0)) ? true : undefined,
       );
     /** Writes and compacts while the readers are disconnected, so that they lose events. */
@@ -145,33 +147,33 @@ describe.skipIf(!requirePeer('quorate'))('client watches', () => {
     await killing;
     await workload.stop();
     const last = await workload.last();
-    await Promise.all(watching.map((reader) => reader.until(last, PATIENCE_MS)));
-    await until('the witness', PATIENCE_MS, async () => (witness.revision >= last ? true : undefined));
+    await Promise.all(watching.map((reader) => reader.until(last, WAIT_TIMEOUT_MS)));
+    await until('the observer', WAIT_TIMEOUT_MS, async () => (observer.revision >= last ? true : undefined));
 
-    expect(witness.complaints()).toEqual([]);
-    const history = new StoreHistory(witness.events);
+    expect(observer.violations()).toEqual([]);
+    const history = new StoreHistory(observer.events);
     const { entries } = await writer.kv.list({ prefix: '' });
     expect([...history.contentsAt(last).values()].sort((a, b) => (a.key < b.key ? -1 : 1))).toEqual(
       entries.map(keyValue),
     );
 
     const all = watching.map(({ watched }) => watched);
-    for (const { params, told } of all) {
-      const count = (kind: string): number => told.filter((one) => one.kind === kind).length;
+    for (const { params, received } of all) {
+      const count = (kind: string): number => received.filter((one) => one.kind === kind).length;
       console.log(`${params.name}: ${count('events')} batches, ${count('resync')} resyncs, ${count('synced')} marks`);
       expect(count('resync'), params.name).toBeGreaterThanOrEqual(COMPACTIONS.length);
     }
-    expect(all.flatMap((watched) => judgeWatched(history, watched, last))).toEqual([]);
+    expect(all.flatMap((watched) => checkWatch(history, watched, last))).toEqual([]);
 
-    // The control: the judge must reject each corrupted copy of the records.
+    // The control: the checker must reject each corrupted copy of the records.
     for (const [name, mutation] of Object.entries(mutations)) {
-      const spoiled = all.flatMap(({ params, told }) => {
-        const bad = mutation(told);
-        return bad === undefined ? [] : [{ params, told: bad }];
+      const corrupted = all.flatMap(({ params, received }) => {
+        const bad = mutation(received);
+        return bad === undefined ? [] : [{ params, received: bad }];
       });
-      expect(spoiled.length, name).toBeGreaterThan(0);
-      for (const watched of spoiled) {
-        expect(judgeWatched(history, watched, last), `${name}: ${watched.params.name}`).not.toEqual([]);
+      expect(corrupted.length, name).toBeGreaterThan(0);
+      for (const watched of corrupted) {
+        expect(checkWatch(history, watched, last), `${name}: ${watched.params.name}`).not.toEqual([]);
       }
     }
     const seconds = Math.round((performance.now() - startedAt) / 1_000);

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { add, append, cmp, put } from '../../../client/index.js';
-import { plain } from '../plain-members.js';
+import { asEtcd } from '../etcd-transport.js';
 import { DataCluster } from '../recipes/data/data-cluster.js';
 
 describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
   const open = async () => {
     const { cluster } = await DataCluster.open();
-    return { cluster, client: await cluster.another(server === 'etcd' ? { transport: plain(cluster.quiet) } : {}) };
+    return { cluster, client: await cluster.another(server === 'etcd' ? { transport: asEtcd(cluster.quiet) } : {}) };
   };
 
   it('returns a distinct value to each concurrent caller, and stops at `min`', async () => {
@@ -55,7 +55,7 @@ describe('a transaction', () => {
 
   it('rejects add, append and count comparisons with UNSUPPORTED on etcd, without a request', async () => {
     const { cluster } = await DataCluster.open();
-    const client = await cluster.another({ transport: plain(cluster.quiet) });
+    const client = await cluster.another({ transport: asEtcd(cluster.quiet) });
     const { sent } = client.stats();
     const calls = [
       () => client.kv.append('p/', '', { ttl: 5_000 }),

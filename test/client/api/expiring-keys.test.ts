@@ -5,7 +5,7 @@ import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
 import { type Client, leaseId, put, QuorateError } from '../../../client/index.js';
 import { systemRandom } from '../../../client/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { plain } from '../plain-members.js';
+import { asEtcd } from '../etcd-transport.js';
 import { DataCluster } from '../recipes/data/data-cluster.js';
 
 describe('a key with a ttl', () => {
@@ -32,7 +32,7 @@ describe('a key with a ttl', () => {
     ),
   )('from %s on %s outlives its client, and expires within 2 s after the ttl', async (name, server) => {
     const { cluster, other } = await DataCluster.open();
-    const client = await cluster.another(server === 'etcd' ? { transport: plain(cluster.quiet) } : {});
+    const client = await cluster.another(server === 'etcd' ? { transport: asEtcd(cluster.quiet) } : {});
     const calledAt = cluster.clock.now();
     await cluster.run(writes[name]?.(client, 2_500) ?? expect.unreachable());
     await cluster.run(client.close());

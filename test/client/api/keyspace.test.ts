@@ -121,11 +121,11 @@ describe('Keyspace', () => {
       { kind: 'entry', entry: entries[0] },
       ...invalid.map((found) => ({ kind: 'invalid', ...found })),
     ]);
-    const told = [];
+    const received = [];
     for await (const batch of users.watch({ initial: true, invalid: 'report' })) {
-      told.push(batch.kind === 'initial' ? [batch.entries, batch.invalid] : []);
+      received.push(batch.kind === 'initial' ? [batch.entries, batch.invalid] : []);
     }
-    expect(told).toMatchObject([[entries, invalid]]);
+    expect(received).toMatchObject([[entries, invalid]]);
   });
 
   it('delivers a put event when a valid value replaces an invalid one', async () => {
@@ -162,9 +162,9 @@ describe('Keyspace', () => {
       },
       { kind: 'resync', revision: at },
     ];
-    const told = [];
-    for await (const batch of setup.users().watch()) told.push(batch);
-    expect(told).toMatchObject([
+    const received = [];
+    for await (const batch of setup.users().watch()) received.push(batch);
+    expect(received).toMatchObject([
       { kind: 'initial', entries: [{ key: 'a', value: { name: 'A' } }] },
       { kind: 'synced' },
       {

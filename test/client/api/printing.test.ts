@@ -23,8 +23,8 @@ describe('JSON.stringify of SDK objects', () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     const { revision } = await client.kv.put('kéy', 'text', { lease });
     const entry = await client.kv.get('kéy');
-    const told = { key: 'kéy', value: 'text', createRevision: revision, modRevision: revision, version: 1 };
-    expect(inJson(entry)).toEqual({ ...told, lease: lease.id });
+    const expected = { key: 'kéy', value: 'text', createRevision: revision, modRevision: revision, version: 1 };
+    expect(inJson(entry)).toEqual({ ...expected, lease: lease.id });
     expect(inspect(entry)).toMatch(/^KeyValue \{\n {2}key: 'kéy',\n {2}value: 'text',/);
     const bytes = Uint8Array.of(0xff, 0, 1);
     await client.kv.put(bytes, bytes);

@@ -12,7 +12,7 @@ describe('a scan of a large range', () => {
   const cluster = new SdkCluster(1, { ...SLOW_TICKS, checkInvariants: false });
   let client: Client;
   /** What happens to the next RangeStream call. `lost` drops everything after the second response. */
-  let fate: 'served' | 'unknown' | 'lost';
+  let streamFault: 'served' | 'unknown' | 'lost';
   let sentBefore: number;
   const pages = (): number => client.stats().sent - sentBefore;
 
@@ -20,8 +20,9 @@ describe('a scan of a large range', () => {
     connect(address) {
       const connection = cluster.network.connect(address);
       const stream: typeof connection.stream = (method, metadata, handler) => {
-        if (!method.endsWith('/RangeStream') || fate === 'served') return connection.stream(method, metadata, handler);
-        if (fate === 'unknown') return connection.stream(`${method}2`, metadata, handler);
+        if (!method.endsWith('/RangeStream') || streamFault === 'served')
+          return connection.stream(method, metadata, handler);
+        if (streamFault === 'unknown') return connection.stream(`${method}2`, metadata, handler);
         let received = 0;
         const inner = connection.stream(method, metadata, {
           onMessage(bytes) {
@@ -44,7 +45,7 @@ describe('a scan of a large range', () => {
   });
   afterAll(() => cluster.run(client.close()));
   beforeEach(() => {
-    fate = 'served';
+    streamFault = 'served';
     sentBefore = client.stats().sent;
   });
 
@@ -66,7 +67,7 @@ describe('a scan of a large range', () => {
   });
 
   it('reads pages from a server without RangeStream', async () => {
-    fate = 'unknown';
+    streamFault = 'unknown';
     expect(await cluster.run(keysOf(client.kv.scan(ALL)))).toBe(KEYS.join());
     expect(pages()).toBe(PAGES);
   });
@@ -78,7 +79,7 @@ describe('a scan of a large range', () => {
   });
 
   it('continues in pages of the same revision if the stream stalls', async () => {
-    fate = 'lost';
+    streamFault = 'lost';
     const scan = keysOf(client.kv.scan(ALL), () => client.kv.put('k10000', 'new'));
     expect(await cluster.run(scan)).toBe(KEYS.join());
     // Two streamed chunks replace two pages, and the put is one more request.

@@ -5,40 +5,40 @@ const connected = (member: string): Status => ({ kind: 'connected', member });
 
 describe('StatusEmitter', () => {
   it('delivers each later status to every listener until it is closed', async () => {
-    const board = new StatusEmitter();
-    board.emit(connected('early'));
-    const first = board.listen(undefined);
-    const second = board.listen(undefined);
-    const heard = [first.next(), second.next()];
-    board.emit(connected('a'));
-    for (const next of await Promise.all(heard)) expect(next.value).toEqual(connected('a'));
-    board.emit(connected('b'));
-    board.close();
+    const emitter = new StatusEmitter();
+    emitter.emit(connected('early'));
+    const first = emitter.listen(undefined);
+    const second = emitter.listen(undefined);
+    const published = [first.next(), second.next()];
+    emitter.emit(connected('a'));
+    for (const next of await Promise.all(published)) expect(next.value).toEqual(connected('a'));
+    emitter.emit(connected('b'));
+    emitter.close();
     const rest: Status[] = [];
     for await (const status of first) rest.push(status);
     expect(rest).toEqual([connected('b'), { kind: 'closed' }]);
-    board.emit(connected('late'));
-    for await (const _status of board.listen(undefined)) throw new Error('a closed board tells nothing');
+    emitter.emit(connected('late'));
+    for await (const _status of emitter.listen(undefined)) throw new Error('a closed board tells nothing');
   });
 
   it('ends the iterator of a listener that aborts or returns', async () => {
-    const board = new StatusEmitter();
+    const emitter = new StatusEmitter();
     const controller = new AbortController();
-    const listener = board.listen(controller.signal);
+    const listener = emitter.listen(controller.signal);
     const next = listener.next();
     controller.abort();
     expect((await next).done).toBe(true);
-    const other = board.listen(undefined);
+    const other = emitter.listen(undefined);
     const waiting = other.next();
     await other.return?.();
     expect((await waiting).done).toBe(true);
   });
 
   it('bounds the buffer of a slow listener, and reports the number of dropped statuses', async () => {
-    const board = new StatusEmitter();
-    const listener = board.listen(undefined);
+    const emitter = new StatusEmitter();
+    const listener = emitter.listen(undefined);
     const first = listener.next();
-    for (let count = 0; count < 300; count += 1) board.emit(connected(String(count)));
+    for (let count = 0; count < 300; count += 1) emitter.emit(connected(String(count)));
     expect((await first).value).toEqual({ kind: 'missed', count: 44 });
     expect((await listener.next()).value).toEqual(connected('44'));
   });

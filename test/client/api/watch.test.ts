@@ -57,10 +57,10 @@ class Setup {
           },
         };
       },
-      read: async (asked, { consistency, limit = 0 }) => {
+      read: async (requested, { consistency, limit = 0 }) => {
         this.limits.push(limit);
         const answer = this.pages[this.read.length];
-        this.read.push(JSON.stringify([asked, consistency]));
+        this.read.push(JSON.stringify([requested, consistency]));
         if (answer === undefined || answer instanceof QuorateError) throw answer ?? new Error('no such page');
         return answer;
       },
@@ -103,7 +103,7 @@ describe('Watch', () => {
 
   it('accepts `from` as a string or bigint, and rejects an invalid revision without a request', async () => {
     const from = (value: unknown): WatchOptions => ({ from: value as Revision });
-    for (const [value, asked] of [
+    for (const [value, requested] of [
       ['7', '7'],
       [7n, '7'],
       [null, 'undefined'],
@@ -111,7 +111,7 @@ describe('Watch', () => {
     ] as const) {
       const setup = new Setup([[]]);
       for await (const batch of setup.watch(from(value))) summarize(batch);
-      expect(setup.opened).toEqual([asked]);
+      expect(setup.opened).toEqual([requested]);
     }
     for (const value of [Number.NaN, 1.5, -1, 'latest', {}]) {
       const setup = new Setup([[]]);

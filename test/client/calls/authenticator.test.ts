@@ -36,12 +36,12 @@ it('Authenticator tries the next member after a malformed response', async () =>
 it.each([{}, { user: 'u' }, { username: 'u', password: 'p' }])(
   'Authenticator rejects the incomplete credentials %j only if authentication is enabled',
   async (given) => {
-    const asked = (text: string): Promise<void> => {
+    const requested = (text: string): Promise<void> => {
       const status: CallStatus = { name: 'INVALID_ARGUMENT', text, wasSent: true };
       return authenticator(given as Credentials, new Map([['a:1', [status]]])).refresh();
     };
-    await asked('etcdserver: authentication is not enabled');
-    await expect(asked('etcdserver: authentication failed, invalid user ID or password')).rejects.toMatchObject({
+    await requested('etcdserver: authentication is not enabled');
+    await expect(requested('etcdserver: authentication failed, invalid user ID or password')).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining('auth.user and auth.password must be strings'),
     });

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { type CallStatus, type Client, connect, type Connection } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
-import { plain } from '../plain-members.js';
+import { asEtcd } from '../etcd-transport.js';
 
 interface FakeMember {
   readonly clusterId?: bigint;
@@ -24,7 +24,7 @@ class Setup {
   }
 
   connect(): Promise<Client> {
-    const transport = plain({ connect: (address) => this.#connection(address === 'a:1' ? 'a' : 'b') });
+    const transport = asEtcd({ connect: (address) => this.#connection(address === 'a:1' ? 'a' : 'b') });
     const options = { transport, clock: this.clock, random: { below: () => 0 }, logger: silentLogger };
     return this.run(connect('b:1,a:1', options));
   }

@@ -13,14 +13,14 @@ it('History rechecks instead of reporting a rollback if a watch advances during 
     onReplaced: () => events.push('replaced'),
   });
   history.begin(() => new Promise((resolve) => void answers.push(resolve)));
-  const doubtAt = (deliveredRevision: number): void =>
+  const verifyAt = (deliveredRevision: number): void =>
     history.verify({
       deliveredRevision,
-      resetHistory: (from) => events.push(`${deliveredRevision} begins anew from ${from}`),
+      resetHistory: (from) => events.push(`${deliveredRevision} resyncs from ${from}`),
     });
-  doubtAt(100);
+  verifyAt(100);
   history.saw(105);
-  doubtAt(105);
+  verifyAt(105);
   answers[0]?.(revision(100));
   await new Promise((done) => void setImmediate(done));
   expect(answers).toHaveLength(2);

@@ -3,26 +3,26 @@ import { describe, expect, it } from 'vitest';
 import { KeyedQueue } from '../../../client/calls/keyed-queue.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 
-const patient = { timeout: Infinity };
+const noTimeout = { timeout: Infinity };
 
 class Setup {
   readonly clock = new VirtualClock();
-  readonly turns: KeyedQueue;
-  readonly told: string[] = [];
+  readonly queue: KeyedQueue;
+  readonly log: string[] = [];
   readonly #ends = new Map<string, () => void>();
 
   constructor(waitingMax = 10) {
-    this.turns = new KeyedQueue(this.clock, waitingMax);
+    this.queue = new KeyedQueue(this.clock, waitingMax);
   }
 
   /** Queues a task that runs until `end` is called. */
-  run(text: string, options: Parameters<KeyedQueue['run']>[2] = patient, name = 'name'): Promise<void> {
+  run(text: string, options: Parameters<KeyedQueue['run']>[2] = noTimeout, name = 'name'): Promise<void> {
     const work = async (): Promise<void> => {
-      this.told.push(text);
+      this.log.push(text);
       await new Promise<void>((done) => this.#ends.set(text, done));
     };
-    const run = this.turns.run(name, work, options);
-    run.catch(() => this.told.push(`${text} left`));
+    const run = this.queue.run(name, work, options);
+    run.catch(() => this.log.push(`${text} left`));
     return run;
   }
 
@@ -36,18 +36,18 @@ describe('KeyedQueue', () => {
   it('runs the tasks of one key in FIFO order, independently of other keys', async () => {
     const setup = new Setup();
     for (const text of ['a', 'b', 'c']) void setup.run(text);
-    void setup.run('other', patient, 'other name');
+    void setup.run('other', noTimeout, 'other name');
     await setup.clock.settle();
-    expect(setup.told).toEqual(['a', 'other']);
+    expect(setup.log).toEqual(['a', 'other']);
     await setup.end('a');
     await setup.end('b');
-    expect(setup.told).toEqual(['a', 'other', 'b', 'c']);
+    expect(setup.log).toEqual(['a', 'other', 'b', 'c']);
   });
 
   it('runs the next task after a task fails', async () => {
-    const { turns } = new Setup();
-    const failed = turns.run('name', () => Promise.reject(new Error('failed')), patient);
-    const next = turns.run('name', async () => 'done', patient);
+    const { queue } = new Setup();
+    const failed = queue.run('name', () => Promise.reject(new Error('failed')), noTimeout);
+    const next = queue.run('name', async () => 'done', noTimeout);
     await expect(failed).rejects.toThrow('failed');
     expect(await next).toBe('done');
   });
@@ -64,7 +64,7 @@ describe('KeyedQueue', () => {
     await expect(late).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
     await expect(aborted).rejects.toMatchObject({ code: 'CANCELED', outcome: 'notApplied', cause: 'enough' });
     await setup.end('a');
-    expect(setup.told).toEqual(['a', 'late left', 'aborted left', 'b']);
+    expect(setup.log).toEqual(['a', 'late left', 'aborted left', 'b']);
   });
 
   it('removes the timer and abort listener of a task that stops waiting', async () => {
@@ -83,24 +83,24 @@ describe('KeyedQueue', () => {
   it('runs the next task if a waiting task is aborted just before it would start', async () => {
     const setup = new Setup();
     const abort = new AbortController();
-    const done = setup.turns.run('name', async () => abort.abort(), patient);
+    const done = setup.queue.run('name', async () => abort.abort(), noTimeout);
     const aborted = setup.run('aborted', { timeout: Infinity, signal: abort.signal });
     void setup.run('b');
     await done;
     await expect(aborted).rejects.toMatchObject({ code: 'CANCELED' });
     await setup.clock.settle();
-    expect(setup.told.toSorted()).toEqual(['aborted left', 'b']);
+    expect(setup.log.toSorted()).toEqual(['aborted left', 'b']);
   });
 
   it('rejects with TOO_MANY_WAITING beyond its limit of waiting tasks', async () => {
     const setup = new Setup(2);
     void setup.run('a');
-    for (const text of ['b', 'c']) void setup.run(text, patient);
+    for (const text of ['b', 'c']) void setup.run(text, noTimeout);
     await expect(setup.run('d')).rejects.toMatchObject({ code: 'TOO_MANY_WAITING', outcome: 'notApplied' });
     await setup.end('a');
     void setup.run('e');
     await setup.end('b');
     await setup.end('c');
-    expect(setup.told).toEqual(['a', 'd left', 'b', 'c', 'e']);
+    expect(setup.log).toEqual(['a', 'd left', 'b', 'c', 'e']);
   });
 });

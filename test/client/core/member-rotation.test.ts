@@ -4,7 +4,7 @@ import { MemberRotation } from '../../../client/core/member-rotation.js';
 const first = { below: () => 0 };
 
 /** Returns the members that the rotation chooses when each one fails in turn. */
-function turnsOf(rotation: MemberRotation, count: number): readonly string[] {
+function addressesTried(rotation: MemberRotation, count: number): readonly string[] {
   return Array.from({ length: count }, () => {
     const { current } = rotation;
     rotation.failed(current, 'refused');
@@ -16,13 +16,13 @@ describe('MemberRotation with discovered members', () => {
   it('tries them after all configured endpoints have failed', () => {
     const rotation = new MemberRotation(['a', 'b'], first);
     rotation.learn(['b', 'c', 'd', undefined]);
-    expect(turnsOf(rotation, 6)).toEqual(['a', 'b', 'c', 'd', 'a', 'b']);
+    expect(addressesTried(rotation, 6)).toEqual(['a', 'b', 'c', 'd', 'a', 'b']);
   });
 
   it('deduplicates their addresses', () => {
     const rotation = new MemberRotation(['a'], first);
     rotation.learn(['b', 'b', 'b']);
-    expect(turnsOf(rotation, 4)).toEqual(['a', 'b', 'a', 'b']);
+    expect(addressesTried(rotation, 4)).toEqual(['a', 'b', 'a', 'b']);
   });
 
   it('does not use them while a configured endpoint responds', () => {
@@ -39,7 +39,7 @@ describe('MemberRotation with discovered members', () => {
   it('follows a leader hint once it is connected to a discovered member', () => {
     const rotation = new MemberRotation(['a'], first);
     rotation.learn(['b', 'c']);
-    turnsOf(rotation, 1);
+    addressesTried(rotation, 1);
     rotation.answered('b');
     expect([rotation.current, rotation.prefer(['c']), rotation.current]).toEqual(['b', 'c', 'c']);
     rotation.failed('c', 'refused');
@@ -47,10 +47,10 @@ describe('MemberRotation with discovered members', () => {
   });
 
   it('shares them with the other rotations of the client', () => {
-    const told = { addresses: [] };
-    const [one, other] = [new MemberRotation(['a'], first, told), new MemberRotation(['a'], first, told)];
+    const discovered = { addresses: [] };
+    const [one, other] = [new MemberRotation(['a'], first, discovered), new MemberRotation(['a'], first, discovered)];
     one.learn(['b']);
-    expect(turnsOf(other, 2)).toEqual(['a', 'b']);
+    expect(addressesTried(other, 2)).toEqual(['a', 'b']);
   });
 });
 
@@ -59,34 +59,34 @@ describe('MemberRotation: a single endpoint, such as a load balancer,', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
     rotation.answered('service');
-    expect(turnsOf(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
+    expect(addressesTried(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
   });
 
   it('is tried after each advertised address while it refuses connections at once', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
-    const turns = Array.from({ length: 7 }, () => {
+    const tried = Array.from({ length: 7 }, () => {
       const { current, isInterleaved } = rotation;
       rotation.failed(current, 'failed', current === 'service');
       return isInterleaved ? `${current} at once` : current;
     });
-    expect(turns).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
+    expect(tried).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
   });
 
   it('is still tried after each advertised address when one attempt times out between refusals', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b', 'c']);
-    const turns = [true, false, false, false, false].map((isQuick) => {
+    const tried = [true, false, false, false, false].map((isQuick) => {
       rotation.failed(rotation.current, 'failed', isQuick);
       return rotation.current;
     });
-    expect(turns).toEqual(['a', 'service', 'b', 'service', 'c']);
+    expect(tried).toEqual(['a', 'service', 'b', 'service', 'c']);
   });
 
   it('is used again as soon as it answers', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
-    turnsOf(rotation, 1);
+    addressesTried(rotation, 1);
     rotation.answered('service');
     expect([rotation.prefer(['b']), rotation.current]).toEqual([undefined, 'service']);
   });

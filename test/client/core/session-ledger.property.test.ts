@@ -8,11 +8,11 @@ import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/s
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import { runs } from '../../harness/seed.js';
 
-type Kind = 'plain' | 'refusedByStore' | 'refusedAtDoor' | 'read';
+type Kind = 'plain' | 'refusedByStore' | 'refusedByValidation' | 'read';
 
 class Entry extends LedgerEntry {
   readonly frameBytesMax = 10;
-  told: Outcome | 'answered' | undefined;
+  reported: Outcome | 'answered' | undefined;
   applied = 0;
 
   constructor(
@@ -47,7 +47,7 @@ const refusal = (code: string, outcome: Outcome, retryable: boolean): Refusal =>
   revision: 0,
 });
 const byStore = refusal('LEASE_NOT_FOUND', 'notApplied', false);
-const atDoor = refusal('EMPTY_KEY', 'notApplied', false);
+const validationError = refusal('EMPTY_KEY', 'notApplied', false);
 
 /** A model of how the state machine applies a session's writes. */
 class Session {
@@ -124,11 +124,11 @@ class World {
   }
 
   #isDone(): boolean {
-    return this.unsettled === 0 && this.entries.every(({ told }) => told !== undefined);
+    return this.unsettled === 0 && this.entries.every(({ reported }) => reported !== undefined);
   }
 
   #submit(): void {
-    const kinds: readonly Kind[] = ['plain', 'plain', 'plain', 'refusedByStore', 'refusedAtDoor', 'read'];
+    const kinds: readonly Kind[] = ['plain', 'plain', 'plain', 'refusedByStore', 'refusedByValidation', 'read'];
     const entry = new Entry(this.entries.length, kinds[this.#random.below(kinds.length)] ?? 'plain');
     this.entries.push(entry);
     this.#ledger.submit(entry);
@@ -152,7 +152,7 @@ class World {
       this.#replies.push({ message, reply: what });
     };
     if (message.entry.kind === 'read') return reply('applied');
-    if (message.entry.kind === 'refusedAtDoor' && !message.isVoid) return reply(atDoor);
+    if (message.entry.kind === 'refusedByValidation' && !message.isVoid) return reply(validationError);
     if (!this.#withFaults) return reply(this.#session.apply(message));
     switch (this.#random.below(8)) {
       case 0:
@@ -177,23 +177,23 @@ class World {
     if (typeof reply === 'string') {
       const entry = this.#ledger.answered(message.number);
       if (entry === undefined || (entry.isVoid && entry.refusal === undefined)) return;
-      if (reply === 'void') this.#tell(entry, 'notApplied');
-      else this.#tell(entry, 'answered');
+      if (reply === 'void') this.#report(entry, 'notApplied');
+      else this.#report(entry, 'answered');
       return;
     }
     const { verdict, entry } = this.#ledger.refused(message.number, reply, this.#now);
-    if (verdict === 'rejected' && entry !== undefined) this.#tell(entry, entry.outcome);
+    if (verdict === 'rejected' && entry !== undefined) this.#report(entry, entry.outcome);
   }
 
-  #tell(entry: Entry, what: Outcome | 'answered'): void {
-    expect(entry.told, `entry ${entry.name} is told once`).toBeUndefined();
-    entry.told = what;
+  #report(entry: Entry, what: Outcome | 'answered'): void {
+    expect(entry.reported, `entry ${entry.name} is reported once`).toBeUndefined();
+    entry.reported = what;
   }
 
   #giveUp(): void {
-    const waiting = this.entries.filter(({ told }) => told === undefined);
+    const waiting = this.entries.filter(({ reported }) => reported === undefined);
     const entry = waiting[this.#random.below(waiting.length || 1)];
-    if (entry !== undefined) this.#tell(entry, this.#ledger.giveUp(entry));
+    if (entry !== undefined) this.#report(entry, this.#ledger.giveUp(entry));
   }
 
   #lose(): void {
@@ -204,7 +204,7 @@ class World {
 
   #expire(): void {
     this.#stream += 1;
-    for (const entry of this.#ledger.expired()) this.#tell(entry, 'unknown');
+    for (const entry of this.#ledger.expired()) this.#report(entry, 'unknown');
     // Messages of the expired session can no longer be applied.
     this.#messages = [];
     this.#session = new Session();
@@ -215,24 +215,24 @@ class World {
 describe('SessionLedger under random faults', () => {
   const seeds = Array.from({ length: runs({ always: 100, exploring: 300 }) }, (_, seed) => seed + 1);
   it('applies no write twice, and reports one correct outcome to each caller', () => {
-    const told = new Map<string, number>();
+    const reported = new Map<string, number>();
     for (const seed of seeds) {
       const world = new World(seed);
       world.run(400);
       expect(world.unsettled, `seed ${seed}: everything comes to an end`).toBe(0);
-      for (const { name, kind, told: what, applied } of world.entries) {
-        const story = `seed ${seed}, entry ${name}: told ${what}, applied ${applied} times`;
-        told.set(`${kind} ${what}`, (told.get(`${kind} ${what}`) ?? 0) + 1);
-        expect(applied, story).toBeLessThanOrEqual(1);
-        if (what === 'answered' && kind === 'plain') expect(applied, story).toBe(1);
-        if (what === 'notApplied') expect(applied, story).toBe(0);
-        if (kind === 'refusedByStore' || kind === 'refusedAtDoor') expect(what, story).not.toBe('answered');
-        expect(what, story).toBeDefined();
+      for (const { name, kind, reported: what, applied } of world.entries) {
+        const label = `seed ${seed}, entry ${name}: reported ${what}, applied ${applied} times`;
+        reported.set(`${kind} ${what}`, (reported.get(`${kind} ${what}`) ?? 0) + 1);
+        expect(applied, label).toBeLessThanOrEqual(1);
+        if (what === 'answered' && kind === 'plain') expect(applied, label).toBe(1);
+        if (what === 'notApplied') expect(applied, label).toBe(0);
+        if (kind === 'refusedByStore' || kind === 'refusedByValidation') expect(what, label).not.toBe('answered');
+        expect(what, label).toBeDefined();
       }
     }
     // The run is only meaningful if all these cases occurred.
     for (const kind of ['plain answered', 'plain notApplied', 'plain unknown', 'refusedByStore notApplied']) {
-      expect(told.get(kind) ?? 0, kind).toBeGreaterThan(20);
+      expect(reported.get(kind) ?? 0, kind).toBeGreaterThan(20);
     }
   });
 });

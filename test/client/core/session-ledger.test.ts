@@ -258,7 +258,7 @@ describe('SessionLedger.giveUp', () => {
 
 describe('SessionLedger: a write whose first attempt is lost and whose retry is rejected', () => {
   /** Returns a write whose first attempt was lost, and whose second attempt failed permanently. */
-  function doubtful(): { readonly ledger: SessionLedger<Entry>; readonly a: Entry } {
+  function lostThenRejected(): { readonly ledger: SessionLedger<Entry>; readonly a: Entry } {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -271,26 +271,26 @@ describe('SessionLedger: a write whose first attempt is lost and whose retry is 
   }
 
   it('fails only after a no-op has consumed its sequence number', () => {
-    const { ledger, a } = doubtful();
+    const { ledger, a } = lostThenRejected();
     expect(ledger.answered(3)).toBe(a);
     expect(a.refusal).toEqual(final);
     expect(ledger.settled).toBe(1);
   });
 
   it('is `notApplied` if the no-op that replaces it returns the same error', () => {
-    const { ledger, a } = doubtful();
+    const { ledger, a } = lostThenRejected();
     expect(ledger.refused(3, final, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('notApplied');
   });
 
   it('stays `unknown` if the no-op that replaces it fails with another error', () => {
-    const { ledger, a } = doubtful();
+    const { ledger, a } = lostThenRejected();
     expect(ledger.refused(3, { ...final, code: 'UNIMPLEMENTED' }, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('unknown');
   });
 
   it('stays `unknown` if the caller stops waiting', () => {
-    const { ledger, a } = doubtful();
+    const { ledger, a } = lostThenRejected();
     expect(ledger.giveUp(a)).toBe('unknown');
     expect(a.refusal).toBeUndefined();
   });

@@ -14,13 +14,13 @@ it('StreamRotation moves to the next endpoint once per failed member', () => {
 });
 
 it('StreamRotation alternates between a discovered working member and the configured endpoints', () => {
-  const told: DiscoveredMembers = { addresses: ['x', 'y'] };
-  const rotation = new StreamRotation(['a', 'b'], first, told);
-  told.fallbackMember = 'x';
-  const turns = Array.from({ length: 5 }, () => {
+  const discovered: DiscoveredMembers = { addresses: ['x', 'y'] };
+  const rotation = new StreamRotation(['a', 'b'], first, discovered);
+  discovered.fallbackMember = 'x';
+  const tried = Array.from({ length: 5 }, () => {
     const { current } = rotation;
     rotation.failed(current);
     return current;
   });
-  expect(turns).toEqual(['a', 'x', 'b', 'x', 'a']);
+  expect(tried).toEqual(['a', 'x', 'b', 'x', 'a']);
 });

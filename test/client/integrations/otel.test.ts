@@ -21,7 +21,7 @@ import { serverOf } from '../../../client/integrations/otel/conventions.js';
 import { instrument } from '../../../client/integrations/otel/index.js';
 import { type RunningServer, startServer } from '../../../server/index.js';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
-import { answered } from '../answered.js';
+import { nextResponse } from '../next-response.js';
 
 const spans = new InMemorySpanExporter();
 const tracerProvider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(spans)] });
@@ -83,14 +83,14 @@ it('instrument() creates one span per request as a child of the active span, wit
       ...{ 'error.type': 'FUTURE_REVISION', 'db.response.status_code': 'FUTURE_REVISION' },
     },
   ]);
-  const told = found.map(({ attributes, status, events }) => ({ attributes, status, events }));
-  expect(JSON.stringify(told)).not.toMatch(/secret|hidden/);
+  const received = found.map(({ attributes, status, events }) => ({ attributes, status, events }));
+  expect(JSON.stringify(received)).not.toMatch(/secret|hidden/);
 });
 
 it('instrument() links the span of a lock waiter to the span of the holder', async () => {
   const [first, second] = [client.mutex('contended'), other.mutex('contended')];
   const holder = await first.acquire();
-  const isQueued = answered('grantAcquire');
+  const isQueued = nextResponse('grantAcquire');
   const waiter = second.acquire();
   await isQueued;
   await holder.release();
@@ -235,7 +235,7 @@ it('instrument() is idempotent, and its stop function ends tracing', async () =>
 
 it('the stop function of instrument() ends open spans, and does not stop a later instrument()', async () => {
   const held = await client.mutex('left').acquire();
-  const isQueued = answered('grantAcquire');
+  const isQueued = nextResponse('grantAcquire');
   const waiter = other.mutex('left').acquire();
   await isQueued;
   const former = stop;

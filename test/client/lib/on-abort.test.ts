@@ -4,26 +4,26 @@ import { onAbort } from '../../../client/lib/on-abort.js';
 
 describe('onAbort', () => {
   it('shares one listener among all callbacks, and removes it with the last callback', () => {
-    const told: number[] = [];
+    const received: number[] = [];
     const { signal } = new AbortController();
-    const forgets = Array.from({ length: 100 }, (_, place) => onAbort(signal, () => told.push(place)));
+    const forgets = Array.from({ length: 100 }, (_, place) => onAbort(signal, () => received.push(place)));
     expect(getEventListeners(signal, 'abort')).toHaveLength(1);
     for (const forget of forgets) forget();
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
-    expect(told).toEqual([]);
+    expect(received).toEqual([]);
   });
 
   it('runs each callback that is still registered once, and at once if already aborted', () => {
-    const told: string[] = [];
+    const received: string[] = [];
     const aborter = new AbortController();
-    const tell = (text: string) => (): void => void told.push(text);
-    const same = tell('twice');
+    const report = (text: string) => (): void => void received.push(text);
+    const same = report('twice');
     onAbort(aborter.signal, same);
     onAbort(aborter.signal, same);
-    onAbort(aborter.signal, tell('never'))();
+    onAbort(aborter.signal, report('never'))();
     aborter.abort();
-    onAbort(aborter.signal, tell('late'));
-    expect(told).toEqual(['twice', 'twice', 'late']);
+    onAbort(aborter.signal, report('late'));
+    expect(received).toEqual(['twice', 'twice', 'late']);
   });
 
   it('throws on every call with an argument that is not an AbortSignal', () => {

@@ -5,12 +5,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, isQuorateError } from '../../../client/index.js';
 import type { Random } from '../../../server/lib/random.js';
-import { type BrokenPromise, brokenPromises, SeenState } from './seen-state.js';
+import { type Violation, violationKinds, SeenState } from './seen-state.js';
 
 export const readKinds = ['session', 'serializable'] as const;
 export type ReadKind = (typeof readKinds)[number];
 
-export type Broken = Record<BrokenPromise, number>;
+export type Broken = Record<Violation, number>;
 
 /** Concurrent writers per client. Each writes two keys of its own, sequentially. */
 const writersPerClient = 4;
@@ -103,8 +103,8 @@ function nameOf(key: number): string {
 }
 
 /** Sums the violations of one kind of read over all clients. */
-export function brokenBy(clients: readonly ReadingClient[], kind: ReadKind): Broken {
+export function violationsOf(clients: readonly ReadingClient[], kind: ReadKind): Broken {
   const sum = nothingBroken();
-  for (const { broken } of clients) for (const promise of brokenPromises) sum[promise] += broken[kind][promise];
+  for (const { broken } of clients) for (const promise of violationKinds) sum[promise] += broken[kind][promise];
   return sum;
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type BrokenPromise, SeenState } from './seen-state.js';
+import { type Violation, SeenState } from './seen-state.js';
 
 /** Returns a client that wrote its key at revision 5, and read another key (mod revision 7) at revision 8. */
 function state(): SeenState {
@@ -9,7 +9,7 @@ function state(): SeenState {
   return seen;
 }
 
-it.each<[string, 0 | 1, modRevision: number, revision: number, broken: readonly BrokenPromise[]]>([
+it.each<[string, 0 | 1, modRevision: number, revision: number, broken: readonly Violation[]]>([
   ['the last own write', 0, 5, 8, []],
   ['a later write of another client', 0, 9, 9, []],
   ['an unchanged value', 1, 7, 8, []],

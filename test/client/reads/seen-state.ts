@@ -1,7 +1,7 @@
 /** Tracks what one client has written and read, to check that its `session` reads never return an older state. */
 
 /** The ways in which a read can violate session consistency. */
-export const brokenPromises = [
+export const violationKinds = [
   /** The read misses a write that this client completed before the read. */
   'ownWrite',
   /** The read returns an older key or store revision than this client had already seen. */
@@ -10,7 +10,7 @@ export const brokenPromises = [
   'torn',
 ] as const;
 
-export type BrokenPromise = (typeof brokenPromises)[number];
+export type Violation = (typeof violationKinds)[number];
 
 /** The lowest revisions that a read may return, captured when the read starts. */
 export interface Floor {
@@ -50,9 +50,9 @@ export class SeenState {
   /**
    * Records a read and returns its violations. `modRevision` is 0 for a missing key, and `revision` is the header's.
    */
-  read(floor: Floor, modRevision: number, revision: number): readonly BrokenPromise[] {
+  read(floor: Floor, modRevision: number, revision: number): readonly Violation[] {
     const { key } = floor;
-    const broken: BrokenPromise[] = [];
+    const broken: Violation[] = [];
     if (modRevision < floor.writtenRevision) broken.push('ownWrite');
     if (modRevision < floor.seenRevision || revision < floor.storeRevision) broken.push('backwards');
     const written = this.#written[key] ?? 0;

@@ -8,12 +8,12 @@ import { createConfig, type RunningServer, startServer } from '../../../server/i
 
 /** An HTTP CONNECT proxy that tunnels every request and records it. */
 class Proxy {
-  readonly asked: { readonly target: string | undefined; readonly user: string | undefined }[] = [];
+  readonly requested: { readonly target: string | undefined; readonly user: string | undefined }[] = [];
   readonly #server: Server = createServer();
 
   async start(): Promise<string> {
     this.#server.on('connect', ({ url = '', headers }, socket, head) => {
-      this.asked.push({ target: url, user: headers['proxy-authorization'] });
+      this.requested.push({ target: url, user: headers['proxy-authorization'] });
       const { hostname, port } = new URL(`http://${url}`);
       const member = connectTcp(Number(port), hostname, () => {
         socket.write('HTTP/1.1 200 OK\r\n\r\n');
@@ -46,7 +46,7 @@ beforeAll(async () => {
 });
 afterEach(() => {
   vi.unstubAllEnvs();
-  proxy.asked.length = 0;
+  proxy.requested.length = 0;
 });
 afterAll(async () => {
   proxy.stop();
@@ -61,7 +61,7 @@ it('connect ignores proxy environment variables', async () => {
   const client = await connect(memberAddress);
   await client.kv.put('k', 'v');
   await client.close();
-  expect(proxy.asked).toEqual([]);
+  expect(proxy.requested).toEqual([]);
 });
 
 it('connect tunnels through the `proxy` option with its credentials', async () => {
@@ -69,7 +69,7 @@ it('connect tunnels through the `proxy` option with its credentials', async () =
   await client.kv.put('k', 'v');
   await client.close();
   const user = `Basic ${Buffer.from('me:p@ss').toString('base64')}`;
-  expect(new Set(proxy.asked.map((each) => JSON.stringify(each)))).toEqual(
+  expect(new Set(proxy.requested.map((each) => JSON.stringify(each)))).toEqual(
     new Set([JSON.stringify({ target: memberAddress, user })]),
   );
 });

@@ -1,17 +1,17 @@
-/** Corruptions of a watch's output that a buggy client could cause. The judge must detect each one. */
+/** Corruptions of a watch's output that a buggy client could cause. The checker must detect each one. */
 import type { RecordedBatch } from './watched.js';
 
 type Batch = Extract<RecordedBatch, { readonly kind: 'events' }>;
 
 /** Returns a corrupted copy of the batches, or undefined if the corruption does not apply to them. */
-export type Mutation = (told: readonly RecordedBatch[]) => readonly RecordedBatch[] | undefined;
+export type Mutation = (received: readonly RecordedBatch[]) => readonly RecordedBatch[] | undefined;
 
 /** Returns the index of the middle one of the matching batches, or -1. */
 function placeOf(
-  told: readonly RecordedBatch[],
+  received: readonly RecordedBatch[],
   fits: (one: RecordedBatch, next: RecordedBatch | undefined) => boolean,
 ): number {
-  const places = told.flatMap((one, place) => (fits(one, told[place + 1]) ? [place] : []));
+  const places = received.flatMap((one, place) => (fits(one, received[place + 1]) ? [place] : []));
   return places[Math.floor(places.length / 2)] ?? -1;
 }
 
@@ -21,9 +21,9 @@ function changed<Kind extends RecordedBatch['kind']>(
   change: (one: Extract<RecordedBatch, { readonly kind: Kind }>) => readonly RecordedBatch[],
 ): Mutation {
   type One = Extract<RecordedBatch, { readonly kind: Kind }>;
-  return (told) => {
-    const place = placeOf(told, (one, next) => one.kind === kind && fits(one as One, next));
-    return place < 0 ? undefined : told.flatMap((one, at) => (at === place ? change(one as One) : [one]));
+  return (received) => {
+    const place = placeOf(received, (one, next) => one.kind === kind && fits(one as One, next));
+    return place < 0 ? undefined : received.flatMap((one, at) => (at === place ? change(one as One) : [one]));
   };
 }
 
@@ -34,10 +34,15 @@ const isMultiple = ({ events }: Batch): boolean => events.length > 1;
 /** Whether the batch's last revision has more than one event. */
 const isTxn = ({ events }: Batch): boolean => events.at(-1)?.kv.modRevision === events.at(-2)?.kv.modRevision;
 
-const swapped: Mutation = (told) => {
-  const at = placeOf(told, (one, next) => one.kind === 'events' && next?.kind === 'events');
+const swapped: Mutation = (received) => {
+  const at = placeOf(received, (one, next) => one.kind === 'events' && next?.kind === 'events');
   if (at < 0) return undefined;
-  return [...told.slice(0, at), ...told.slice(at + 1, at + 2), ...told.slice(at, at + 1), ...told.slice(at + 2)];
+  return [
+    ...received.slice(0, at),
+    ...received.slice(at + 1, at + 2),
+    ...received.slice(at, at + 1),
+    ...received.slice(at + 2),
+  ];
 };
 
 export const mutations: Readonly<Record<string, Mutation>> = {
@@ -112,5 +117,5 @@ export const mutations: Readonly<Record<string, Mutation>> = {
     batch,
     { kind: 'resync', revision: batch.revision + 1_000, compactedRevision: batch.compactedRevision },
   ]),
-  'the last batch is lost': (told) => told.slice(0, -1),
+  'the last batch is lost': (received) => received.slice(0, -1),
 };

@@ -33,7 +33,7 @@ export class Reader {
   }
 
   get watched(): Watched {
-    return { params: this.#options.params, told: this.#batches };
+    return { params: this.#options.params, received: this.#batches };
   }
 
   /** The revision up to which the reader has everything. An initial state only counts once `synced` has arrived. */

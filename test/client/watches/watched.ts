@@ -32,7 +32,7 @@ export type RecordedBatch = BatchData & {
 
 export interface Watched {
   readonly params: WatchParams;
-  readonly told: readonly RecordedBatch[];
+  readonly received: readonly RecordedBatch[];
 }
 
 export function recordBatch(batch: WatchBatch, compactedRevision: number): RecordedBatch {

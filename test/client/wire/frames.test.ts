@@ -169,9 +169,9 @@ describe('the decoder of session response frames', () => {
   it.each([
     ['a member that sends its time', { wallTimeMs: 1_767_268_800_123n }, 1_767_268_800_123],
     ['an older member', {}, 0],
-  ])("returns the frame's timestamp, or 0 without one, for %s", (_name, said, wallTime) => {
+  ])("returns the frame's timestamp, or 0 without one, for %s", (_name, fields, wallTime) => {
     const numbers: number[] = [];
-    const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }], ...said } });
+    const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }], ...fields } });
     expect(eachReply(bytes, 0, (number) => numbers.push(number))).toBe(wallTime);
     expect(numbers).toEqual([1, 2]);
   });

@@ -256,10 +256,18 @@ describe('response decoding', () => {
 
   const lease = leaseId('0000000000000007');
   const nothing = Buffer.alloc(0);
-  const wish = { attempt: 'a', names: [], lease, mode: 'shared', weight: 1, capacity: 1, priority: 0 } as const;
+  const acquireRequest = {
+    attempt: 'a',
+    names: [],
+    lease,
+    mode: 'shared',
+    weight: 1,
+    capacity: 1,
+    priority: 0,
+  } as const;
   const rest = { lockDelayMs: 0, tokens: 1, metadata: nothing, value: nothing, mayWait: true };
   it.each([
-    grantAcquire({ ...wish, ...rest }),
+    grantAcquire({ ...acquireRequest, ...rest }),
     grantAwait('a', nothing, 0, 'lost'),
     grantRelease('a'),
     leaseGrant(1_000),

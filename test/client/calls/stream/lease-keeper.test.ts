@@ -56,7 +56,7 @@ class Setup {
     );
   }
 
-  asked(stream: ScriptedStream = this.members.last): readonly bigint[] {
+  requested(stream: ScriptedStream = this.members.last): readonly bigint[] {
     return stream.sent.map((bytes) => LeaseKeepAliveRequest.decode(bytes).ID);
   }
 
@@ -76,12 +76,12 @@ describe('LeaseKeeper', () => {
     await setup.clock.advance(2_999);
     expect(setup.members.streams.length).toBe(0);
     await setup.clock.advance(1);
-    expect(setup.asked()).toEqual([1n]);
+    expect(setup.requested()).toEqual([1n]);
     await setup.clock.advance(1_000);
     setup.answer(1n);
     expect(lease.remainingMs).toBe(8_910 - 1_000);
     await setup.clock.advance(2_000);
-    expect(setup.asked()).toEqual([1n, 1n]);
+    expect(setup.requested()).toEqual([1n, 1n]);
     expect(setup.events).toEqual(['4000 1 renewed, 4910 left']);
   });
 
@@ -90,7 +90,7 @@ describe('LeaseKeeper', () => {
     for (const id of [1n, 2n, 3n]) setup.keep(id);
     await setup.clock.advance(3_000);
     expect(setup.members.streams.length).toBe(1);
-    expect(setup.asked()).toEqual([1n, 2n, 3n]);
+    expect(setup.requested()).toEqual([1n, 2n, 3n]);
   });
 
   it('resends a keepalive to another member after a response timeout', async () => {
@@ -101,7 +101,7 @@ describe('LeaseKeeper', () => {
     await setup.clock.advance(1_500);
     expect(first?.isOver).toBe(true);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
-    expect(setup.asked()).toEqual([1n]);
+    expect(setup.requested()).toEqual([1n]);
     setup.answer(1n);
     // Responses on an abandoned stream are ignored.
     expect(setup.events).toEqual(['4500 1 renewed, 4410 left']);
@@ -114,7 +114,7 @@ describe('LeaseKeeper', () => {
     setup.members.last.end();
     await setup.clock.advance(1);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
-    expect(setup.asked()).toEqual([1n]);
+    expect(setup.requested()).toEqual([1n]);
   });
 
   it('reports a lease as lost if its keepalive response has another cluster ID, as after a restore', async () => {
@@ -143,7 +143,7 @@ describe('LeaseKeeper', () => {
     setup.answer(1n);
     setup.members.last.end({ name: 'PERMISSION_DENIED', text: 'etcdserver: permission denied', wasSent: true });
     await setup.clock.advance(1);
-    expect(setup.asked()).toEqual([3n]);
+    expect(setup.requested()).toEqual([3n]);
     expect(setup.events).toEqual(['3000 1 renewed, 5910 left', '3000 2 lost']);
   });
 
@@ -206,7 +206,7 @@ describe('LeaseKeeper', () => {
     await setup.clock.advance(20_000);
     await setup.clock.advance(1_000);
     setup.keeper.verify(lease);
-    expect(setup.asked()).toEqual([1n]);
+    expect(setup.requested()).toEqual([1n]);
     setup.answer(1n, 60n);
     expect(lease.remainingMs).toBe(59_400 - 1_000);
   });
@@ -222,7 +222,7 @@ describe('LeaseKeeper', () => {
     expect(lease.remainingMs).toBe(0);
     setup.keeper.verify(lease);
     setup.keeper.verify(lease);
-    expect(setup.asked()).toEqual([1n, 1n]);
+    expect(setup.requested()).toEqual([1n, 1n]);
     setup.answer(1n);
     expect(lease.state).toBe('held');
   });
@@ -233,7 +233,7 @@ describe('LeaseKeeper', () => {
     setup.keep(2n);
     setup.keeper.release(lease);
     await setup.clock.advance(3_000);
-    expect(setup.asked()).toEqual([2n]);
+    expect(setup.requested()).toEqual([2n]);
     setup.keeper.close();
     await setup.clock.advance(60_000);
     expect(setup.events).toEqual([]);
@@ -247,7 +247,7 @@ describe('LeaseKeeper', () => {
     setup.members.last.deliver(Uint8Array.of(0xff));
     await setup.clock.advance(100);
     expect(setup.members.last.member).toBe('b:1');
-    expect(setup.asked()).toEqual([1n]);
+    expect(setup.requested()).toEqual([1n]);
   });
 
   it('reports a lease that expired during a system suspend within a second, whatever its TTL', async () => {
@@ -257,7 +257,7 @@ describe('LeaseKeeper', () => {
     await setup.clock.advance(100);
     setup.clock.sleptMs = 3_600_000;
     await setup.clock.advance(1_000);
-    expect(setup.asked()).toEqual([1n]);
+    expect(setup.requested()).toEqual([1n]);
     setup.answer(1n, 0n);
     expect(setup.events).toEqual(['1100 1 lost']);
   });

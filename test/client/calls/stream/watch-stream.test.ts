@@ -52,8 +52,8 @@ class Setup {
   }
 
   /** The requests on the latest stream: `+` and a start revision for a create, `-` and a watcher ID for a cancel. */
-  get asked(): string {
-    return this.members.last.sent.map((bytes) => asked(WatchRequest.decode(bytes))).join(' ');
+  get requested(): string {
+    return this.members.last.sent.map((bytes) => requested(WatchRequest.decode(bytes))).join(' ');
   }
 
   deliver(answer: Parameters<typeof WatchResponse.fromPartial>[0]): void {
@@ -82,19 +82,19 @@ class Setup {
   }
 
   async next(feed = this.feed): Promise<string> {
-    return told(await feed.next());
+    return received(await feed.next());
   }
 }
 
-function asked({ requestUnion }: WatchRequest): string {
+function requested({ requestUnion }: WatchRequest): string {
   if (requestUnion?.$case === 'createRequest') return `+${requestUnion.value.startRevision}`;
   return requestUnion?.$case === 'cancelRequest' ? `-${requestUnion.value.watchId}` : '?';
 }
 
-function told(news: WatchNotification | undefined): string {
-  if (news === undefined) return 'over';
-  if (news.kind !== 'events') return `${news.kind} ${news.revision}`;
-  return news.events.map((event) => (event.kind === 'put' ? event.kv.key : event.key)).join(' ');
+function received(notifications: WatchNotification | undefined): string {
+  if (notifications === undefined) return 'over';
+  if (notifications.kind !== 'events') return `${notifications.kind} ${notifications.revision}`;
+  return notifications.events.map((event) => (event.kind === 'put' ? event.kv.key : event.key)).join(' ');
 }
 
 /**
@@ -113,7 +113,7 @@ async function watchOfFormerCluster() {
 describe('the watch stream', () => {
   it('delivers the creation revision and then events, and closes after its last watch', async () => {
     const setup = new Setup();
-    expect(setup.asked).toBe('+0');
+    expect(setup.requested).toBe('+0');
     expect(setup.members.last.metadata).toEqual({ hasleader: 'true' });
     setup.created(7);
     setup.events(8, 8, 9);
@@ -121,7 +121,7 @@ describe('the watch stream', () => {
     expect(await setup.next()).toBe('k8 k8 k9');
     setup.feed.end();
     expect(await setup.next()).toBe('over');
-    expect(setup.asked).toBe('+0 -0');
+    expect(setup.requested).toBe('+0 -0');
     await setup.clock.advance(1_000);
     expect(setup.members.last.isOver).toBe(true);
     expect(setup.clock.pendingTimers).toBe(0);
@@ -134,7 +134,7 @@ describe('the watch stream', () => {
     setup.members.last.end();
     await setup.clock.advance(10);
     expect(setup.members.last.member).toBe('b:1');
-    expect(setup.asked).toBe('+9');
+    expect(setup.requested).toBe('+9');
     setup.created(8);
     setup.events(8, 9);
     expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k8', 'k9']);
@@ -146,7 +146,7 @@ describe('the watch stream', () => {
     setup.created(7);
     setup.members.last.end();
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+8');
+    expect(setup.requested).toBe('+8');
     setup.created(20);
     setup.events(8, 15);
     expect([await setup.next(), await setup.next()]).toEqual(['began 7', 'k8 k15']);
@@ -156,19 +156,19 @@ describe('the watch stream', () => {
     const setup = new Setup();
     setup.members.last.end();
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+0');
+    expect(setup.requested).toBe('+0');
     setup.created(9);
     expect(await setup.next()).toBe('began 9');
   });
 
   it('advances its resume revision on a progress notification', async () => {
     const setup = new Setup(5);
-    expect(setup.asked).toBe('+5');
+    expect(setup.requested).toBe('+5');
     setup.created(7);
     setup.deliver({ header: { revision: 1_000n } });
     setup.members.last.end();
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+1001');
+    expect(setup.requested).toBe('+1001');
   });
 
   it('drops events before the start revision that a lagging member sends', async () => {
@@ -183,11 +183,11 @@ describe('the watch stream', () => {
     const setup = new Setup(5);
     setup.deliver({ header: { revision: 50n }, created: true, canceled: true, compactRevision: 30n });
     expect(await setup.next()).toBe('compacted 30');
-    expect(setup.asked).toBe('+5 +30');
+    expect(setup.requested).toBe('+5 +30');
     setup.created(50, 1);
     setup.deliver({ header: { revision: 90n }, watchId: 1n, canceled: true, compactRevision: 80n });
     expect([await setup.next(), await setup.next()]).toEqual(['began 50', 'compacted 80']);
-    expect(setup.asked).toBe('+5 +30 +80');
+    expect(setup.requested).toBe('+5 +30 +80');
   });
 
   it.each([
@@ -277,7 +277,7 @@ describe('the watch stream', () => {
     setup.deliver({ created: true, canceled: true, watchId: -1n, cancelReason });
     await setup.clock.settle();
     expect(setup.members.streams.length).toBe(2);
-    expect(setup.asked).toBe('+8 +0');
+    expect(setup.requested).toBe('+8 +0');
   });
 
   it('multiplexes all watches of a client, and routes events by watch ID', async () => {
@@ -292,7 +292,7 @@ describe('the watch stream', () => {
     setup.members.last.end();
     await setup.clock.advance(10);
     expect(setup.members.streams.length).toBe(2);
-    expect(setup.asked).toBe('+9 +9');
+    expect(setup.requested).toBe('+9 +9');
   });
 
   it('suspends and later resumes the watch of a slow consumer, without blocking other watches', async () => {
@@ -301,13 +301,13 @@ describe('the watch stream', () => {
     setup.created(1, 0);
     setup.created(1, 1);
     for (let revision = 2; revision <= 80; revision += 1) setup.events(revision);
-    expect(setup.asked).toBe('+0 +0 -0');
+    expect(setup.requested).toBe('+0 +0 -0');
     setup.eventsOf(1, 81);
     expect([await setup.next(other), await setup.next(other)]).toEqual(['began 1', 'k81']);
     for (let count = 0; count < 32; count += 1) await setup.next();
-    expect(setup.asked).toBe('+0 +0 -0');
+    expect(setup.requested).toBe('+0 +0 -0');
     expect(await setup.next()).toBe('k33');
-    expect(setup.asked).toBe('+0 +0 -0 +65');
+    expect(setup.requested).toBe('+0 +0 -0 +65');
     setup.created(81, 2);
     setup.eventsOf(2, 65, 66);
     for (let revision = 34; revision <= 64; revision += 1) expect(await setup.next()).toBe(`k${revision}`);
@@ -335,7 +335,7 @@ describe('the watch stream', () => {
     setup.deliver({ created: true, canceled: true, cancelReason: 'etcdserver: too many requests' });
     setup.created(3, 1);
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+0 +0 +0');
+    expect(setup.requested).toBe('+0 +0 +0');
     expect(await setup.next(other)).toBe('began 3');
     expect(setup.members.streams.length).toBe(1);
   });
@@ -361,7 +361,7 @@ describe('the watch stream', () => {
     setup.created(2);
     await setup.clock.advance(10);
     expect(setup.members.streams.length).toBe(4);
-    expect(setup.asked).toBe('+4');
+    expect(setup.requested).toBe('+4');
     expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k20', 'compacted 4']);
     setup.created(3);
     setup.events(4);
@@ -377,11 +377,11 @@ describe('the watch stream', () => {
     // The revision is read before the second event, but the response arrives after it.
     newest.resolve(revision(101));
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+103');
+    expect(setup.requested).toBe('+103');
     setup.created(102, 0, 2);
     setup.events(103);
-    const news = [await setup.next(), await setup.next(), await setup.next(), await setup.next()];
-    expect(news).toEqual(['began 7', 'compacted 100', 'k101 k102', 'k103']);
+    const notifications = [await setup.next(), await setup.next(), await setup.next(), await setup.next()];
+    expect(notifications).toEqual(['began 7', 'compacted 100', 'k101 k102', 'k103']);
   });
 
   it('delivers no duplicates when a new cluster continues the revisions of the old one', async () => {
@@ -390,7 +390,7 @@ describe('the watch stream', () => {
     setup.events(8, 9);
     newest.resolve(revision(8));
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+10');
+    expect(setup.requested).toBe('+10');
     expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k8 k9', 'compacted 10']);
   });
 
@@ -412,7 +412,7 @@ it('a watch does not resync when only its member lags behind its start revision'
   await setup.clock.settle();
   setup.events(21);
   const kinds = [(await setup.feed.next())?.kind, (await setup.feed.next())?.kind];
-  expect([kinds, setup.warnings, setup.asked]).toEqual([['began', 'events'], [], '+21']);
+  expect([kinds, setup.warnings, setup.requested]).toEqual([['began', 'events'], [], '+21']);
 });
 
 describe('a fragmented watch response', () => {
@@ -437,7 +437,7 @@ describe('a fragmented watch response', () => {
     const setup = await afterFragment();
     setup.members.last.end();
     await setup.clock.advance(10);
-    expect(setup.asked).toBe('+8');
+    expect(setup.requested).toBe('+8');
     setup.created(7);
     setup.events(8);
     expect(await setup.next()).toBe('k8');

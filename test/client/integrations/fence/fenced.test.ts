@@ -143,10 +143,10 @@ describe('fenced()', () => {
 
   it('releases the connection unchanged if the lock is lost before the transaction (MySQL)', async () => {
     const trace = new Trace();
-    let asked = 0;
+    let requested = 0;
     const assertHeld = (): void => {
-      asked += 1;
-      if (asked === 2) throw new QuorateError('GRANT_LOST');
+      requested += 1;
+      if (requested === 2) throw new QuorateError('GRANT_LOST');
     };
     const late = fenced(new MysqlFake(trace), { name: 'n', grant: { token: 5, assertHeld } }, body(trace));
     await expect(late).rejects.toThrow('GRANT_LOST');
@@ -269,19 +269,19 @@ describe('fencedRedis()', () => {
   });
 
   it('sends `eval` in lower case, which ioredis before 5.9 needs to find the keys', async () => {
-    const told: string[] = [];
+    const received: string[] = [];
     const call = async (command: string): Promise<unknown> => {
-      told.push(command);
+      received.push(command);
       return [1];
     };
     await fencedRedis({ call }, new Trace().claim(), []);
-    expect(told).toEqual(['eval']);
+    expect(received).toEqual(['eval']);
   });
 
   it('routes by the fence key on Redis Cluster, and to the master with Sentinel', async () => {
-    const told: unknown[] = [];
+    const received: unknown[] = [];
     const reply = async (...parameters: readonly unknown[]): Promise<unknown> => {
-      told.push(parameters.slice(0, -2));
+      received.push(parameters.slice(0, -2));
       return [1];
     };
     const cluster = {
@@ -292,7 +292,7 @@ describe('fencedRedis()', () => {
       sendCommand: (isReadonly: boolean, args: unknown[], options?: undefined) => reply(isReadonly, args, options),
     };
     for (const redis of [cluster, sentinel]) await fencedRedis(redis, new Trace().claim(), []);
-    expect(told).toEqual([['fence:n', false], [false]]);
+    expect(received).toEqual([['fence:n', false], [false]]);
   });
 
   it.each([

@@ -18,19 +18,19 @@ import { QuorateError } from '../../../../client/index.js';
 import { createDeferred } from '../../../../client/lib/deferred.js';
 import { requireDatabase, useDatabase } from './databases.js';
 import { createRegisters, openPool, openRegister } from './postgres-register.js';
-import { losesNothing, type Register, unheld } from './two-holders.js';
+import { testNoLostUpdates, type Register, unheld } from './two-holders.js';
 
 const nameOf = (request: IncomingMessage): string => (request.url ?? '').slice(1);
 
 /** A service written as the fencing guide describes. `beforeWrite` lets a test overtake a request before its write. */
 class RegisterService {
   readonly #pool: Pool;
-  readonly #door;
+  readonly #middleware;
   beforeWrite: () => Promise<void> = async () => undefined;
 
   constructor(pool: Pool) {
     this.#pool = pool;
-    this.#door = fenceRequests({ name: nameOf, claim: (claim) => fenced(pool, claim, async () => undefined) });
+    this.#middleware = fenceRequests({ name: nameOf, claim: (claim) => fenced(pool, claim, async () => undefined) });
   }
 
   readonly handle = (request: IncomingMessage, response: ServerResponse): void => {
@@ -38,7 +38,7 @@ class RegisterService {
     if (request.method === 'GET' && request.headers['fencing-token'] === undefined) {
       return void this.#read(nameOf(request), response);
     }
-    this.#door(request, response, (error) => {
+    this.#middleware(request, response, (error) => {
       if (error !== undefined) return void response.writeHead(500).end();
       const { name } = requestClaim(request);
       if (request.method === 'GET') return void this.#read(name, response);
@@ -104,7 +104,7 @@ describe.skipIf(!requireDatabase('postgres'))('an HTTP service that checks fenci
     };
   };
 
-  losesNothing(openRemote, 'slow');
+  testNoLostUpdates(openRemote, 'slow');
 
   it('rejects a write that passed the middleware before a higher token arrived', async () => {
     const register = await openRemote();

@@ -100,10 +100,10 @@ class RecordedResponse {
 async function pass(header: string | undefined, claim: () => Promise<unknown>): Promise<unknown> {
   const request = { headers: received(header) } as unknown as IncomingMessage;
   const response = new RecordedResponse();
-  const door = fenceRequests({ name: 'a', claim });
+  const middleware = fenceRequests({ name: 'a', claim });
   return new Promise((resolve) => {
     void response.ended.then(() => resolve(response.status));
-    door(request, response as unknown as ServerResponse, (error) => resolve(error ?? requestClaim(request)));
+    middleware(request, response as unknown as ServerResponse, (error) => resolve(error ?? requestClaim(request)));
   });
 }
 
@@ -117,11 +117,11 @@ describe('the fenceRequests middleware', () => {
       throw new QuorateError('FENCED');
     };
     expect(await pass('a;5', refuses)).toBe(409);
-    const asked = async (): Promise<never> => {
+    const requested = async (): Promise<never> => {
       throw new Error('asked');
     };
-    expect(await pass('b;5', asked)).toBe(400);
-    expect(await pass(undefined, asked)).toBe(400);
+    expect(await pass('b;5', requested)).toBe(400);
+    expect(await pass(undefined, requested)).toBe(400);
   });
 
   it('passes other errors to next()', async () => {

@@ -5,7 +5,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Claim, createFences, fenced } from '../../../../client/integrations/fence/index.js';
 import { createDeferred } from '../../../../client/lib/deferred.js';
 import { requireDatabase, useDatabase } from './databases.js';
-import { losesNothing, losesNothingAtOnce, type TransactionalRegister, unheld } from './two-holders.js';
+import {
+  testNoLostUpdates,
+  testNoLostUpdatesInTransactions,
+  type TransactionalRegister,
+  unheld,
+} from './two-holders.js';
 
 let opened = 0;
 
@@ -56,8 +61,8 @@ describe.skipIf(!requireDatabase('mariadb'))('fenced() on MySQL', () => {
   });
   afterAll(() => Promise.all(pools.map((one) => one.end())));
 
-  losesNothing(() => openRegister(pool));
-  losesNothingAtOnce(() => openRegister(pool));
+  testNoLostUpdates(() => openRegister(pool));
+  testNoLostUpdatesInTransactions(() => openRegister(pool));
 
   const levels = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
   it.each(levels)('serializes concurrent transactions without failures at isolation level %s', async (level) => {

@@ -9,7 +9,7 @@ import { startServer } from '../../../../server/index.js';
 import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../../recipes/feed/postgres-copy.js';
 import { requireDatabase, useDatabase } from './databases.js';
 import { createRegisters, openPool, openRegister } from './postgres-register.js';
-import { losesNothing, losesNothingAtOnce, unheld } from './two-holders.js';
+import { testNoLostUpdates, testNoLostUpdatesInTransactions, unheld } from './two-holders.js';
 
 /** Opens a cursor as `pg-cursor` does. After the first row, the connection is blocked until the cursor closes. */
 function openCursor(text: string, onRow: () => void): Submittable {
@@ -46,15 +46,15 @@ describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
   });
   afterAll(() => Promise.all(pools.map((one) => one.end())));
 
-  losesNothing(() => openRegister(pool));
-  losesNothingAtOnce(() => openRegister(pool));
+  testNoLostUpdates(() => openRegister(pool));
+  testNoLostUpdatesInTransactions(() => openRegister(pool));
 
   describe.each(['repeatable read', 'serializable'])('at isolation level %s', (level) => {
     let isolated: Pool;
     beforeAll(() => {
       isolated = open({ options: `-c default_transaction_isolation=${level.replace(' ', '\\ ')}` });
     });
-    losesNothingAtOnce(() => openRegister(isolated));
+    testNoLostUpdatesInTransactions(() => openRegister(isolated));
 
     it('serializes concurrent transactions without failures', async () => {
       const register = await openRegister(isolated);

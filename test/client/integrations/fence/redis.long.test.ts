@@ -11,7 +11,7 @@ import {
 } from '../../../../client/integrations/fence/index.js';
 import { QuorateError } from '../../../../client/index.js';
 import { requireDatabase, useDatabase } from './databases.js';
-import { losesNothing, type Register, unheld } from './two-holders.js';
+import { testNoLostUpdates, type Register, unheld } from './two-holders.js';
 
 let opened = 0;
 
@@ -53,7 +53,7 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis() on Redis', () => {
     });
     afterAll(() => close());
 
-    losesNothing(() => openRegister(redis));
+    testNoLostUpdates(() => openRegister(redis));
 
     it('accepts an equal or higher token, and rejects a lower one without writing', async () => {
       const register = await openRegister(redis);

@@ -41,7 +41,7 @@ export const unheld = (token: number): FencingGrant => ({ token, assertHeld: () 
  * Asserts that no interleaving loses an update, and that updates are lost when reads are not fenced. `open` returns a
  * new register with the value 0. A `slow` register runs a third of the interleavings.
  */
-export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slow' = 'fast'): void {
+export function testNoLostUpdates(open: () => Promise<Register>, speed: 'fast' | 'slow' = 'fast'): void {
   const schedules = speed === 'fast' ? seeds : Math.ceil(seeds / 3);
 
   it(`loses no update if two lock holders store their token before reading, in ${schedules} interleavings`, async () => {
@@ -64,7 +64,7 @@ export function losesNothing(open: () => Promise<Register>, speed: 'fast' | 'slo
 }
 
 /** Asserts that no update is lost when holders really run concurrently and block each other until they commit. */
-export function losesNothingAtOnce(open: () => Promise<TransactionalRegister>): void {
+export function testNoLostUpdatesInTransactions(open: () => Promise<TransactionalRegister>): void {
   const rounds = Math.ceil(seeds / 10);
 
   it(`loses no update within transactions, over ${rounds} rounds`, async () => {

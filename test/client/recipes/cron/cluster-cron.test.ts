@@ -231,9 +231,9 @@ describe.concurrent('clusterCron', () => {
       const client = await newClient();
       const { name } = newJob();
       const cluster = await clusterCron(client, { name, timezone: 'UTC' });
-      const asked = cluster.runCoordinator.shouldRun(`${name}:${new Date().toISOString()}`, Infinity);
+      const requested = cluster.runCoordinator.shouldRun(`${name}:${new Date().toISOString()}`, Infinity);
       await cluster.close();
-      expect(await asked).toBe(false);
+      expect(await requested).toBe(false);
       expect(await client.schedules.history(name)).toEqual([]);
     });
 
@@ -291,14 +291,14 @@ describe('clusterCron during a loss of quorum', () => {
     await cluster.startAll();
     const client = await cluster.connect();
     const { runCoordinator } = await clusterCron(client, { name: 'away', timezone: 'UTC' });
-    const ask = (): Promise<boolean> =>
+    const call = (): Promise<boolean> =>
       runCoordinator.shouldRun(`away:${new Date(clock.wallTime()).toISOString()}`, Infinity);
-    const first = ask();
+    const first = call();
     // Once the client has a lease, its next request is the claim.
     while (client.stats().leases === 0) await clock.advance(1);
     for (const id of [1n, 2n]) cluster.crash(id);
     await clock.advance(60_000);
-    const second = ask();
+    const second = call();
     await clock.advance(60_000);
     for (const id of [1n, 2n]) await cluster.start(id);
     expect(await cluster.run(Promise.all([first, second]))).toEqual([false, true]);

@@ -70,23 +70,23 @@ class InstanceGroup {
 
 describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) => {
   it.each([1, 10, MANY])('takes six writes with %d instances', async (count) => {
-    const crowd = new InstanceGroup();
-    await crowd.start(product, count);
-    await crowd.nextSlot();
+    const group = new InstanceGroup();
+    await group.start(product, count);
+    await group.nextSlot();
     for (let slot = 2; slot <= 3; slot += 1) {
       const kinds = ['grantAcquire', 'grantRelease', 'leaseGrant', 'leaseRevoke', 'txn', 'txn'];
-      expect(await crowd.nextSlot()).toEqual(kinds);
-      expect(crowd.runners).toHaveLength(slot);
+      expect(await group.nextSlot()).toEqual(kinds);
+      expect(group.runners).toHaveLength(slot);
     }
   });
 
   it('causes fewer than 20 transactions among many instances after the previous runner has closed', async () => {
-    const crowd = new InstanceGroup();
-    await crowd.start(product, MANY);
-    await crowd.nextSlot();
-    const { cluster, runners } = crowd;
+    const group = new InstanceGroup();
+    await group.start(product, MANY);
+    await group.nextSlot();
+    const { cluster, runners } = group;
     await cluster.run(runners[0]?.close() ?? Promise.reject(new Error('nobody has run')));
-    const kinds = await crowd.nextSlot();
+    const kinds = await group.nextSlot();
     expect(runners).toHaveLength(2);
     expect(kinds.filter((kind) => kind === 'txn').length).toBeLessThan(20);
   });

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { CronJob, CronOptions, CronRun } from '../../../../client/index.js';
 import type { Transport } from '../../../../client/transport/transport.js';
-import { plain } from '../../plain-members.js';
+import { asEtcd } from '../../etcd-transport.js';
 import { type Instance, Instances, timeOf } from './instances.js';
 
 let all: Instances;
@@ -158,9 +158,9 @@ describe('schedules.trigger', () => {
 
   it('rejects with KEY_NOT_FOUND if the schedule is closed before it is registered', async () => {
     const { client, schedule } = await all.start('a', yearly);
-    const asked = client.schedules.trigger('job');
+    const requested = client.schedules.trigger('job');
     void schedule.close();
-    await expect(all.cluster.run(asked)).rejects.toMatchObject({ code: 'KEY_NOT_FOUND' });
+    await expect(all.cluster.run(requested)).rejects.toMatchObject({ code: 'KEY_NOT_FOUND' });
   });
 
   it('rejects with KEY_NOT_FOUND for an unknown schedule', async () => {
@@ -460,7 +460,7 @@ describe('client.cron validation', () => {
   });
 
   it('rejects with UNSUPPORTED on etcd', async () => {
-    const client = await all.cluster.connect({ transport: plain(all.cluster.network) });
+    const client = await all.cluster.connect({ transport: asEtcd(all.cluster.network) });
     const started = client.cron('x', { rule: '* * * * *', timezone: 'UTC' }, () => undefined);
     await expect(started).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });

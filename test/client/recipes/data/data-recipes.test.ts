@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, QuorateError, type Transaction } from '../../../../client/index.js';
-import { plain } from '../../plain-members.js';
+import { asEtcd } from '../../etcd-transport.js';
 import { DataCluster } from './data-cluster.js';
 
 const times = <T>(count: number, call: (index: number) => Promise<T>): Promise<T[]> =>
@@ -143,7 +143,7 @@ describe('a rate limiter', () => {
     expect(() => client.rateLimiter('r', { limit: 0, window: 1_000 })).toThrow(/limit must be a whole number from 1/);
     expect(() => client.rateLimiter('r', { limit: 1, window: 60 })).toThrow(/window must be a whole number from 100/);
     await expect(client.rateLimiter('r', { limit: 1, window: 1_000 }).take(2)).rejects.toThrow(/permits/);
-    const etcd = await cluster.another({ transport: plain(cluster.quiet) });
+    const etcd = await cluster.another({ transport: asEtcd(cluster.quiet) });
     expect(() => etcd.rateLimiter('r', { limit: 1, window: 1_000 })).toThrow(/UNSUPPORTED/);
   });
 });

@@ -18,7 +18,7 @@ import { needsExplore } from '../../../harness/requirements.js';
 import { compileProgram } from '../../compile-program.js';
 import { useDatabase } from '../../integrations/fence/databases.js';
 import { openPool } from '../../integrations/fence/postgres-register.js';
-import { HistoryWitness } from '../../watches/history-witness.js';
+import { HistoryRecorder } from '../../watches/history-recorder.js';
 import { StoreHistory } from '../../watches/store-history.js';
 import { WATCHED, Workload } from '../../watches/workload.js';
 import { CREATE_COPY, type Delivery, readCopy, readDeliveries } from './postgres-copy.js';
@@ -78,16 +78,16 @@ class Consumers {
   }
 }
 
-function contentsAt(witness: HistoryWitness, at: number): Record<string, string> {
-  const contents = [...new StoreHistory(witness.events).contentsAt(at).values()];
+function contentsAt(observer: HistoryRecorder, at: number): Record<string, string> {
+  const contents = [...new StoreHistory(observer.events).contentsAt(at).values()];
   return Object.fromEntries(
     contents.filter(({ key }) => key.startsWith(WATCHED)).map(({ key, value }) => [key, value]),
   );
 }
 
 /** Checks that the events after each snapshot continue the store's history, without a gap or a repetition. */
-function expectHistory(deliveries: readonly Delivery[], witness: HistoryWitness): void {
-  const history = witness.events.filter(({ kv }) => kv.key.startsWith(WATCHED));
+function expectHistory(deliveries: readonly Delivery[], observer: HistoryRecorder): void {
+  const history = observer.events.filter(({ kv }) => kv.key.startsWith(WATCHED));
   let next = -1;
   for (const { kind, revision, key } of deliveries) {
     if (kind === 'resync') next = -1;
@@ -110,7 +110,7 @@ describe.runIf(needsExplore())('a feed into PostgreSQL', () => {
     const { endpoint = '', logFile = '' } = members().members[0]?.spec ?? {};
     const pool = openPool(port());
     const client = await connect(endpoint, { timeout: WAIT_MS });
-    const witness = await HistoryWitness.start(endpoint);
+    const observer = await HistoryRecorder.start(endpoint);
     const workload = new Workload(client, seed);
     const args = [
       compileProgram(join(import.meta.dirname, 'feed-consumer-program.ts')),
@@ -122,14 +122,14 @@ describe.runIf(needsExplore())('a feed into PostgreSQL', () => {
       startProcess({ command: process.execPath, args, logFile: join(dirname(logFile), 'consumers.log') }),
     );
     onTestFinished(async () => {
-      witness.end();
+      observer.end();
       await Promise.all([consumers.end(), workload.stop()]);
       await Promise.all([client.close(), pool.end()]);
     });
-    /** Returns the member's current revision, once the witness has recorded it. */
+    /** Returns the member's current revision, once the observer has recorded it. */
     const recordedRevision = async (): Promise<number> => {
       const { revision: current } = await client.kv.list(WATCHED);
-      return until('the witness', WAIT_MS, async () => (witness.revision >= current ? current : undefined));
+      return until('the observer', WAIT_MS, async () => (observer.revision >= current ? current : undefined));
     };
     await createFeedCursors(pool);
     await pool.query(CREATE_COPY);
@@ -166,7 +166,7 @@ describe.runIf(needsExplore())('a feed into PostgreSQL', () => {
         counts.compactions += 1;
         counts.forcedResyncs += Number(forcesResync);
       }
-      if (cursor > 0) expect(entries, `the table after kill ${kill}`).toEqual(contentsAt(witness, cursor));
+      if (cursor > 0) expect(entries, `the table after kill ${kill}`).toEqual(contentsAt(observer, cursor));
     }
 
     await consumers.untilActive();
@@ -182,11 +182,11 @@ describe.runIf(needsExplore())('a feed into PostgreSQL', () => {
     expect(copy).toEqual(stored);
 
     await recordedRevision();
-    expect(witness.complaints()).toEqual([]);
+    expect(observer.violations()).toEqual([]);
     const repeated = "SELECT revision, key FROM deliveries WHERE key <> '' GROUP BY revision, key HAVING count(*) > 1";
     expect((await pool.query(repeated)).rows).toEqual([]);
     const deliveries = await readDeliveries(pool);
-    expectHistory(deliveries, witness);
+    expectHistory(deliveries, observer);
     const events = deliveries.filter(({ key }) => key !== '').length;
     const snapshots = deliveries.filter(({ kind }) => kind === 'synced').length;
     console.log(JSON.stringify({ seed, kills: KILLS, ...counts, snapshots, events }));

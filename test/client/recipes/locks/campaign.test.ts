@@ -16,7 +16,7 @@ import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
 const LATENCY_MS = 1;
 
-class Rig {
+class Setup {
   readonly clock = new VirtualClock();
   readonly random = seededRandom(7);
   /** The time of each campaign. */
@@ -92,11 +92,11 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 
 describe('an election candidate that repeatedly loses its queue position', () => {
   it('retries with jittered exponential backoff of at most a second', async () => {
-    const rig = new Rig();
+    const setup = new Setup();
     const aborter = new AbortController();
-    const leading = codeOf(rig.election.lead(() => undefined, { signal: aborter.signal }));
-    await rig.clock.advance(60_000);
-    const { pauses } = rig;
+    const leading = codeOf(setup.election.lead(() => undefined, { signal: aborter.signal }));
+    await setup.clock.advance(60_000);
+    const { pauses } = setup;
     // At the maximum backoff, each pause is about half a second.
     expect(pauses.length).toBeGreaterThan(60);
     expect(pauses.length).toBeLessThan(200);
@@ -104,17 +104,17 @@ describe('an election candidate that repeatedly loses its queue position', () =>
     for (const [place, limit] of [50, 100, 200, 400, 800].entries()) expect(pauses[place]).toBeLessThanOrEqual(limit);
     expect(new Set(pauses.slice(10)).size).toBeGreaterThan(20);
     aborter.abort();
-    await rig.clock.advance(0);
+    await setup.clock.advance(0);
     expect(await leading).toBe('CANCELED');
   });
 
   it('keeps campaigning until it is elected', async () => {
-    const rig = new Rig();
-    rig.losses = 3;
-    rig.refusals = 2;
-    const leading = rig.election.lead((term) => term.token);
-    await rig.clock.advance(1_000);
+    const setup = new Setup();
+    setup.losses = 3;
+    setup.refusals = 2;
+    const leading = setup.election.lead((term) => term.token);
+    await setup.clock.advance(1_000);
     expect(await leading).toBe(9);
-    expect(rig.campaigns).toHaveLength(4);
+    expect(setup.campaigns).toHaveLength(4);
   });
 });

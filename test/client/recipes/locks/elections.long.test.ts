@@ -15,7 +15,7 @@ import { type Cluster, until, withCluster } from '../../../harness/cluster.js';
 import { requirePeer } from '../../../harness/etcd.js';
 import { monotonicMs } from '../../../harness/monotonic.js';
 import { Candidates } from './candidates/candidates.js';
-import { gapLimitMs, gapsOf, judgeSightings, judgeTerms, type Outage, type Seen } from './candidates/judge.js';
+import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Seen } from './candidates/checker.js';
 import { isExploring } from '../../../harness/seed.js';
 
 /** The minimum duration. At least one round of faults always runs. */
@@ -34,7 +34,7 @@ const waitMs = 120_000;
 const faults = ['leaderKilled', 'leaderStopped', 'otherKilled', 'memberKilled', 'memberStopped'] as const;
 type Fault = (typeof faults)[number];
 
-class Trouble {
+class FaultInjector {
   readonly counts = Object.fromEntries(faults.map((fault) => [fault, 0])) as Record<Fault, number>;
   readonly outages: Outage[] = [];
   readonly #cluster: Cluster;
@@ -123,14 +123,14 @@ describe.runIf(requirePeer('quorate'))('an election among seven processes', () =
         termMs,
       }));
       const candidates = new Candidates(orders);
-      const trouble = new Trouble(cluster, candidates, seededRandom(seed));
+      const injector = new FaultInjector(cluster, candidates, seededRandom(seed));
       const watching = new AbortController();
       const observers = await Promise.all(endpoints.map((endpoint) => connect(endpoint)));
       const sightings = observers.map((): Seen[] => []);
       const observing = observers.map((client, place) => observe(client, sightings[place] ?? [], watching.signal));
       try {
         await until('all candidates', waitMs, async () => (candidates.areReady ? true : undefined));
-        await trouble.until(performance.now() + durationMs);
+        await injector.until(performance.now() + durationMs);
       } finally {
         candidates.end();
       }
@@ -139,7 +139,7 @@ describe.runIf(requirePeer('quorate'))('an election among seven processes', () =
       await Promise.all(observers.map((client) => client.close()));
 
       const { terms } = candidates;
-      const gaps = gapsOf(terms).map((gap) => ({ ...gap, limitMs: gapLimitMs(gap.from, trouble.outages, gapLimits) }));
+      const gaps = gapsOf(terms).map((gap) => ({ ...gap, limitMs: gapLimitMs(gap.from, injector.outages, gapLimits) }));
       const plainMs = ttlMs + gapLimits.graceMs;
       const worst = (isPlain: boolean): string => {
         const of = gaps.filter(({ limitMs }) => limitMs > plainMs !== isPlain);
@@ -147,18 +147,18 @@ describe.runIf(requirePeer('quorate'))('an election among seven processes', () =
         return `${of.length} changes, the worst ${gap?.ms.toFixed(0)} of ${gap?.limitMs.toFixed(0)} ms`;
       };
       console.log(
-        `seed ${seed}, ${JSON.stringify(trouble.counts)}: ${terms.length} terms, ${candidates.resigned} resigned, ` +
+        `seed ${seed}, ${JSON.stringify(injector.counts)}: ${terms.length} terms, ${candidates.resigned} resigned, ` +
           `observers saw ${sightings.map((seen) => seen.length).join(', ')}; without a leader: ${worst(true)}; ` +
           `around an outage of the cluster's leader: ${worst(false)}; cluster without a leader for ` +
-          trouble.outages.map(({ from, leadsAt }) => (leadsAt - from).toFixed(0)).join(', '),
+          injector.outages.map(({ from, leadsAt }) => (leadsAt - from).toFixed(0)).join(', '),
       );
       expect(candidates.errors).toEqual([]);
-      expect(judgeTerms(terms)).toEqual([]);
-      expect(judgeSightings(sightings, terms)).toEqual([]);
+      expect(checkTerms(terms)).toEqual([]);
+      expect(checkObservations(sightings, terms)).toEqual([]);
       // At least two leaders are killed or paused, and others take over.
       expect(terms.length).toBeGreaterThan(isExploring ? 20 : 2);
       for (const seen of sightings) expect(seen.length).toBeGreaterThan(isExploring ? 20 : 2);
-      for (const fault of faults) expect(trouble.counts[fault]).toBeGreaterThan(0);
+      for (const fault of faults) expect(injector.counts[fault]).toBeGreaterThan(0);
       // Timing is checked only when exploring, because it is meaningless on a busy machine.
       if (isExploring) expect(gaps.filter(({ ms, limitMs }) => ms > limitMs)).toEqual([]);
     });

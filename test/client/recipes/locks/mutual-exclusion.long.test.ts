@@ -33,7 +33,7 @@ type Fault = (typeof faults)[number];
 /** One round of faults. Every second fault pauses the holder, because only that causes lost updates. */
 const round = faults.slice(1).flatMap((fault): Fault[] => ['holderStopped', fault]);
 
-class Trouble {
+class FaultInjector {
   readonly counts: Record<Fault, number> = {
     holderStopped: 0,
     workerStopped: 0,
@@ -114,9 +114,9 @@ describe.runIf(requirePeer('quorate'))('five processes that share a mutex under 
         holdMs,
       }));
       const workers = new Workers(orders);
-      const trouble = new Trouble(cluster, workers, seededRandom(seed));
+      const injector = new FaultInjector(cluster, workers, seededRandom(seed));
       try {
-        await trouble.until(performance.now() + durationMs);
+        await injector.until(performance.now() + durationMs);
       } finally {
         await workers.end();
       }
@@ -127,7 +127,7 @@ describe.runIf(requirePeer('quorate'))('five processes that share a mutex under 
       const { plain, fenced } = registers;
       // The key's version counts the writes, and its value counts the increments that survived.
       const guarded = { writes: entry?.version ?? 0, lost: (entry?.version ?? 0) - Number(entry?.text() ?? 0) };
-      const { counts } = trouble;
+      const { counts } = injector;
       console.log(`seed ${seed}, ${JSON.stringify(counts)}, ${JSON.stringify(workers.tally)}`);
       for (const [name, { writes, lost }] of Object.entries({ plain, fenced, guarded } as const)) {
         console.log(
@@ -135,19 +135,19 @@ describe.runIf(requirePeer('quorate'))('five processes that share a mutex under 
         );
       }
       console.log(
-        `stale writes: plain ${plain.stale}, fenced ${fenced.stale}; ${registers.refused} requests refused at the door`,
+        `stale writes: plain ${plain.stale}, fenced ${fenced.stale}; ${registers.refused} requests refused at the middleware`,
       );
       expect(workers.errors).toEqual([]);
       for (const fault of faults) expect(counts[fault]).toBeGreaterThan(0);
       // Every acknowledged write was applied, and no write was applied twice.
-      for (const [{ writes }, told] of [
+      for (const [{ writes }, received] of [
         [plain, workers.writes.plain],
         [fenced, workers.writes.fenced],
         [guarded, workers.writes.guarded],
       ] as const) {
-        expect(told.acknowledged).toBeGreaterThan(20);
-        expect(writes).toBeGreaterThanOrEqual(told.acknowledged);
-        expect(writes).toBeLessThanOrEqual(told.sent);
+        expect(received.acknowledged).toBeGreaterThan(20);
+        expect(writes).toBeGreaterThanOrEqual(received.acknowledged);
+        expect(writes).toBeLessThanOrEqual(received.sent);
       }
       expect(plain.lost).toBeGreaterThan(0);
       expect(plain.stale).toBeGreaterThan(0);

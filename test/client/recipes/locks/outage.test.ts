@@ -5,7 +5,7 @@ import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
 import type { Transport } from '../../../../client/transport/transport.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { runs } from '../../../harness/seed.js';
-import { plain } from '../../plain-members.js';
+import { asEtcd } from '../../etcd-transport.js';
 import { SdkCluster } from '../../sdk-cluster.js';
 
 const HOUR_MS = 3_600_000;
@@ -111,11 +111,11 @@ const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<
     },
     async observe({ client, rival, name, begin, outageOver }) {
       await begin;
-      const seen = new Moment();
+      const seen = new Trigger();
       void outageOver.then(() => rival.election(name).lead(() => seen.promise));
       for await (const now of client.election(name).observe()) {
         if (now === null) continue;
-        seen.come();
+        seen.fire();
         return now.term;
       }
       return undefined;
@@ -261,9 +261,9 @@ const more: Readonly<Record<string, Scenario>> = {
     void outageOver.then(() => {
       isOver = true;
     });
-    const ran = new Moment();
+    const ran = new Trigger();
     const schedule = await client.cron(name, { rule: '*/10 * * * *', timezone: 'UTC' }, () => {
-      if (isOver) ran.come();
+      if (isOver) ran.fire();
     });
     await begin;
     await ran.promise;
@@ -301,10 +301,10 @@ const rows = [
 /** The recipes that use only keys, and therefore also work on etcd. */
 const onPlainEtcd = rows.filter(({ title }) => /^(barrier|presence|latch)\./.test(title));
 
-class Moment {
-  come: () => void = () => undefined;
+class Trigger {
+  fire: () => void = () => undefined;
   readonly promise = new Promise<void>((resolve) => {
-    this.come = resolve;
+    this.fire = resolve;
   });
 }
 
@@ -324,7 +324,7 @@ const membersDown: Pick<Outage, 'begin' | 'end'> = {
 
 const outages: Readonly<Record<string, Outage>> = {
   'every member is down': { ...membersDown, rows },
-  'every member of plain etcd is down': { ...membersDown, rows: onPlainEtcd, over: plain },
+  'every member of plain etcd is down': { ...membersDown, rows: onPlainEtcd, over: asEtcd },
   'the client alone is cut off': {
     rows,
     begin(cluster) {
@@ -350,7 +350,7 @@ describe.each(Object.entries(outages))(
       await cluster.startAll();
       const client = await cluster.connect({ transport: through(cluster.network) });
       const rival = await cluster.connect({ transport: through(cluster.quiet), random: seededRandom(9) });
-      const [before, during, over] = [new Moment(), new Moment(), new Moment()];
+      const [before, during, over] = [new Trigger(), new Trigger(), new Trigger()];
       for (const { title, scenario } of own) {
         for (const [when, { promise: begin }] of Object.entries({ before, during })) {
           const name = `${title}/${when}`;
@@ -361,14 +361,14 @@ describe.each(Object.entries(outages))(
         }
       }
       await cluster.clock.advance(1_000);
-      before.come();
+      before.fire();
       await cluster.clock.advance(2);
       outage.begin(cluster);
       await cluster.clock.advance(RECOVERY_MS);
-      during.come();
+      during.fire();
       await cluster.clock.advance(OUTAGE_MS - RECOVERY_MS);
       await outage.end(cluster);
-      over.come();
+      over.fire();
       await cluster.clock.advance(RECOVERY_MS);
       await cluster.run(Promise.all([client.close(), rival.close()]));
     }, 300_000);

@@ -14,7 +14,7 @@ import { VirtualClock } from '../../../server/node/virtual-clock.js';
 type Answer = ErrorCode | boolean;
 
 /** A fake cluster with scripted responses to release requests, and a lease that stays alive. */
-class Rig {
+class Setup {
   readonly ends: boolean[] = [];
   readonly clock = new VirtualClock();
   releases = 0;
@@ -69,53 +69,53 @@ const codeOf = (error: unknown): string => (isQuorateError(error) ? error.code :
 
 describe('releasing a lock', () => {
   it('is retried with backoff in the background after release() times out', async () => {
-    const rig = new Rig('DEADLINE_EXCEEDED', 'DEADLINE_EXCEEDED', 'SESSION_EXPIRED', true);
-    expect(await rig.grant().release({ timeout: 1 }).catch(codeOf)).toBe('DEADLINE_EXCEEDED');
+    const setup = new Setup('DEADLINE_EXCEEDED', 'DEADLINE_EXCEEDED', 'SESSION_EXPIRED', true);
+    expect(await setup.grant().release({ timeout: 1 }).catch(codeOf)).toBe('DEADLINE_EXCEEDED');
     // The retry comes after a short backoff, not immediately.
-    await rig.clock.advance(0);
-    expect(rig.releases).toBeLessThan(4);
-    await rig.clock.advance(50 + 100 + 200);
-    expect([rig.releases, rig.ends]).toEqual([4, [true]]);
+    await setup.clock.advance(0);
+    expect(setup.releases).toBeLessThan(4);
+    await setup.clock.advance(50 + 100 + 200);
+    expect([setup.releases, setup.ends]).toEqual([4, [true]]);
   });
 
   it('is retried after TOO_MANY_WAITING', async () => {
-    const rig = new Rig('TOO_MANY_WAITING', 'TOO_MANY_WAITING', true);
-    void releaseAbandoned(rig.ports, 'a', rig.use);
-    await rig.clock.advance(50 + 100);
-    expect([rig.releases, rig.ends]).toEqual([3, [true]]);
+    const setup = new Setup('TOO_MANY_WAITING', 'TOO_MANY_WAITING', true);
+    void releaseAbandoned(setup.ports, 'a', setup.use);
+    await setup.clock.advance(50 + 100);
+    expect([setup.releases, setup.ends]).toEqual([3, [true]]);
   });
 
   it('sends no request if the lease is already lost', async () => {
-    const rig = new Rig('DEADLINE_EXCEEDED', true);
-    rig.leaseState = 'lost';
-    await releaseAbandoned(rig.ports, 'a', rig.use);
-    expect([rig.releases, rig.ends]).toEqual([0, [false]]);
+    const setup = new Setup('DEADLINE_EXCEEDED', true);
+    setup.leaseState = 'lost';
+    await releaseAbandoned(setup.ports, 'a', setup.use);
+    expect([setup.releases, setup.ends]).toEqual([0, [false]]);
   });
 
   it('is not retried after the client is closed', async () => {
-    const rig = new Rig('CLOSED', true);
-    await releaseAbandoned(rig.ports, 'a', rig.use);
-    expect([rig.releases, rig.ends]).toEqual([1, [false]]);
+    const setup = new Setup('CLOSED', true);
+    await releaseAbandoned(setup.ports, 'a', setup.use);
+    expect([setup.releases, setup.ends]).toEqual([1, [false]]);
   });
 
   it("removes the lock's abort listener from the shared lease", async () => {
-    const rig = new Rig(true);
-    const { signal } = rig.lease;
-    const grant = rig.grant();
+    const setup = new Setup(true);
+    const { signal } = setup.lease;
+    const grant = setup.grant();
     expect(getEventListeners(signal, 'abort')).toHaveLength(1);
     await grant.release();
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
   it('within 100 ms avoids the request that monitors the lock for loss', async () => {
-    const rig = new Rig(true);
-    const grant = rig.grant();
-    await rig.clock.advance(99);
+    const setup = new Setup(true);
+    const grant = setup.grant();
+    await setup.clock.advance(99);
     await grant.release();
-    await rig.clock.advance(60_000);
-    expect(rig.awaits).toBe(0);
-    rig.grant();
-    await rig.clock.advance(100);
-    expect(rig.awaits).toBe(1);
+    await setup.clock.advance(60_000);
+    expect(setup.awaits).toBe(0);
+    setup.grant();
+    await setup.clock.advance(100);
+    expect(setup.awaits).toBe(1);
   });
 });

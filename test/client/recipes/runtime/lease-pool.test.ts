@@ -6,7 +6,7 @@ import { isQuorateError, QuorateError } from '../../../../client/index.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
-class Rig {
+class Setup {
   readonly clock = new VirtualClock();
   readonly random = seededRandom(1);
   readonly revoked: number[] = [];
@@ -43,20 +43,20 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 
 describe('LeasePool', () => {
   it('shares one LeaseGrant request among callers, each with its own timeout', async () => {
-    const rig = new Rig();
-    const { clock, pool, requests } = rig;
-    const hasty = codeOf(pool.take(10_000, 50, undefined));
-    const patient = codeOf(pool.take(10_000, 1_000, undefined));
+    const setup = new Setup();
+    const { clock, pool, requests } = setup;
+    const shortWait = codeOf(pool.take(10_000, 50, undefined));
+    const longTimeout = codeOf(pool.take(10_000, 1_000, undefined));
     await clock.advance(60);
-    expect(await hasty).toBe('DEADLINE_EXCEEDED');
-    requests[0]?.answer(rig.lease(1));
+    expect(await shortWait).toBe('DEADLINE_EXCEEDED');
+    requests[0]?.answer(setup.lease(1));
     await clock.advance(1);
-    expect(await patient).toBe('ok');
+    expect(await longTimeout).toBe('ok');
     expect(requests.map(({ timeout }) => timeout)).toEqual([5_000]);
   });
 
   it('returns an existing lease without setting a timer', async () => {
-    const { clock, pool, requests, lease } = new Rig();
+    const { clock, pool, requests, lease } = new Setup();
     const first = pool.take(10_000, 50, undefined);
     requests[0]?.answer(lease(1));
     await first;
@@ -66,21 +66,21 @@ describe('LeasePool', () => {
   });
 
   it('leaves no timer after a failed grant, and sends a new request for the next caller', async () => {
-    const rig = new Rig();
-    const { clock, pool, requests } = rig;
+    const setup = new Setup();
+    const { clock, pool, requests } = setup;
     const first = codeOf(pool.take(10_000, 1_000, undefined));
     requests[0]?.answer(new QuorateError('LEASE_TTL_TOO_LARGE'));
     await clock.advance(1);
     expect(await first).toBe('LEASE_TTL_TOO_LARGE');
     expect(clock.pendingTimers).toBe(0);
     const second = codeOf(pool.take(10_000, 1_000, undefined));
-    requests[1]?.answer(rig.lease(2));
+    requests[1]?.answer(setup.lease(2));
     await clock.advance(1);
     expect(await second).toBe('ok');
   });
 
   it('retries a grant after transient errors only while a caller is waiting', async () => {
-    const { clock, pool, requests, lease } = new Rig();
+    const { clock, pool, requests, lease } = new Setup();
     const taking = codeOf(pool.take(10_000, Infinity, undefined));
     for (const code of ['NO_LEADER', 'SESSION_EXPIRED', 'LEASE_LOST'] as const) {
       requests.at(-1)?.answer(new QuorateError(code));
@@ -89,19 +89,19 @@ describe('LeasePool', () => {
     requests[3]?.answer(lease(1));
     await clock.advance(1);
     expect(await taking).toBe('ok');
-    const hasty = codeOf(pool.take(5_000, 50, undefined));
+    const shortWait = codeOf(pool.take(5_000, 50, undefined));
     await clock.advance(50);
-    expect(await hasty).toBe('DEADLINE_EXCEEDED');
+    expect(await shortWait).toBe('DEADLINE_EXCEEDED');
     requests[4]?.answer(new QuorateError('NO_LEADER'));
     await clock.advance(60_000);
     expect(requests).toHaveLength(5);
   });
 
   it('revokes a lease that is idle for its TTL, and at once if a lock may still be attached', async () => {
-    const rig = new Rig();
-    const { clock, pool, requests, revoked } = rig;
+    const setup = new Setup();
+    const { clock, pool, requests, revoked } = setup;
     const taking = pool.take(10_000, 1_000, undefined);
-    requests[0]?.answer(rig.lease(1));
+    requests[0]?.answer(setup.lease(1));
     const use = await taking;
     use.end(true);
     await clock.advance(9_999);
@@ -109,18 +109,18 @@ describe('LeasePool', () => {
     await clock.advance(1);
     expect(revoked).toEqual([1]);
     const again = pool.take(10_000, 1_000, undefined);
-    requests[1]?.answer(rig.lease(2));
+    requests[1]?.answer(setup.lease(2));
     (await again).end(false);
     await clock.advance(0);
     expect(revoked).toEqual([1, 2]);
   });
 
   it('grants a second lease beyond 900 users, and revokes the first when its users finish', async () => {
-    const rig = new Rig();
-    const { clock, pool, requests, revoked } = rig;
+    const setup = new Setup();
+    const { clock, pool, requests, revoked } = setup;
     const takings = Array.from({ length: 901 }, () => pool.take(10_000, 1_000, undefined));
     expect(requests.length).toBe(2);
-    for (const [place, { answer }] of requests.entries()) answer(rig.lease(place + 1));
+    for (const [place, { answer }] of requests.entries()) answer(setup.lease(place + 1));
     for (const use of await Promise.all(takings)) use.end(true);
     await clock.advance(0);
     expect(revoked).toEqual([1]);

@@ -2,15 +2,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, isQuorateError, type Term } from '@quorate/client';
 import { monotonicMs } from '../../../../harness/monotonic.js';
-import type { CandidateOrder, FromCandidate } from './messages.js';
+import type { CandidateConfig, FromCandidate } from './messages.js';
 
 const CHECK_MS = 5;
-const TELL_MS = 50;
+const REPORT_MS = 50;
 const RETRY_MS = 200;
 const CONNECT_MS = 60_000;
 
 const report = (message: FromCandidate): void => void process.send?.(message);
-const order = JSON.parse(process.argv[2] ?? '{}') as CandidateOrder;
+const order = JSON.parse(process.argv[2] ?? '{}') as CandidateConfig;
 const client = await connect(order.endpoints.join(), { name: order.name, connectTimeout: CONNECT_MS });
 report({ kind: 'ready' });
 for (;;) {
@@ -27,15 +27,15 @@ async function lead(term: Term): Promise<void> {
   const { token } = term;
   const endsAt = monotonicMs() + order.termMs * (0.5 + Math.random());
   let from: number | undefined;
-  let toldAt = 0;
+  let reportedAt = 0;
   while (!term.signal.aborted && monotonicMs() < endsAt) {
     // Read the time before the check, so that a pause between the two cannot extend the reported term.
     const now = monotonicMs();
     if (!holds(term)) break;
     from ??= now;
-    if (now - toldAt >= TELL_MS) {
+    if (now - reportedAt >= REPORT_MS) {
       report({ kind: 'led', token, from, to: now });
-      toldAt = now;
+      reportedAt = now;
     }
     await delay(CHECK_MS);
   }

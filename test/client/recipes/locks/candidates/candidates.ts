@@ -2,18 +2,18 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
 import { compileProgram } from '../../../compile-program.js';
-import type { Term } from './judge.js';
-import type { CandidateOrder, FromCandidate } from './messages.js';
+import type { Term } from './checker.js';
+import type { CandidateConfig, FromCandidate } from './messages.js';
 
 export class Candidates {
-  readonly #orders: readonly CandidateOrder[];
+  readonly #orders: readonly CandidateConfig[];
   readonly #children: ChildProcess[];
   readonly #terms = new Map<number, Term & { readonly place: number }>();
   readonly #ready = new Set<number>();
   readonly #errors: string[] = [];
   resigned = 0;
 
-  constructor(orders: readonly CandidateOrder[]) {
+  constructor(orders: readonly CandidateConfig[]) {
     this.#orders = orders;
     this.#children = orders.map((_, place) => this.#begin(place));
   }

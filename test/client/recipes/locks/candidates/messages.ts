@@ -5,7 +5,7 @@ export type FromCandidate =
   | { readonly kind: 'led'; readonly token: number; readonly from: number; readonly to: number }
   | { readonly kind: 'ended'; readonly token: number; readonly how: 'lost' | 'resigned' };
 
-export interface CandidateOrder {
+export interface CandidateConfig {
   readonly name: string;
   readonly endpoints: readonly string[];
   readonly election: string;

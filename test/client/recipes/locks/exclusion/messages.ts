@@ -1,5 +1,5 @@
 /** The messages between a worker process and the test that injects its faults. */
-export interface WorkerOrder {
+export interface WorkerConfig {
   readonly name: string;
   readonly endpoints: readonly string[];
   /** The URL of the counters' HTTP server. */

@@ -38,7 +38,7 @@ export class Registers {
   #mark = 0;
 
   private constructor() {
-    const door = fenceRequests({
+    const middleware = fenceRequests({
       name: FENCED_NAME,
       claim: async ({ grant: { token } }) => {
         if (token < this.#mark) {
@@ -50,7 +50,7 @@ export class Registers {
     });
     this.#server = createServer((request, response) => {
       if (request.url === '/plain') void serve(this.plain, request, response);
-      else door(request, response, () => void this.#serveFenced(request, response));
+      else middleware(request, response, () => void this.#serveFenced(request, response));
     });
     // Longer than any worker's pause, so that a resumed worker's request still arrives.
     this.#server.keepAliveTimeout = 60_000;

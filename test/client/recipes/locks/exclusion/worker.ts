@@ -6,21 +6,21 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect, type Grant, isQuorateError, put } from '@quorate/client';
 import { fencingHeader } from '@quorate/client/fence';
-import type { FromWorker, Register, WorkerOrder } from './messages.js';
+import type { FromWorker, Register, WorkerConfig } from './messages.js';
 import { FENCED_NAME } from './registers.js';
 
 const LOCK = 'counters';
 const GUARDED_KEY = 'counter';
 const TTL_MS = 2_000;
-const PATIENCE_MS = 30_000;
+const WAIT_TIMEOUT_MS = 30_000;
 const RETRY_MS = 100;
 
 const report = (message: FromWorker): void => void process.send?.(message);
-const order = JSON.parse(process.argv[2] ?? '{}') as WorkerOrder;
-const client = await connect(order.endpoints.join(), { name: order.name, connectTimeout: PATIENCE_MS });
+const order = JSON.parse(process.argv[2] ?? '{}') as WorkerConfig;
+const client = await connect(order.endpoints.join(), { name: order.name, connectTimeout: WAIT_TIMEOUT_MS });
 for (;;) {
   try {
-    const lock = await client.mutex(LOCK).acquire({ ttl: TTL_MS, timeout: PATIENCE_MS });
+    const lock = await client.mutex(LOCK).acquire({ ttl: TTL_MS, timeout: WAIT_TIMEOUT_MS });
     try {
       await cycle(client, lock);
     } finally {

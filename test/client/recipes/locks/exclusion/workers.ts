@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { compileProgram } from '../../../compile-program.js';
-import type { FromWorker, Register, WorkerOrder } from './messages.js';
+import type { FromWorker, Register, WorkerConfig } from './messages.js';
 
 export type Tally = Record<'cycles' | 'failed', number>;
 /** The counts of writes to one register, as the workers reported them. */
@@ -12,7 +12,7 @@ export type Writes = Record<'sent' | 'acknowledged' | 'refused', number>;
 export class Workers {
   readonly tally: Tally = { cycles: 0, failed: 0 };
   readonly writes: Readonly<Record<Register, Writes>> = { plain: noWrites(), fenced: noWrites(), guarded: noWrites() };
-  readonly #orders: readonly WorkerOrder[];
+  readonly #orders: readonly WorkerConfig[];
   readonly #children: ChildProcess[];
   readonly #errors: string[] = [];
   /** One promise per child, which resolves once all its messages have been received. */
@@ -20,7 +20,7 @@ export class Workers {
   #onHolding: ((place: number) => void) | undefined;
   #hasEnded = false;
 
-  constructor(orders: readonly WorkerOrder[]) {
+  constructor(orders: readonly WorkerConfig[]) {
     this.#orders = orders;
     this.#children = orders.map((_, place) => this.#begin(place));
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import { judgeWatched } from './judge.js';
+import { checkWatch } from './checker.js';
 import { mutations } from './mutations.js';
 import { StoreHistory } from './store-history.js';
 import type { WatchParams, RecordedBatch, RecordedEvent } from './watched.js';
@@ -20,14 +20,14 @@ const a6 = put('a', 6, a4.kv);
 const b7 = put('b', 7, b4.kv);
 const history = new StoreHistory([a2, b3, a4, b4, c5, a6, b7]);
 
-const told = ({ type, kv, prevKv }: Event): RecordedEvent => ({ type, kv, prevKv });
+const received = ({ type, kv, prevKv }: Event): RecordedEvent => ({ type, kv, prevKv });
 const events = (...list: readonly Event[]): RecordedBatch => ({
   kind: 'events',
   revision: list.at(-1)?.revision.main ?? 0,
-  events: list.map(told),
+  events: list.map(received),
   compactedRevision: -1,
 });
-const word = (kind: 'synced' | 'resync', revision: number, compactedRevision = -1): RecordedBatch => ({
+const marker = (kind: 'synced' | 'resync', revision: number, compactedRevision = -1): RecordedBatch => ({
   kind,
   revision,
   compactedRevision,
@@ -48,32 +48,32 @@ const whole = [events(a2), events(b3, a4, b4), events(c5), events(a6), events(b7
 const torn = [
   state(3, a2),
   state(3, b3),
-  word('synced', 3),
+  marker('synced', 3),
   events(a4, b4),
-  word('resync', 6, 6),
+  marker('resync', 6, 6),
   state(6, a6, b4, c5),
-  word('synced', 6, 6),
+  marker('synced', 6, 6),
   events(b7),
 ];
 /** A watch whose first two batches precede a compaction, so they are allowed to be missing. */
-const compacted = [events(a2), events(b3, a4, b4), word('resync', 6, 6), events(a6, b7)];
+const compacted = [events(a2), events(b3, a4, b4), marker('resync', 6, 6), events(a6, b7)];
 
-const judge = (params: WatchParams, list: readonly RecordedBatch[]): readonly string[] =>
-  judgeWatched(history, { params, told: list }, 7);
+const checkHistory = (params: WatchParams, list: readonly RecordedBatch[]): readonly string[] =>
+  checkWatch(history, { params, received: list }, 7);
 
 describe('the watch checker on a correct history', () => {
   it.each([
     ['from the first revision', fromTheFirst, whole],
-    ['from the current revision', live, [word('synced', 4), events(c5, a6), events(b7)]],
+    ['from the current revision', live, [marker('synced', 4), events(c5, a6), events(b7)]],
     ['with a snapshot before and after a compaction', withState, torn],
     ['across a compaction', fromTheFirst, compacted],
     [
       'whose snapshot is interrupted by a compaction',
       withState,
-      [state(3, a2), word('resync', 3, 4), state(6, a6, b4, c5), word('synced', 6, 4), events(b7)],
+      [state(3, a2), marker('resync', 3, 4), state(6, a6, b4, c5), marker('synced', 6, 4), events(b7)],
     ],
   ] as const)('accepts a watch %s', (_, params, list) => {
-    expect(judge(params, list)).toEqual([]);
+    expect(checkHistory(params, list)).toEqual([]);
   });
 });
 
@@ -84,20 +84,20 @@ describe('the watch checker on a corrupted history', () => {
       [withState, torn],
       [fromTheFirst, compacted],
     ] as const;
-    const spoiled = records.flatMap(([params, list]) => {
+    const corrupted = records.flatMap(([params, list]) => {
       const bad = mutations[name]?.(list);
-      return bad === undefined ? [] : [judge(params, bad)];
+      return bad === undefined ? [] : [checkHistory(params, bad)];
     });
-    expect(spoiled.length).toBeGreaterThan(0);
-    for (const complaints of spoiled) expect(complaints).not.toEqual([]);
+    expect(corrupted.length).toBeGreaterThan(0);
+    for (const violations of corrupted) expect(violations).not.toEqual([]);
   });
 
   it.each([
-    ['an unnecessary resync', fromTheFirst, [...whole.slice(0, 3), word('resync', 4, 4), ...whole.slice(3)]],
+    ['an unnecessary resync', fromTheFirst, [...whole.slice(0, 3), marker('resync', 4, 4), ...whole.slice(3)]],
     ['an event before the synced batch', live, [events(c5), events(a6), events(b7)]],
-    ['a snapshot that was not requested', live, [state(4, a4, b4), word('synced', 4), events(c5, a6, b7)]],
+    ['a snapshot that was not requested', live, [state(4, a4, b4), marker('synced', 4), events(c5, a6, b7)]],
     ['a snapshot without a synced batch', withState, [state(7, a6, b7, c5)]],
   ] as const)('detects %s', (_, params, list) => {
-    expect(judge(params, list)).not.toEqual([]);
+    expect(checkHistory(params, list)).not.toEqual([]);
   });
 });

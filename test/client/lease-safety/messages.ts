@@ -1,7 +1,7 @@
 /** IPC messages between the test and a lease-holding child process. Times are monotonic milliseconds. */
 import type { PolicyName } from './lease-policies.js';
 
-export interface HolderOrder {
+export interface HolderConfig {
   readonly endpoints: readonly string[];
   readonly renewer: 'loop' | 'worker';
 }
@@ -23,7 +23,7 @@ export type ToHolder =
 export type FromHolder =
   | { readonly kind: 'ready' }
   | { readonly kind: 'granted' }
-  | { readonly kind: 'told'; readonly told: RoundReport }
+  | { readonly kind: 'told'; readonly received: RoundReport }
   | { readonly kind: 'released' };
 
 export interface RoundReport {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { gapLimitMs, gapsOf, judgeSightings, judgeTerms, type Outage, type Term } from './judge.js';
+import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Term } from './checker.js';
 
 const term = (token: number, from: number, to: number, candidate = `c${token}`): Term => ({
   token,
@@ -10,22 +10,22 @@ const term = (token: number, from: number, to: number, candidate = `c${token}`):
 
 describe('the election checker', () => {
   it('accepts non-overlapping terms in any input order', () => {
-    expect(judgeTerms([term(9, 30, 40), term(4, 10, 20), term(5, 21, 29)])).toEqual([]);
+    expect(checkTerms([term(9, 30, 40), term(4, 10, 20), term(5, 21, 29)])).toEqual([]);
   });
 
   it('detects overlapping terms, decreasing tokens and a duplicate token', () => {
-    expect(judgeTerms([term(4, 10, 20), term(5, 19, 30)])).toHaveLength(1);
-    expect(judgeTerms([term(5, 10, 20), term(4, 30, 40)])).toHaveLength(1);
-    expect(judgeTerms([term(4, 10, 20, 'a'), term(4, 30, 40, 'b')])).toEqual(['token 4 of a and b']);
+    expect(checkTerms([term(4, 10, 20), term(5, 19, 30)])).toHaveLength(1);
+    expect(checkTerms([term(5, 10, 20), term(4, 30, 40)])).toHaveLength(1);
+    expect(checkTerms([term(4, 10, 20, 'a'), term(4, 30, 40, 'b')])).toEqual(['token 4 of a and b']);
   });
 
   it('detects an observer that sees an older leader, and observers that disagree', () => {
     const a = { token: 4, leader: 'a' };
     const b = { token: 5, leader: 'b' };
-    expect(judgeSightings([[a, undefined, b], [b], [a]], [])).toEqual([]);
-    expect(judgeSightings([[b, a]], [])).toHaveLength(1);
-    expect(judgeSightings([[a], [{ token: 4, leader: 'b' }]], [])).toHaveLength(1);
-    expect(judgeSightings([[a]], [term(4, 1, 2, 'b')])).toHaveLength(1);
+    expect(checkObservations([[a, undefined, b], [b], [a]], [])).toEqual([]);
+    expect(checkObservations([[b, a]], [])).toHaveLength(1);
+    expect(checkObservations([[a], [{ token: 4, leader: 'b' }]], [])).toHaveLength(1);
+    expect(checkObservations([[a]], [term(4, 1, 2, 'b')])).toHaveLength(1);
   });
 
   it('measures the time without a leader', () => {

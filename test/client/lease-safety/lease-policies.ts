@@ -2,7 +2,7 @@
 import type { Lease } from '@quorate/client';
 import { monotonicMs } from '../../harness/monotonic.js';
 
-export const policyNames = ['client', 'twiceTheTtl', 'onceAndAHalf', 'sinceTheReply', 'untilTold'] as const;
+export const policyNames = ['client', 'twiceTheTtl', 'onceAndAHalf', 'sinceTheReply', 'untilNotified'] as const;
 export type PolicyName = (typeof policyNames)[number];
 
 /** The state of a lease at its latest renewal response. */
@@ -46,7 +46,7 @@ export class LeasePolicies {
         return now < lostAt + (0.5 + DRIFT) * lease.ttlMs;
       case 'sinceTheReply':
         return now < repliedAt + lease.ttlMs;
-      case 'untilTold':
+      case 'untilNotified':
         return !lease.signal.aborted;
     }
   }

@@ -2,7 +2,7 @@ import { tracingChannel } from 'node:diagnostics_channel';
 import type { RequestTrace } from '../../client/index.js';
 
 /** Resolves after the next request of this kind in this process has completed and its caller has resumed. */
-export function answered(kind: RequestTrace['kind']): Promise<void> {
+export function nextResponse(kind: RequestTrace['kind']): Promise<void> {
   const { asyncEnd } = tracingChannel('quorate:request');
   return new Promise((resolve) => {
     const listen = (message: unknown): void => {

@@ -12,7 +12,7 @@ export interface Term {
 export type Seen = { readonly token: number; readonly leader: string } | undefined;
 
 /** Checks the terms against each other, and returns one message per violation. */
-export function judgeTerms(terms: readonly Term[]): readonly string[] {
+export function checkTerms(terms: readonly Term[]): readonly string[] {
   const byToken = terms.toSorted((a, b) => a.token - b.token);
   return byToken.flatMap((term, place) => {
     const before = byToken[place - 1];
@@ -24,21 +24,21 @@ export function judgeTerms(terms: readonly Term[]): readonly string[] {
 }
 
 /** Checks that each observer only moves forward, and that all agree on each token's leader. Returns the violations. */
-export function judgeSightings(observers: readonly (readonly Seen[])[], terms: readonly Term[]): readonly string[] {
+export function checkObservations(observers: readonly (readonly Seen[])[], terms: readonly Term[]): readonly string[] {
   const leaders = new Map(terms.map(({ token, candidate }) => [token, candidate]));
   return observers.flatMap((seen, observer) => {
-    const complaints: string[] = [];
+    const violations: string[] = [];
     let last = 0;
     for (const one of seen) {
       if (one === undefined) continue;
-      if (one.token < last) complaints.push(`observer ${observer} saw term ${one.token} after ${last}`);
+      if (one.token < last) violations.push(`observer ${observer} saw term ${one.token} after ${last}`);
       last = Math.max(last, one.token);
       const known = leaders.get(one.token) ?? one.leader;
       leaders.set(one.token, known);
       if (known !== one.leader)
-        complaints.push(`term ${one.token} is of ${known}, and of ${one.leader} for observer ${observer}`);
+        violations.push(`term ${one.token} is of ${known}, and of ${one.leader} for observer ${observer}`);
     }
-    return complaints;
+    return violations;
   });
 }
 

@@ -25,7 +25,7 @@ export class RenewalTap implements Tap {
 
   constructor(onAnswered: (renewal: AnsweredRenewal) => void) {
     this.#onAnswered = onAnswered;
-    this.#requests = new GrpcMessages(PREFACE_BYTES, (stream, message) => this.#asked(stream, message));
+    this.#requests = new GrpcMessages(PREFACE_BYTES, (stream, message) => this.#requested(stream, message));
     this.#answers = new GrpcMessages(0, (stream, message) => this.#answered(stream, message));
   }
 
@@ -37,7 +37,7 @@ export class RenewalTap implements Tap {
     this.#answers.push(bytes);
   }
 
-  #asked(stream: number, message: Buffer): void {
+  #requested(stream: number, message: Buffer): void {
     if (message[0] !== ID_TAG || message.length > 1 + ID_BYTES_MAX) return;
     const { ID: lease } = LeaseKeepAliveRequest.decode(message);
     const waiting = this.#waiting.get(stream) ?? [];

@@ -1,6 +1,6 @@
 /**
  * A child process that holds leases with the built client. It blocks its own event loop on request, and its parent
- * suspends and partitions it. It only records when each lease appeared valid; judge.ts checks the records.
+ * suspends and partitions it. It only records when each lease appeared valid; checker.ts checks the records.
  */
 import { channel } from 'node:diagnostics_channel';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -8,7 +8,7 @@ import { inspect } from 'node:util';
 import { connect, type Lease } from '@quorate/client';
 import { monotonicMs } from '../../harness/monotonic.js';
 import { LeasePolicies, type PolicyName, policyNames } from './lease-policies.js';
-import type { CheckMode, FromHolder, HolderOrder, LeaseReport, RoundReport, ToHolder } from './messages.js';
+import type { CheckMode, FromHolder, HolderConfig, LeaseReport, RoundReport, ToHolder } from './messages.js';
 
 /** The delay between grants, so that a fault hits each lease at a different point of its renewal cycle. */
 const GRANT_PAUSE_MS = 60;
@@ -59,7 +59,7 @@ class HeldLease {
   }
 }
 
-const order = JSON.parse(process.argv[2] ?? '') as HolderOrder;
+const order = JSON.parse(process.argv[2] ?? '') as HolderConfig;
 const report = (message: FromHolder): void => void process.send?.(message);
 /** Logs to stderr, which the parent only shows if this process fails. */
 const log = (message: string, ...more: readonly unknown[]): void => {
@@ -128,7 +128,7 @@ process.on('message', (message: ToHolder) => {
         await grant(message.leases, message.ttlMs);
         return report({ kind: 'granted' });
       case 'go':
-        return report({ kind: 'told', told: await round(message.blockMs, message.roundMs) });
+        return report({ kind: 'told', received: await round(message.blockMs, message.roundMs) });
       case 'release':
         await Promise.all(held.map(({ policies }) => policies.lease.revoke()));
         held = [];

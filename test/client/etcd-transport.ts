@@ -3,7 +3,7 @@ import type { CallStatus, Transport } from '../../client/transport/transport.js'
 const nothing = (): void => undefined;
 
 /** Wraps a transport so that members look like etcd: Quorate's own streams, such as sessions, are unimplemented. */
-export function plain(network: Transport): Transport {
+export function asEtcd(network: Transport): Transport {
   const unknown: CallStatus = { name: 'UNIMPLEMENTED', text: 'unknown service', wasSent: true };
   return {
     connect(address) {

@@ -9,11 +9,11 @@
 import { describe, expect, it } from 'vitest';
 import { monotonicMs } from '../harness/monotonic.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
-import { type PolicyName, policyNames } from './honesty/lease-policies.js';
-import { drawFaultPlan } from './honesty/fault-plan.js';
-import { HolderProcess } from './honesty/holder-process.js';
-import { judgeRound, LATE_TURNS_MAX, type Verdict } from './honesty/judge.js';
-import { LeaseWitness } from './honesty/lease-witness.js';
+import { type PolicyName, policyNames } from './lease-safety/lease-policies.js';
+import { drawFaultPlan } from './lease-safety/fault-plan.js';
+import { HolderProcess } from './lease-safety/holder-process.js';
+import { checkRound, LATE_ITERATIONS_MAX, type Verdict } from './lease-safety/checker.js';
+import { LeaseObserver } from './lease-safety/lease-observer.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { firstSeed, runs } from '../harness/seed.js';
 
@@ -26,7 +26,7 @@ const TTL_MS = 2_000;
 /** The prefix of the keys that the holders attach to their leases. */
 const PREFIX = 'held/';
 
-async function rounds(endpoint: string, witness: LeaseWitness, number: number): Promise<readonly Verdict[]> {
+async function rounds(endpoint: string, observer: LeaseObserver, number: number): Promise<readonly Verdict[]> {
   const verdicts: Verdict[] = [];
   const holder = await HolderProcess.start(endpoint, {
     renewer: number % 2 === 0 ? 'loop' : 'worker',
@@ -36,13 +36,13 @@ async function rounds(endpoint: string, witness: LeaseWitness, number: number): 
     for (let round = 0; round < ROUNDS; round += 1) {
       const place = round * HOLDERS + number;
       const plan = drawFaultPlan(place, TTL_MS, seededRandom(SEED * 1_000_003 + place));
-      const told = await holder.round(plan, LEASES, TTL_MS);
-      const judged = judgeRound(told, (lease) => ({
+      const received = await holder.round(plan, LEASES, TTL_MS);
+      const checked = checkRound(received, (lease) => ({
         renewedAt: holder.renewedAt(lease),
-        goneAt: witness.goneAt(lease),
+        goneAt: observer.goneAt(lease),
       }));
-      for (const verdict of judged) if (isBroken(verdict)) console.log(JSON.stringify({ place, plan, verdict }));
-      verdicts.push(...judged);
+      for (const verdict of checked) if (isBroken(verdict)) console.log(JSON.stringify({ place, plan, verdict }));
+      verdicts.push(...checked);
     }
   } finally {
     await holder.end();
@@ -50,15 +50,18 @@ async function rounds(endpoint: string, witness: LeaseWitness, number: number): 
   return verdicts;
 }
 
-function isBroken({ results: { client }, isExpired, isSignalled, isEarly, lateTurns }: Verdict): boolean {
-  const isFalse = client.lieMs !== undefined || client.uncoveredMs !== undefined;
-  return isFalse || isEarly || (isExpired && !isSignalled) || lateTurns > LATE_TURNS_MAX;
+function isBroken({ results: { client }, isExpired, isSignalled, isEarly, lateIterations }: Verdict): boolean {
+  const isFalse = client.afterExpiryMs !== undefined || client.uncoveredMs !== undefined;
+  return isFalse || isEarly || (isExpired && !isSignalled) || lateIterations > LATE_ITERATIONS_MAX;
 }
 
 /** Counts the trials in which a policy relied on a lease that had expired, or could have. */
-function count(verdicts: readonly Verdict[], name: PolicyName): { readonly lies: number; readonly uncovered: number } {
+function count(
+  verdicts: readonly Verdict[],
+  name: PolicyName,
+): { readonly usesAfterExpiry: number; readonly uncovered: number } {
   return {
-    lies: verdicts.filter(({ results }) => results[name].lieMs !== undefined).length,
+    usesAfterExpiry: verdicts.filter(({ results }) => results[name].afterExpiryMs !== undefined).length,
     uncovered: verdicts.filter(({ results }) => results[name].uncoveredMs !== undefined).length,
   };
 }
@@ -68,29 +71,29 @@ describe.skipIf(!requirePeer('quorate'))('a lease', () => {
 
   it('is never reported as alive after it has expired, under random faults of its holder', async () => {
     const [endpoint = ''] = cluster().endpoints;
-    const witness = await LeaseWitness.start(endpoint, PREFIX);
+    const observer = await LeaseObserver.start(endpoint, PREFIX);
     const startedAt = monotonicMs();
     const verdicts = (
-      await Promise.all(Array.from({ length: HOLDERS }, (_, number) => rounds(endpoint, witness, number)))
+      await Promise.all(Array.from({ length: HOLDERS }, (_, number) => rounds(endpoint, observer, number)))
     ).flat();
-    witness.end();
+    observer.end();
 
     const expired = verdicts.filter(({ isExpired }) => isExpired);
     const counts = Object.fromEntries(policyNames.map((name) => [name, count(verdicts, name)])) as Record<
       PolicyName,
       ReturnType<typeof count>
     >;
-    const late = Math.max(...verdicts.map(({ lateTurns }) => lateTurns));
+    const late = Math.max(...verdicts.map(({ lateIterations }) => lateIterations));
     console.log(
       `${verdicts.length} trials in ${Math.round((monotonicMs() - startedAt) / 1_000)} s, ${expired.length} leases expired;`,
-      `relied on too late (lies, uncovered) ${JSON.stringify(counts)}; signal after at most ${late} turns of the loop`,
+      `relied on too late (after expiry, uncovered) ${JSON.stringify(counts)}; signal after at most ${late} turns of the loop`,
     );
     expect(verdicts.filter(isBroken)).toEqual([]);
     // The run was meaningful: leases were used, many were lost, and the buggy policies were caught.
     expect(verdicts.filter(({ results }) => results.client.passes > 0).length).toBeGreaterThan(verdicts.length / 4);
     expect(expired.length).toBeGreaterThan(verdicts.length / 4);
-    for (const name of ['twiceTheTtl', 'onceAndAHalf', 'untilTold'] as const) {
-      expect(counts[name].lies, name).toBeGreaterThan(0);
+    for (const name of ['twiceTheTtl', 'onceAndAHalf', 'untilNotified'] as const) {
+      expect(counts[name].usesAfterExpiry, name).toBeGreaterThan(0);
       expect(counts[name].uncovered, name).toBeGreaterThan(0);
     }
     // This policy is only 200 ms late. That needs many trials to show, and a slow expiry hides it from `goneAt`.

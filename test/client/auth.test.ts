@@ -81,17 +81,19 @@ it('PERMISSION_DENIED names the user, the operation and the key range', async ()
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));
-  const told = (work: Promise<unknown>): Promise<unknown> => cluster.run(work.catch(({ detail }) => detail));
-  expect(await told(alice.kv.put('b1', 'v'))).toBe('the user "alice" may not write the key "b1"');
-  expect(await told(alice.kv.list({ prefix: 'b' }))).toBe('the user "alice" may not read all keys that begin with "b"');
+  const detailOf = (work: Promise<unknown>): Promise<unknown> => cluster.run(work.catch(({ detail }) => detail));
+  expect(await detailOf(alice.kv.put('b1', 'v'))).toBe('the user "alice" may not write the key "b1"');
+  expect(await detailOf(alice.kv.list({ prefix: 'b' }))).toBe(
+    'the user "alice" may not read all keys that begin with "b"',
+  );
   const mixed = alice
     .txn()
     .if(cmp('a1').exists())
     .then(put('a1', ''))
     .else(get({ start: 'a', end: 'c' }));
-  expect(await told(mixed.commit())).toBe('the user "alice" may not read all keys from "a" up to "c"');
+  expect(await detailOf(mixed.commit())).toBe('the user "alice" may not read all keys from "a" up to "c"');
   const lock = 'the user "alice" may not write all keys that begin with "mutex/stock/"';
-  expect(await told(alice.mutex('stock').acquire())).toBe(lock);
+  expect(await detailOf(alice.mutex('stock').acquire())).toBe(lock);
   await cluster.run(alice.close());
 });
 

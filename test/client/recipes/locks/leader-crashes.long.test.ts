@@ -16,13 +16,13 @@ const SEEDS = runs({ always: 1, exploring: 10 });
 const DEATHS_PER_SEED = 30;
 const REVOCATIONS = runs({ always: 15, exploring: 200 });
 
-interface Rig {
+interface Setup {
   readonly cluster: SdkCluster;
   readonly clients: readonly Client[];
   readonly random: Random;
 }
 
-async function rigged(seed: number): Promise<Rig> {
+async function setUp(seed: number): Promise<Setup> {
   const cluster = new SdkCluster(3, { seed });
   await cluster.startAll();
   const clients: Client[] = [];
@@ -36,15 +36,15 @@ async function rigged(seed: number): Promise<Rig> {
 /** Records when the holders of one lock acquire and release it, and checks mutual exclusion and token order. */
 class Watchdog {
   readonly tokens: number[] = [];
-  readonly complaints: string[] = [];
+  readonly violations: string[] = [];
   readonly #holders = new Set<Grant>();
 
   enter(grant: Grant): void {
     for (const other of this.#holders) {
       if (other.state === 'held' || other.state === 'jeopardy')
-        this.complaints.push(`${other.token} beside ${grant.token}`);
+        this.violations.push(`${other.token} beside ${grant.token}`);
     }
-    if (grant.token <= (this.tokens.at(-1) ?? 0)) this.complaints.push(`${grant.token} after ${this.tokens.at(-1)}`);
+    if (grant.token <= (this.tokens.at(-1) ?? 0)) this.violations.push(`${grant.token} after ${this.tokens.at(-1)}`);
     this.tokens.push(grant.token);
     this.#holders.add(grant);
   }
@@ -70,7 +70,7 @@ async function untilGranted(client: Client, name: string, onLoss: () => void): P
   }
 }
 
-async function killTheLeader({ cluster, random }: Rig): Promise<void> {
+async function killTheLeader({ cluster, random }: Setup): Promise<void> {
   let leader = cluster.nodes.leader();
   for (; leader === undefined; leader = cluster.nodes.leader()) await delay(cluster, 10);
   const { id } = leader.node;
@@ -82,8 +82,8 @@ async function killTheLeader({ cluster, random }: Rig): Promise<void> {
 describe('a crash of the Raft leader', longTimeout, () => {
   /** Runs trials. In each, all clients take the lock once and the leader dies at a random moment. */
   const trialsOf = async (seed: number, trials: number): Promise<{ kills: number; grants: number; lost: number }> => {
-    const rig = await rigged(seed);
-    const { cluster, clients, random } = rig;
+    const setup = await setUp(seed);
+    const { cluster, clients, random } = setup;
     const sum = { kills: 0, grants: 0, lost: 0 };
     for (let trial = 0; trial < trials; trial += 1) {
       const name = `n${trial % 3}`;
@@ -101,11 +101,11 @@ describe('a crash of the Raft leader', longTimeout, () => {
         sum.grants += 1;
       });
       const death = delay(cluster, random.below(60)).then(async () => {
-        await killTheLeader(rig);
+        await killTheLeader(setup);
         sum.kills += 1;
       });
       await cluster.run(Promise.all([...round, death]), 120_000);
-      expect(watchdog.complaints).toEqual([]);
+      expect(watchdog.violations).toEqual([]);
       expect(watchdog.tokens).toHaveLength(CLIENTS);
     }
     // Wait for the leases of releases with an unknown outcome to expire. No grant may remain after that.
@@ -135,8 +135,8 @@ describe('a crash of the Raft leader', longTimeout, () => {
 
 describe('revoking the lease of a lock waiter', longTimeout, () => {
   it('removes the waiter at once, and the next waiter gets the lock', async () => {
-    const rig = await rigged(99);
-    const { cluster, clients, random } = rig;
+    const setup = await setUp(99);
+    const { cluster, clients, random } = setup;
     const [one, two, three] = clients as [Client, Client, Client];
     const codeOf = (work: Promise<unknown>): Promise<string> =>
       work.then(

@@ -19,12 +19,12 @@ export interface LeaseSeen {
 }
 
 /** The event loop iterations allowed between a lease's end and its signal. Timers that are due run in any order. */
-export const LATE_TURNS_MAX = 3;
+export const LATE_ITERATIONS_MAX = 3;
 
 /** One policy's result: its successful checks, and by how long the worst one exceeded `goneAt` and `coveredUntil`. */
 export interface PolicyResult {
   readonly passes: number;
-  readonly lieMs: number | undefined;
+  readonly afterExpiryMs: number | undefined;
   readonly uncoveredMs: number | undefined;
 }
 
@@ -35,42 +35,42 @@ export interface Verdict {
   /** True if the member expired the lease earlier than an acknowledged renewal allows. */
   readonly isEarly: boolean;
   /** The number of event loop iterations between `coveredUntil` and the abort of the lease's signal. */
-  readonly lateTurns: number;
+  readonly lateIterations: number;
   readonly results: Readonly<Record<PolicyName, PolicyResult>>;
 }
 
-export function judgeRound({ leases, turns }: RoundReport, seenOf: (lease: string) => LeaseSeen): readonly Verdict[] {
-  return leases.map((told) => judgeLease(told, turns, seenOf(told.id)));
+export function checkRound({ leases, turns }: RoundReport, seenOf: (lease: string) => LeaseSeen): readonly Verdict[] {
+  return leases.map((received) => checkLease(received, turns, seenOf(received.id)));
 }
 
-function judgeLease(told: LeaseReport, turns: Float64Array, { renewedAt, goneAt }: LeaseSeen): Verdict {
-  const starts = [told.requestedAt, ...renewedAt];
-  const coveredUntil = Math.max(...starts) + told.ttlMs;
-  const signalledAt = told.signalledAt ?? (goneAt === undefined ? -Infinity : Infinity);
-  const results = Object.entries(told.passes).map(([name, passes]) => [
+function checkLease(received: LeaseReport, turns: Float64Array, { renewedAt, goneAt }: LeaseSeen): Verdict {
+  const starts = [received.requestedAt, ...renewedAt];
+  const coveredUntil = Math.max(...starts) + received.ttlMs;
+  const signalledAt = received.signalledAt ?? (goneAt === undefined ? -Infinity : Infinity);
+  const results = Object.entries(received.passes).map(([name, passes]) => [
     name,
-    judge(passes, starts, told.ttlMs, goneAt),
+    checkHistory(passes, starts, received.ttlMs, goneAt),
   ]);
   return {
-    lease: told.id,
+    lease: received.id,
     isExpired: goneAt !== undefined,
-    isSignalled: told.signalledAt !== undefined,
+    isSignalled: received.signalledAt !== undefined,
     isEarly: goneAt !== undefined && goneAt < coveredUntil,
-    lateTurns: turns.filter((turn) => turn >= coveredUntil && turn < signalledAt).length,
+    lateIterations: turns.filter((turn) => turn >= coveredUntil && turn < signalledAt).length,
     results: Object.fromEntries(results) as Verdict['results'],
   };
 }
 
 /** `starts` are the times at which the TTL was restarted at the earliest, in ascending order. */
-function judge(passes: Float64Array, starts: readonly number[], ttlMs: number, goneAt = Infinity): PolicyResult {
-  let lieMs: number | undefined;
+function checkHistory(passes: Float64Array, starts: readonly number[], ttlMs: number, goneAt = Infinity): PolicyResult {
+  let afterExpiryMs: number | undefined;
   let uncoveredMs: number | undefined;
   let place = 0;
   for (const began of passes) {
     while ((starts[place + 1] ?? Infinity) <= began) place += 1;
     const lateMs = began - (starts[place] ?? Infinity) - ttlMs;
     if (lateMs >= 0) uncoveredMs = Math.max(uncoveredMs ?? 0, lateMs);
-    if (began > goneAt) lieMs = Math.max(lieMs ?? 0, began - goneAt);
+    if (began > goneAt) afterExpiryMs = Math.max(afterExpiryMs ?? 0, began - goneAt);
   }
-  return { passes: passes.length, lieMs, uncoveredMs };
+  return { passes: passes.length, afterExpiryMs, uncoveredMs };
 }

@@ -10,19 +10,19 @@ const causes: Readonly<Record<number, NonNullable<Event['cause']>>> = {
   [Event_DeleteCause.LEASE_REVOKED]: 'leaseRevoked',
 };
 
-export class HistoryWitness {
+export class HistoryRecorder {
   readonly #events: Event[] = [];
-  readonly #complaints: string[] = [];
+  readonly #violations: string[] = [];
   #watch: RawWatch | undefined;
 
-  static async start(endpoint: string): Promise<HistoryWitness> {
-    const witness = new HistoryWitness();
+  static async start(endpoint: string): Promise<HistoryRecorder> {
+    const observer = new HistoryRecorder();
     const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]), startRevision: 1n, prevKv: true };
-    witness.#watch = await startRawWatch(endpoint, everything, ({ events, canceled, cancelReason }) => {
-      if (canceled) witness.#complaints.push(`canceled: ${cancelReason}`);
-      for (const event of events) witness.#add(event);
+    observer.#watch = await startRawWatch(endpoint, everything, ({ events, canceled, cancelReason }) => {
+      if (canceled) observer.#violations.push(`canceled: ${cancelReason}`);
+      for (const event of events) observer.#add(event);
     });
-    return witness;
+    return observer;
   }
 
   /** All recorded events, in order. */
@@ -35,12 +35,12 @@ export class HistoryWitness {
   }
 
   /** Returns the reasons why the record is incomplete: a canceled watch, or missing revisions from 2 on. */
-  complaints(): readonly string[] {
+  violations(): readonly string[] {
     const revisions = new Set(this.#events.map(({ revision }) => revision.main));
     const missing = Array.from({ length: this.revision - 1 }, (_, place) => place + 2).filter(
       (at) => !revisions.has(at),
     );
-    const all = [...this.#complaints, ...missing.map((at) => `revision ${at} is missing`)];
+    const all = [...this.#violations, ...missing.map((at) => `revision ${at} is missing`)];
     return all;
   }
 

@@ -7,7 +7,7 @@ import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
 import { runs } from '../harness/seed.js';
 
 /** The tests use virtual time, but need a long real timeout on a busy machine. */
-const patient = { timeout: 120_000 };
+const longTimeout = { timeout: 120_000 };
 /** The number of leader crashes in the tests with continuous writes. */
 const LEADER_CRASHES = runs({ always: 2, exploring: 4 });
 
@@ -21,7 +21,7 @@ async function started(
 }
 
 /** Randomly breaks connections, before or after a message is delivered. */
-function breakThings(cluster: SdkCluster, random: Random, oneIn: number): void {
+function injectMessageFaults(cluster: SdkCluster, random: Random, oneIn: number): void {
   cluster.network.fault = () => (random.below(oneIn) > 0 ? 'none' : random.below(2) === 0 ? 'cutBefore' : 'cutAfter');
 }
 
@@ -33,13 +33,13 @@ async function killTheLeader(cluster: SdkCluster): Promise<void> {
   await cluster.start(id);
 }
 
-describe('exactly-once writes', patient, () => {
+describe('exactly-once writes', longTimeout, () => {
   const seeds = Array.from({ length: runs({ always: 1, exploring: 3 }) }, (_, index) => index + 1);
 
   it.each(seeds)('apply no put twice under leader crashes and broken connections (seed %i)', async (seed) => {
     const { cluster, client } = await started(seed);
     const random = seededRandom(seed);
-    breakThings(cluster, random, 40);
+    injectMessageFaults(cluster, random, 40);
     const keys = ['k0', 'k1', 'k2'];
     const sure = new Map(keys.map((key) => [key, 0]));
     const unknown = new Map(keys.map((key) => [key, 0]));
@@ -85,7 +85,7 @@ describe('exactly-once writes', patient, () => {
     const random = seededRandom(7);
     const accounts = ['a', 'b', 'c', 'd'];
     await cluster.run(Promise.all(accounts.map((account) => client.kv.put(account, '100'))));
-    breakThings(cluster, random, 60);
+    injectMessageFaults(cluster, random, 60);
     let isOver = false;
     let moved = 0;
     const worker = async (): Promise<void> => {
@@ -138,7 +138,7 @@ describe('exactly-once writes', patient, () => {
   });
 });
 
-describe('reads with a lagging follower', patient, () => {
+describe('reads with a lagging follower', longTimeout, () => {
   /** Counts the reads that return an older state than the client wrote or saw, with one lagging member. */
   async function violations(consistency: 'session' | 'serializable'): Promise<number> {
     const { cluster, client } = await started(4);
@@ -166,7 +166,7 @@ describe('reads with a lagging follower', patient, () => {
   });
 });
 
-describe('a watch', patient, () => {
+describe('a watch', longTimeout, () => {
   it.each([1, 2])(
     'delivers every event once and in order under leader crashes and broken connections (seed %i)',
     async (seed) => {
@@ -186,7 +186,7 @@ describe('a watch', patient, () => {
         }
       })();
       await cluster.nodes.until(() => synced !== undefined);
-      breakThings(cluster, random, 50);
+      injectMessageFaults(cluster, random, 50);
       const written: number[] = [];
       for (let round = 0; round < 3; round += 1) {
         for (let count = 0; count < 40; count += 1) {
@@ -233,7 +233,7 @@ describe('a watch', patient, () => {
   });
 });
 
-describe('a lease', patient, () => {
+describe('a lease', longTimeout, () => {
   it('survives leader crashes, and is reported lost before it expires when the client is cut off', async () => {
     const { cluster, client } = await started(6);
     const lease = await cluster.run(client.lease.grant({ ttl: 5_000 }));
@@ -247,7 +247,7 @@ describe('a lease', patient, () => {
     expect(await cluster.run(client.kv.get('held'))).not.toBeNull();
 
     // A disconnected client must see the lease as lost before its key is deleted.
-    const witness = await cluster.connect({ transport: cluster.quiet });
+    const observer = await cluster.connect({ transport: cluster.quiet });
     cluster.network.fault = () => 'cutBefore';
     let goneAt: number | undefined;
     let lostAt: number | undefined;
@@ -256,9 +256,9 @@ describe('a lease', patient, () => {
     });
     for (let waited = 0; waited < 12_000 && goneAt === undefined; waited += 10) {
       await cluster.clock.advance(10);
-      if ((await cluster.run(witness.kv.get('held'))) === null) goneAt = cluster.clock.now();
+      if ((await cluster.run(observer.kv.get('held'))) === null) goneAt = cluster.clock.now();
     }
-    await cluster.run(witness.close());
+    await cluster.run(observer.close());
     expect(lostAt).toBeDefined();
     expect(goneAt).toBeDefined();
     expect(lostAt ?? 0).toBeLessThan(goneAt ?? 0);

@@ -58,9 +58,9 @@ it('an idle held or cached lock causes no reconnect, and does not delay a Raft l
   leader?.node.transferLeadership(cluster.nodes.ids.find((id) => id !== leader.node.id) ?? 0n);
   let longest = 0;
   for (let count = 0; count < 400; count += 1) {
-    const askedAt = cluster.clock.now();
+    const sentAt = cluster.clock.now();
     await cluster.run(client.kv.put('x', `${count}`));
-    longest = Math.max(longest, cluster.clock.now() - askedAt);
+    longest = Math.max(longest, cluster.clock.now() - sentAt);
   }
   expect(cluster.nodes.leader()?.node.id).not.toBe(leader?.node.id);
   expect(longest).toBeLessThan(500);

@@ -90,7 +90,7 @@ export class WatchedLog {
         continue;
       }
       const revision = Number(kv.modRevision);
-      if (revision < this.#next) this.#failure ??= new Error(`revision ${revision} was told twice`);
+      if (revision < this.#next) this.#failure ??= new Error(`revision ${revision} was received twice`);
       const value = kv.value.subarray(0, valueLengthMax).toString();
       this.puts.push({ revision, key: kv.key.toString(), value, version: Number(kv.version) });
       newest = Math.max(newest, revision);

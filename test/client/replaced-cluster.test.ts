@@ -36,9 +36,9 @@ describe('a client whose cluster is replaced by an empty one', () => {
     return client;
   }
 
-  async function replaceWith(anew: RunningServer): Promise<void> {
+  async function replaceWith(replacement: RunningServer): Promise<void> {
     const old = server;
-    server = anew;
+    server = replacement;
     await old.stop();
   }
 
@@ -54,8 +54,8 @@ describe('a client whose cluster is replaced by an empty one', () => {
   it('resyncs its watches, keeps reading, and reports historyReplaced', async () => {
     const client = await connected();
     for (let count = 0; count < KEYS; count += 1) await client.kv.put(`old/${count}`, '1');
-    const heard: unknown[] = [];
-    const listen = (change: unknown): void => void heard.push(change);
+    const published: unknown[] = [];
+    const listen = (change: unknown): void => void published.push(change);
     channel('quorate:history').subscribe(listen);
     const statuses = client.status();
     const changes = client.watch({ prefix: '' })[Symbol.asyncIterator]();
@@ -73,7 +73,7 @@ describe('a client whose cluster is replaced by an empty one', () => {
 
     const change = { kind: 'historyReplaced', revision: 1, seenRevision: KEYS + 1 };
     expect(await next(statuses, 'historyReplaced')).toEqual(change);
-    expect(heard).toEqual([change]);
+    expect(published).toEqual([change]);
     expect(warnings.filter((text) => text.includes('history was replaced'))).toHaveLength(1);
     channel('quorate:history').unsubscribe(listen);
   });
@@ -101,12 +101,12 @@ describe('a client whose cluster is replaced by an empty one', () => {
   it("does not resume another client's session that has the same session ID", async () => {
     const client = await connected();
     await client.kv.put('a', 'old');
-    const anew = await startServer({ dataDir: ':memory:' });
+    const replacement = await startServer({ dataDir: ':memory:' });
     // This client gets the session ID that the first client had in the old cluster.
-    const other = await connect(anew);
+    const other = await connect(replacement);
     clients.push(other);
     await other.kv.put('a', 'new');
-    await replaceWith(anew);
+    await replaceWith(replacement);
     await client.kv.get('a');
     for (let count = 0; count < KEYS; count += 1) {
       await client.kv.put(`one/${count}`, '1');
@@ -116,15 +116,15 @@ describe('a client whose cluster is replaced by an empty one', () => {
   });
 
   it('detects the replacement even if its user may read only one prefix', async () => {
-    await letIn('alice', server);
+    await addUser('alice', server);
     const client = await connected({ auth: { user: 'alice', password: 'secret' } });
     for (let count = 0; count < KEYS; count += 1) await client.kv.put(`a/${count}`, '1');
     const changes = client.watch({ prefix: 'a/' })[Symbol.asyncIterator]();
     expect(await kinds(changes, 'synced')).toEqual(['synced']);
 
-    const anew = await startServer({ dataDir: ':memory:' });
-    await letIn('alice', anew);
-    await replaceWith(anew);
+    const replacement = await startServer({ dataDir: ':memory:' });
+    await addUser('alice', replacement);
+    await replaceWith(replacement);
     expect(await client.kv.get('a/1', { consistency: 'session' })).toBeNull();
     expect(await kinds(changes, 'resync')).toEqual(['resync']);
     await client.kv.put('a/1', '1');
@@ -133,7 +133,7 @@ describe('a client whose cluster is replaced by an empty one', () => {
 });
 
 /** Enables authentication, with a user who has access to the keys that start with "a". */
-async function letIn(name: string, { door }: RunningServer): Promise<void> {
+async function addUser(name: string, { door }: RunningServer): Promise<void> {
   const call = <Request>(method: UnaryMethod<Request, unknown>, request: Request): Promise<void> =>
     new Promise((resolve, reject) => {
       const bytes = encodeMessage(method.requestType, request);

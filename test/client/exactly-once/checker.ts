@@ -42,12 +42,12 @@ export interface Evidence {
   readonly total: number;
 }
 
-export function judge(evidence: Evidence): Verdict {
-  const judgement = new Judgement(evidence);
-  return judgement.run();
+export function checkHistory(evidence: Evidence): Verdict {
+  const checker = new WatchChecker(evidence);
+  return checker.run();
 }
 
-class Judgement {
+class WatchChecker {
   readonly #evidence: Evidence;
   readonly #violations: { kind: ViolationKind; text: string }[] = [];
   readonly #endings = { ok: 0, notApplied: 0, applied: 0, unknown: 0, proven: 0 };
@@ -62,9 +62,9 @@ class Judgement {
 
   run(): Verdict {
     this.#readLog();
-    for (const call of this.#evidence.calls) this.#judgeCall(call);
-    this.#judgeOrder();
-    this.#judgeVersions();
+    for (const call of this.#evidence.calls) this.#checkCall(call);
+    this.#checkOrder();
+    this.#checkVersions();
     const callIds = new Set(this.#evidence.calls.map(({ id }) => id));
     for (const [id, [place]] of this.#places) {
       if (!callIds.has(id)) this.#report('foreign', `${id} at ${place?.revision}`);
@@ -116,7 +116,7 @@ class Judgement {
     else places.push(put);
   }
 
-  #judgeCall({ id, keys, ending }: WriteCall): void {
+  #checkCall({ id, keys, ending }: WriteCall): void {
     const places = this.#places.get(id) ?? [];
     const [place] = places;
     const code = 'code' in ending ? ending.code : '';
@@ -131,7 +131,7 @@ class Judgement {
       this.#report('lost', `${id} (${ending.outcome} ${code})`);
     } else if (ending.outcome === 'ok') {
       if (!places.some(({ revision, key }) => revision === ending.revision && key === ending.key)) {
-        this.#report('misplaced', `${id} was told ${ending.key} at ${ending.revision}`);
+        this.#report('misplaced', `${id} was reported as ${ending.key} at ${ending.revision}`);
       }
       const before = this.#before.get(`${ending.revision} ${ending.key}`);
       if (ending.prev !== undefined && ending.prev !== before) {
@@ -141,7 +141,7 @@ class Judgement {
   }
 
   /** Checks that each client's writes were applied in the order in which it made them. */
-  #judgeOrder(): void {
+  #checkOrder(): void {
     const newest = new Map<number, number>();
     for (const { id, client } of this.#evidence.calls) {
       const revision = this.#places.get(id)?.[0]?.revision;
@@ -153,7 +153,7 @@ class Judgement {
   }
 
   /** Checks key versions against the clients' results, using the log only for writes with an unknown outcome. */
-  #judgeVersions(): void {
+  #checkVersions(): void {
     const expected = new Map<string, number>();
     for (const { id, keys, ending } of this.#evidence.calls) {
       if (ending.outcome === 'notApplied') continue;

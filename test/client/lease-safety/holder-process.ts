@@ -7,7 +7,7 @@ import { monotonicMs } from '../../harness/monotonic.js';
 import { FaultProxy } from '../../harness/fault-proxy.js';
 import { compileProgram } from '../compile-program.js';
 import { type Cut, type FaultPlan, planDurationMs } from './fault-plan.js';
-import type { FromHolder, HolderOrder, RoundReport, ToHolder } from './messages.js';
+import type { FromHolder, HolderConfig, RoundReport, ToHolder } from './messages.js';
 import { type AnsweredRenewal, RenewalTap } from './renewal-tap.js';
 
 /** Two proxies, so that the client can fail over when one stalls. */
@@ -19,7 +19,7 @@ const EXPIRY_MS_MAX = 1_500;
 const FAR_MS = 200;
 
 export interface HolderKind {
-  readonly renewer: HolderOrder['renewer'];
+  readonly renewer: HolderConfig['renewer'];
   /** Delays responses, which exposes a policy that counts the TTL from the response instead of the request. */
   readonly isFar: boolean;
 }
@@ -44,7 +44,7 @@ export class HolderProcess {
     const tapOf = (): RenewalTap => new RenewalTap((renewal) => renewals.push(renewal));
     const options = { tapOf, responseDelayMs: isFar ? FAR_MS : 0 };
     const proxies = await Promise.all(Array.from({ length: PROXIES }, () => FaultProxy.start(endpoint, options)));
-    const order: HolderOrder = { endpoints: proxies.map((proxy) => proxy.endpoint), renewer };
+    const order: HolderConfig = { endpoints: proxies.map((proxy) => proxy.endpoint), renewer };
     // Use the built packages, because the renewal worker thread is loaded from the build output.
     const child = fork(compileProgram(join(import.meta.dirname, 'holder.ts')), [JSON.stringify(order)], {
       execArgv: [],
@@ -69,12 +69,15 @@ export class HolderProcess {
     await this.#request({ kind: 'grant', leases, ttlMs, checkMode }, 'granted');
     await delay(settleMs);
     const beganAt = monotonicMs();
-    const told = this.#request({ kind: 'go', blockMs, roundMs: planDurationMs(plan) + ttlMs + EXPIRY_MS_MAX }, 'told');
+    const received = this.#request(
+      { kind: 'go', blockMs, roundMs: planDurationMs(plan) + ttlMs + EXPIRY_MS_MAX },
+      'told',
+    );
     const faults = Promise.all([
       stop === undefined ? undefined : this.#stop(stop.from, stop.ms),
       cut === undefined ? undefined : this.#cut(cut),
     ]);
-    const [{ told: round }] = await Promise.all([told, faults]);
+    const [{ received: round }] = await Promise.all([received, faults]);
     const endedAt = round.turns.at(-1) ?? 0;
     assert.ok(endedAt > beganAt && endedAt < monotonicMs(), 'the clocks of the processes are one');
     await this.#request({ kind: 'release' }, 'released');
@@ -127,7 +130,7 @@ export class HolderProcess {
     const answer = new Promise<Answer>((resolve, reject) => {
       this.#child.once('message', (message: FromHolder) => {
         if (message.kind === kind) resolve(message as Answer);
-        else reject(new Error(`the holder said ${message.kind} instead of ${kind}`));
+        else reject(new Error(`the holder sent ${message.kind} instead of ${kind}`));
       });
     });
     return Promise.race([answer, this.#failed]);

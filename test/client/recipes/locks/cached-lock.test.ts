@@ -104,9 +104,9 @@ describe('a mutex that caches its lock with keepFor', () => {
     expect(await codeOf(mutex.acquire({ timeout: 0 }))).toBe('INVALID_ARGUMENT');
     expect(await codeOf(mutex.acquire({ signal: AbortSignal.abort() }))).toBe('CANCELED');
     const options = { ttl: 25_000 };
-    const asked = await mutex.acquire(options);
+    const requested = await mutex.acquire(options);
     options.ttl = 30_000;
-    await asked.release();
+    await requested.release();
     const other = await mutex.acquire(options);
     expect(other.remainingMs).toBeGreaterThan(25_000);
     await other.release();
@@ -116,9 +116,9 @@ describe('a mutex that caches its lock with keepFor', () => {
     await (await mutex.acquire()).release();
     await new Promise((resolve) => setTimeout(resolve, 20));
     const aborter = new AbortController();
-    const asked = codeOf(mutex.acquire({ signal: aborter.signal }));
+    const requested = codeOf(mutex.acquire({ signal: aborter.signal }));
     aborter.abort();
-    expect(await asked).toBe('CANCELED');
+    expect(await requested).toBe('CANCELED');
     await (await mutex.acquire()).release();
   });
 

@@ -3,22 +3,22 @@ import { Event_DeleteCause } from '@quorate/proto/etcd/mvcc.js';
 import { monotonicMs } from '../../harness/monotonic.js';
 import { prefixEnd, type RawWatch, startRawWatch } from '../../harness/raw-watch.js';
 
-export class LeaseWitness {
+export class LeaseObserver {
   readonly #goneAt = new Map<string, number>();
   #watch: RawWatch | undefined;
 
   /** Watches the keys `prefix + lease ID`. Resolves once the watcher is established. */
-  static async start(endpoint: string, prefix: string): Promise<LeaseWitness> {
-    const witness = new LeaseWitness();
+  static async start(endpoint: string, prefix: string): Promise<LeaseObserver> {
+    const observer = new LeaseObserver();
     const range = { key: Buffer.from(prefix), rangeEnd: prefixEnd(prefix) };
-    witness.#watch = await startRawWatch(endpoint, range, ({ events }) => {
+    observer.#watch = await startRawWatch(endpoint, range, ({ events }) => {
       const now = monotonicMs();
       for (const { kv, deleteCause } of events) {
         const lease = kv?.key.toString().slice(prefix.length) ?? '';
-        if (deleteCause === Event_DeleteCause.LEASE_EXPIRED) witness.#goneAt.set(lease, now);
+        if (deleteCause === Event_DeleteCause.LEASE_EXPIRED) observer.#goneAt.set(lease, now);
       }
     });
-    return witness;
+    return observer;
   }
 
   /** Returns when the expiry event arrived, which is slightly after the expiry. */

@@ -1,6 +1,6 @@
 /** Tests the exactly-once checker itself, with one correct history and one for each kind of violation. */
 import { describe, expect, it } from 'vitest';
-import { type Evidence, judge, type ViolationKind } from './judge.js';
+import { type Evidence, checkHistory, type ViolationKind } from './checker.js';
 import type { Ending, LoggedPut, WriteCall } from './write-call.js';
 
 const total = 20;
@@ -49,23 +49,23 @@ const versions = new Map([
   ['moved/0', 1],
   ['large', 1],
 ]);
-const story: Evidence = { calls, log, lastRevision: 8, versions, total };
+const history: Evidence = { calls, log, lastRevision: 8, versions, total };
 
 function kindsIn(evidence: Evidence): readonly ViolationKind[] {
-  return [...new Set(judge(evidence).violations.map(({ kind }) => kind))].sort();
+  return [...new Set(checkHistory(evidence).violations.map(({ kind }) => kind))].sort();
 }
 
 function withCall(changed: WriteCall): Evidence {
-  return { ...story, calls: calls.map((each) => (each.id === changed.id ? changed : each)) };
+  return { ...history, calls: calls.map((each) => (each.id === changed.id ? changed : each)) };
 }
 
 function withPut(place: number, changed: Partial<LoggedPut>): Evidence {
-  return { ...story, log: log.map((each, index) => (index === place ? { ...each, ...changed } : each)) };
+  return { ...history, log: log.map((each, index) => (index === place ? { ...each, ...changed } : each)) };
 }
 
 describe('the exactly-once checker', () => {
   it('accepts a correct history, and counts the outcomes', () => {
-    expect(judge(story)).toEqual({
+    expect(checkHistory(history)).toEqual({
       violations: [],
       endings: { ok: 3, notApplied: 1, applied: 1, unknown: 2, proven: 1 },
       moved: 1,
@@ -77,7 +77,7 @@ describe('the exactly-once checker', () => {
     [
       'a write with an unknown outcome that was applied twice',
       {
-        ...story,
+        ...history,
         log: [...log, put(9, 'hot/1', 'd', 4)],
         lastRevision: 9,
         versions: new Map(versions).set('hot/1', 4),
@@ -86,7 +86,7 @@ describe('the exactly-once checker', () => {
     ],
     [
       'a lost acknowledged write',
-      { ...story, calls: [...calls, call('h', ['hot/2'], ok(9, 'hot/2'))] },
+      { ...history, calls: [...calls, call('h', ['hot/2'], ok(9, 'hot/2'))] },
       ['lost', 'miscounted'],
     ],
     [
@@ -107,17 +107,17 @@ describe('the exactly-once checker', () => {
     ],
     ['a write to the wrong key', withCall(call('d', ['hot/9'], failed('unknown'))), ['misplaced']],
     ['a wrong previous value', withCall(call('b', ['hot/1'], ok(5, 'hot/1', null))), ['wrongPrev']],
-    ['reordered writes', { ...story, calls: [calls[1], calls[0], ...calls.slice(2)] as WriteCall[] }, ['disordered']],
+    ['reordered writes', { ...history, calls: [calls[1], calls[0], ...calls.slice(2)] as WriteCall[] }, ['disordered']],
     [
       'a write that no client sent',
-      { ...story, calls: calls.slice(0, -3).concat(calls.slice(-2)) },
+      { ...history, calls: calls.slice(0, -3).concat(calls.slice(-2)) },
       ['foreign', 'miscounted'],
     ],
-    ['a version too high', { ...story, versions: new Map(versions).set('hot/1', 4) }, ['miscounted']],
+    ['a version too high', { ...history, versions: new Map(versions).set('hot/1', 4) }, ['miscounted']],
     ['a changed total balance', withPut(5, { value: '14' }), ['unbalanced']],
     ['a revision that is missing', withPut(7, { revision: 8 }), ['incomplete']],
     ['a version that is missing', withPut(7, { version: 4 }), ['incomplete']],
-    ['a log that ends too early', { ...story, lastRevision: 9 }, ['incomplete']],
+    ['a log that ends too early', { ...history, lastRevision: 9 }, ['incomplete']],
   ])('detects %s', (_, evidence, kinds) => {
     expect(kindsIn(evidence)).toEqual(kinds);
   });

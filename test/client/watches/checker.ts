@@ -13,13 +13,13 @@ import { applyTo, type Contents, type StoreHistory } from './store-history.js';
 import type { WatchParams, RecordedBatch, RecordedEvent, Watched } from './watched.js';
 
 /** Returns one message per violation. The watch must have delivered all events up to `demandedUpTo`. */
-export function judgeWatched(history: StoreHistory, watched: Watched, demandedUpTo: number): readonly string[] {
-  const { records, complaints } = new RecordMaker(history, watched, demandedUpTo).run();
-  const compactedRevision = Math.max(-1, ...watched.told.map((told) => told.compactedRevision));
+export function checkWatch(history: StoreHistory, watched: Watched, demandedUpTo: number): readonly string[] {
+  const { records, problems } = new RecordMaker(history, watched, demandedUpTo).run();
+  const compactedRevision = Math.max(-1, ...watched.received.map((received) => received.compactedRevision));
   const violations = checkWatches({ events: history.events, compactedRevision }, records);
   return [
     ...violations.map(({ property, detail }) => `${property}: ${watched.params.name}: ${detail}`),
-    ...complaints.map((complaint) => `${watched.params.name}: ${complaint}`),
+    ...problems.map((violation) => `${watched.params.name}: ${violation}`),
   ];
 }
 
@@ -29,7 +29,7 @@ class RecordMaker {
   readonly #batches: readonly RecordedBatch[];
   readonly #demandedUpTo: number;
   readonly #records: WatchRecord[] = [];
-  readonly #complaints: string[] = [];
+  readonly #problems: string[] = [];
   /** The responses of the current record, or undefined between records. */
   #responses: RecordedResponse[] | undefined;
   #from = 0;
@@ -38,52 +38,52 @@ class RecordMaker {
   /** The state that results from applying all batches so far, or undefined if the reader lacks a complete state. */
   #contents: Map<string, KeyValue> | undefined;
 
-  constructor(history: StoreHistory, { params, told }: Watched, demandedUpTo: number) {
+  constructor(history: StoreHistory, { params, received }: Watched, demandedUpTo: number) {
     this.#history = history;
     this.#params = params;
-    this.#batches = told;
+    this.#batches = received;
     this.#demandedUpTo = demandedUpTo;
   }
 
-  run(): { readonly records: readonly WatchRecord[]; readonly complaints: readonly string[] } {
+  run(): { readonly records: readonly WatchRecord[]; readonly problems: readonly string[] } {
     const { from } = this.#params;
     if (from > 0) this.#begin(from, from - 1, this.#batches[0]?.compactedRevision ?? -1);
     if (from === 1) this.#contents = new Map();
-    for (const told of this.#batches) this.#take(told);
-    if (this.#responses === undefined) this.#complaints.push('protocol: it ends before it has begun');
+    for (const received of this.#batches) this.#take(received);
+    if (this.#responses === undefined) this.#problems.push('protocol: it ends before it has begun');
     else this.#end(this.#demandedUpTo);
     if (this.#contents !== undefined) this.#compare('fold', this.#contents, this.#demandedUpTo);
-    return { records: this.#records, complaints: this.#complaints };
+    return { records: this.#records, problems: this.#problems };
   }
 
-  #take(told: RecordedBatch): void {
-    switch (told.kind) {
+  #take(received: RecordedBatch): void {
+    switch (received.kind) {
       case 'initial':
-        return this.#takeState(told);
+        return this.#takeState(received);
       case 'synced':
-        return this.#takeMark(told);
+        return this.#takeMark(received);
       case 'events':
-        return this.#takeEvents(told);
+        return this.#takeEvents(received);
       case 'resync':
-        return this.#takeResync(told);
+        return this.#takeResync(received);
     }
   }
 
   #takeState({ revision, entries }: Extract<RecordedBatch, { readonly kind: 'initial' }>): void {
-    if (!this.#params.initial) this.#complaints.push('protocol: a state that nobody asked for');
-    if (this.#responses !== undefined) this.#complaints.push('protocol: a state amid events');
+    if (!this.#params.initial) this.#problems.push('protocol: a state that nobody asked for');
+    if (this.#responses !== undefined) this.#problems.push('protocol: a state amid events');
     this.#state ??= { revision, entries: [] };
-    if (this.#state.revision !== revision) this.#complaints.push('state: of more than one revision');
+    if (this.#state.revision !== revision) this.#problems.push('state: of more than one revision');
     this.#state.entries.push(...entries);
   }
 
   #takeMark({ revision, compactedRevision }: RecordedBatch): void {
-    if (this.#responses !== undefined || this.#params.from > 0) this.#complaints.push('protocol: a mark amid events');
+    if (this.#responses !== undefined || this.#params.from > 0) this.#problems.push('protocol: a mark amid events');
     if (this.#params.initial) {
       const { entries = [], revision: read = revision } = this.#state ?? {};
-      if (read !== revision) this.#complaints.push(`state: read at ${read}, complete at ${revision}`);
+      if (read !== revision) this.#problems.push(`state: read at ${read}, complete at ${revision}`);
       const contents = new Map(entries.map((entry) => [entry.key, entry]));
-      if (contents.size !== entries.length) this.#complaints.push('state: a key twice');
+      if (contents.size !== entries.length) this.#problems.push('state: a key twice');
       this.#compare('state', contents, revision);
       this.#contents = contents;
       this.#state = undefined;
@@ -92,15 +92,15 @@ class RecordMaker {
   }
 
   #takeEvents({ events, revision, compactedRevision }: Extract<RecordedBatch, { readonly kind: 'events' }>): void {
-    if (this.#responses === undefined) return void this.#complaints.push('protocol: events before a mark');
+    if (this.#responses === undefined) return void this.#problems.push('protocol: events before a mark');
     const placed = events.map((event) => this.#placed(event));
     this.#responses.push({ kind: 'events', revision, events: placed, compactedRevision });
     if (placed.at(-1)?.revision.main !== revision) {
-      this.#complaints.push(`bookmarkable: a batch says ${revision} and ends elsewhere`);
+      this.#problems.push(`bookmarkable: a batch says ${revision} and ends elsewhere`);
     }
     for (const event of placed) if (this.#contents !== undefined) applyTo(this.#contents, event);
     if (!this.#params.prevKv && events.some(({ prevKv }) => prevKv !== undefined)) {
-      this.#complaints.push(`prevKv: at ${revision}, though nobody asked for it`);
+      this.#problems.push(`prevKv: at ${revision}, though it was not requested`);
     }
   }
 
@@ -109,9 +109,9 @@ class RecordMaker {
     if (this.#responses !== undefined) {
       this.#responses.push({ kind: 'canceled', compactRevision: revision, compactedRevision });
       this.#end(undefined);
-    } else if (this.#state === undefined) this.#complaints.push('protocol: nothing was lost');
+    } else if (this.#state === undefined) this.#problems.push('protocol: nothing was lost');
     // A resync during the initial state is only valid if a compaction interrupted the read.
-    else if (revision > compactedRevision) this.#complaints.push(`protocol: nothing was compacted at ${revision}`);
+    else if (revision > compactedRevision) this.#problems.push(`protocol: nothing was compacted at ${revision}`);
     this.#state = undefined;
     if (!this.#params.initial) this.#begin(revision, revision - 1, compactedRevision);
   }
@@ -138,7 +138,7 @@ class RecordMaker {
   #compare(what: string, contents: Contents, revision: number): void {
     const stored = [...this.#history.contentsAt(revision)].filter(([key]) => isWatched(this.#params, key));
     if (!isDeepStrictEqual(new Map(stored), contents)) {
-      this.#complaints.push(`${what}: is not what the store held at ${revision}`);
+      this.#problems.push(`${what}: is not what the store held at ${revision}`);
     }
   }
 }
