@@ -1,24 +1,26 @@
 /** Tests that a client with one configured endpoint fails over to the advertised members, for all its features. */
 import { expect, it } from 'vitest';
 import type { Client } from '../../client/client.js';
-import { SdkCluster } from './sdk-cluster.js';
+import { connect } from '../../client/index.js';
+import type { TestCluster } from '../../testing/index.js';
+import { startCluster } from './fixture.js';
+import { connectSettings } from './fixture-internals.js';
 
-async function withoutItsMember(prepare: (client: Client, cluster: SdkCluster) => Promise<void>): Promise<SdkCluster> {
-  const cluster = new SdkCluster(3, { seed: 3 });
-  await cluster.startAll();
-  const [named = 0n] = cluster.nodes.ids;
-  await prepare(await cluster.connect({}, [`m${named}:1`]), cluster);
-  await cluster.clock.advance(1_000);
-  cluster.crash(named);
-  await cluster.clock.advance(20_000);
+async function withoutItsMember(prepare: (client: Client) => Promise<void>): Promise<TestCluster> {
+  const cluster = await startCluster({ members: 3, seed: 3 });
+  const { endpoints, ...settings } = await connectSettings(cluster, 'client');
+  await prepare(await connect(endpoints.slice(0, 1), settings));
+  await cluster.advance(1_000);
+  await cluster.members[0].crash();
+  await cluster.advance(20_000);
   return cluster;
 }
 
 it('a client keeps its locks through discovered members when its only endpoint crashes', async () => {
   const states: string[] = [];
-  await withoutItsMember(async (client, cluster) => {
-    const lock = await cluster.run(client.mutex('m').acquire());
-    cluster.clock.setTimer(() => states.push(lock.state), 20_000);
+  await withoutItsMember(async (client) => {
+    const lock = await client.mutex('m').acquire();
+    client.clock.setTimer(() => states.push(lock.state), 20_000);
   });
   expect(states).toEqual(['held']);
 });
@@ -34,7 +36,7 @@ it('a client resumes its watches on discovered members when its only endpoint cr
       }
     })();
   });
-  await cluster.run(writer?.kv.put('k', 'v') ?? Promise.reject(new Error('no client')));
-  await cluster.clock.advance(5_000);
+  await cluster.advanceUntil(writer?.kv.put('k', 'v') ?? Promise.reject(new Error('no client')));
+  await cluster.advance(5_000);
   expect(seen).toEqual(['put']);
 });

@@ -1,9 +1,9 @@
 /**
- * Runs the real client against real members in one process on a virtual clock. Messages have latency, and tests can
- * break connections and crash members. The seed determines the whole run.
+ * Serves the gRPC API on a `NodeCluster`, for tests that need more control than `quorate/testing` offers: members of
+ * different feature levels, a heap limit, a slow disk, faults of single messages, or direct calls of a member's
+ * services. All other SDK tests on virtual time use fixture.ts.
  */
-import type { Client, ConnectOptions } from '../../client/index.js';
-import { connect } from '../../client/index.js';
+import { type Client, type ConnectOptions, connect } from '../../client/index.js';
 import type { CallStatus, Connection, Stream, StreamHandler, Transport } from '../../client/transport/transport.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { silentLogger } from '../../server/lib/logger.js';

@@ -1,17 +1,27 @@
 import { describe, expect, it } from 'vitest';
 import { add, append, cmp, put } from '../../../client/index.js';
 import { asEtcd } from '../etcd-transport.js';
-import { DataCluster } from '../recipes/data/data-cluster.js';
+import { errorOf, startWithClients } from '../fixture.js';
+import { connectCustom } from '../fixture-internals.js';
+import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.js';
 
 describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
   const open = async () => {
-    const { cluster } = await DataCluster.open();
-    return { cluster, client: await cluster.another(server === 'etcd' ? { transport: asEtcd(cluster.quiet) } : {}) };
+    const { cluster } = await startWithClients();
+    return {
+      cluster,
+      client: await connectCustom(cluster, 'writer', {
+        namespace: 'app/',
+        ...(server === 'etcd' && { wrapTransport: asEtcd }),
+      }),
+    };
   };
 
   it('returns a distinct value to each concurrent caller, and stops at `min`', async () => {
     const { cluster, client } = await open();
-    const results = await cluster.run(Promise.all([1, 2, 3, 4].map(() => client.kv.add('n', -1, { min: -3 }))));
+    const results = await cluster.advanceUntil(
+      Promise.all([1, 2, 3, 4].map(() => client.kv.add('n', -1, { min: -3 }))),
+    );
     expect(results.map(({ ok, value }) => [ok, value])).toEqual([
       [true, -1],
       [true, -2],
@@ -28,34 +38,34 @@ describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
     ['1', 1, { max: 5, lease: 'x' }, 'INVALID_ARGUMENT'],
   ])('rejects %s + %d with %o as %s', async (value, delta, options, code) => {
     const { cluster, client } = await open();
-    await cluster.run(client.kv.put('n', value));
-    expect(await cluster.errorOf(client.kv.add('n', delta, options))).toMatchObject({ code, outcome: 'notApplied' });
-    expect((await cluster.run(client.kv.get('n')))?.text()).toBe(value);
+    await client.kv.put('n', value);
+    expect(await errorOf(cluster, client.kv.add('n', delta, options))).toMatchObject({ code, outcome: 'notApplied' });
+    expect((await client.kv.get('n'))?.text()).toBe(value);
   });
 });
 
 describe('a transaction', () => {
   it('adds and appends atomically, and returns keys without the namespace', async () => {
-    const { cluster, client } = await DataCluster.open();
+    const { cluster, client } = await startWithClients();
     const sell = client
       .txn()
       .if(cmp({ prefix: 'orders/' }).count.lessThan(5))
       .then(add('sold', 1, { max: 1 }), append('orders/', 'lamp'));
-    const { results } = await cluster.run(sell.commit());
+    const { results } = await sell.commit();
     expect(results).toMatchObject([{ value: 1 }, { key: expect.stringMatching(/^orders\/\d{16}-000001$/) }]);
-    expect(await cluster.errorOf(sell.commit())).toMatchObject({ code: 'OUT_OF_BOUNDS', outcome: 'notApplied' });
+    expect(await errorOf(cluster, sell.commit())).toMatchObject({ code: 'OUT_OF_BOUNDS', outcome: 'notApplied' });
     const countIs = (count: number) =>
       client
         .txn()
         .if(cmp({ start: 'orders/', end: 'p' }).count.equals(count))
         .commit();
-    expect([(await cluster.run(countIs(0))).ok, (await cluster.run(countIs(1))).ok]).toEqual([false, true]);
-    expect(await cluster.errorOf(countIs(100_001))).toMatchObject({ code: 'INVALID_ARGUMENT' });
+    expect([(await countIs(0)).ok, (await countIs(1)).ok]).toEqual([false, true]);
+    expect(await errorOf(cluster, countIs(100_001))).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
   it('rejects add, append and count comparisons with UNSUPPORTED on etcd, without a request', async () => {
-    const { cluster } = await DataCluster.open();
-    const client = await cluster.another({ transport: asEtcd(cluster.quiet) });
+    const { cluster } = await startWithClients();
+    const client = await connectCustom(cluster, 'etcd', { wrapTransport: asEtcd });
     const { sent } = client.stats();
     const calls = [
       () => client.kv.append('p/', '', { ttl: 5_000 }),
@@ -67,18 +77,20 @@ describe('a transaction', () => {
           .then(put('k', ''))
           .commit(),
     ];
-    for (const call of calls) expect(await cluster.errorOf(call())).toMatchObject({ code: 'UNSUPPORTED' });
+    for (const call of calls) expect(await errorOf(cluster, call())).toMatchObject({ code: 'UNSUPPORTED' });
     expect(client.stats().sent).toBe(sent);
   });
 });
 
 it('kv.add works and kv.append is UNSUPPORTED while a down member blocks enabling new features', async () => {
-  const { cluster, other } = await DataCluster.open(3);
+  const cluster = new SdkCluster(3, SLOW_TICKS);
+  await cluster.startAll();
+  const other = await cluster.connect();
   const { revision } = await cluster.run(other.kv.put('k', ''));
   const follower = cluster.nodes.ids.find((id) => cluster.nodes.member(id).node.core.role !== 'leader') ?? 0n;
   cluster.crash(follower);
   expect(await cluster.run(other.kv.add('n', 2))).toEqual({ ok: true, value: 2, revision: revision + 1 });
-  expect(await cluster.errorOf(other.kv.append('p/', ''))).toMatchObject({
+  await expect(cluster.run(other.kv.append('p/', ''))).rejects.toMatchObject({
     code: 'UNSUPPORTED',
     message: expect.stringContaining('not connected'),
   });

@@ -6,7 +6,8 @@ import { type Client, leaseId, put, QuorateError } from '../../../client/index.j
 import { systemRandom } from '../../../client/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { asEtcd } from '../etcd-transport.js';
-import { DataCluster } from '../recipes/data/data-cluster.js';
+import { errorOf, startWithClients } from '../fixture.js';
+import { connectCustom } from '../fixture-internals.js';
 
 describe('a key with a ttl', () => {
   const writes: Record<string, (client: Client, ttl: number) => Promise<unknown>> = {
@@ -31,23 +32,26 @@ describe('a key with a ttl', () => {
         ] as const,
     ),
   )('from %s on %s outlives its client, and expires within 2 s after the ttl', async (name, server) => {
-    const { cluster, other } = await DataCluster.open();
-    const client = await cluster.another(server === 'etcd' ? { transport: asEtcd(cluster.quiet) } : {});
-    const calledAt = cluster.clock.now();
-    await cluster.run(writes[name]?.(client, 2_500) ?? expect.unreachable());
-    await cluster.run(client.close());
-    await cluster.clock.advance(calledAt + 2_500 - cluster.clock.now());
-    expect(await cluster.run(other.kv.count('k'))).toBe(1);
-    await cluster.clock.advance(2_000);
-    expect(await cluster.run(other.kv.count('k'))).toBe(0);
+    const { cluster, other } = await startWithClients();
+    const client = await connectCustom(cluster, 'writer', {
+      namespace: 'app/',
+      ...(server === 'etcd' && { wrapTransport: asEtcd }),
+    });
+    const calledAt = cluster.now;
+    await cluster.advanceUntil(writes[name]?.(client, 2_500) ?? expect.unreachable());
+    await cluster.advanceUntil(client.close());
+    await cluster.advance(calledAt + 2_500 - cluster.now);
+    expect(await other.kv.count('k')).toBe(1);
+    await cluster.advance(2_000);
+    expect(await other.kv.count('k')).toBe(0);
   });
 
   it('shares a lease with keys of close deadlines, up to 2,000', async () => {
-    const { cluster, client } = await DataCluster.open();
-    await cluster.run(
-      Promise.all(Array.from({ length: 2_500 }, (_, key) => client.kv.put(`k/${key}`, '', { ttl: 86_400_000 + key }))),
+    const { client } = await startWithClients();
+    await Promise.all(
+      Array.from({ length: 2_500 }, (_, key) => client.kv.put(`k/${key}`, '', { ttl: 86_400_000 + key })),
     );
-    const { entries } = await cluster.run(client.kv.list({ prefix: 'k/' }));
+    const { entries } = await client.kv.list({ prefix: 'k/' });
     expect(new Set(entries.map(({ lease }) => lease)).size).toBe(2);
   });
 
@@ -78,43 +82,41 @@ describe('a key with a ttl', () => {
   });
 
   it('is written in call order, although its lease must be granted first', async () => {
-    const { cluster, client } = await DataCluster.open();
-    await cluster.run(Promise.all([client.kv.put('k', 'first', { ttl: 5_000 }), client.kv.put('k', 'second')]));
-    expect((await cluster.run(client.kv.get('k')))?.text()).toBe('second');
+    const { client } = await startWithClients();
+    await Promise.all([client.kv.put('k', 'first', { ttl: 5_000 }), client.kv.put('k', 'second')]);
+    expect((await client.kv.get('k'))?.text()).toBe('second');
   });
 
   it('gets a new lease if the shared one is gone, unless that would overwrite a later write', async () => {
-    const { cluster, client, other } = await DataCluster.open();
+    const { client, other } = await startWithClients();
     const revoke = async (): Promise<void> =>
       other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
-    await cluster.run(client.kv.put('k', '1', { ttl: 3_600_000 }));
-    await cluster.run(revoke());
-    await cluster.run(client.kv.put('k', '2', { ttl: 3_600_000 }));
-    await cluster.run(revoke());
-    const [first] = await cluster.run(
-      Promise.allSettled([client.kv.put('k', '3', { ttl: 3_600_000 }), client.kv.put('k', '4')]),
-    );
+    await client.kv.put('k', '1', { ttl: 3_600_000 });
+    await revoke();
+    await client.kv.put('k', '2', { ttl: 3_600_000 });
+    await revoke();
+    const [first] = await Promise.allSettled([client.kv.put('k', '3', { ttl: 3_600_000 }), client.kv.put('k', '4')]);
     expect(first).toMatchObject({ reason: { code: 'LEASE_NOT_FOUND', outcome: 'notApplied', retryable: true } });
-    expect((await cluster.run(client.kv.get('k')))?.text()).toBe('4');
+    expect((await client.kv.get('k'))?.text()).toBe('4');
   });
 
   it('counts the ttl of an operation from each commit', async () => {
-    const { cluster, client } = await DataCluster.open();
+    const { cluster, client } = await startWithClients();
     const txn = client.txn().then(put('k', '', { ttl: 2_000 }));
-    await cluster.run(txn.commit());
-    await cluster.clock.advance(10_000);
-    await cluster.run(txn.commit());
-    await cluster.clock.advance(1_900);
-    expect(await cluster.run(client.kv.count('k'))).toBe(1);
+    await txn.commit();
+    await cluster.advance(10_000);
+    await txn.commit();
+    await cluster.advance(1_900);
+    expect(await client.kv.count('k')).toBe(1);
   });
 
   it('keeps its expiry through update and add', async () => {
-    const { cluster, client } = await DataCluster.open();
-    await cluster.run(client.kv.put('k', '1', { ttl: 2_000 }));
-    expect(await cluster.run(client.kv.update('k', () => '2'))).toMatchObject({ isWritten: true, value: '2' });
-    await cluster.run(client.kv.add('k', 1, { ttl: 60_000 }));
-    await cluster.clock.advance(4_000);
-    expect(await cluster.run(client.kv.count('k'))).toBe(0);
+    const { cluster, client } = await startWithClients();
+    await client.kv.put('k', '1', { ttl: 2_000 });
+    expect(await client.kv.update('k', () => '2')).toMatchObject({ isWritten: true, value: '2' });
+    await client.kv.add('k', 1, { ttl: 60_000 });
+    await cluster.advance(4_000);
+    expect(await client.kv.count('k')).toBe(0);
   });
 
   it.each([
@@ -125,10 +127,10 @@ describe('a key with a ttl', () => {
     { ttl: 5, keepLease: true },
     { ttl: 5, lease: leaseId('0000000000000001') },
   ])('rejects %o without a request', async (options) => {
-    const { cluster, client } = await DataCluster.open();
+    const { cluster, client } = await startWithClients();
     const { sent } = client.stats();
     for (const call of [client.kv.put('k', '', options), client.kv.update('k', () => '', options)].map((one) =>
-      cluster.errorOf(one),
+      errorOf(cluster, one),
     )) {
       expect(await call).toMatchObject({ code: 'INVALID_ARGUMENT' });
     }

@@ -3,7 +3,8 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createWarningLogger } from '../../../client/lib/logger.js';
-import { SdkCluster } from '../sdk-cluster.js';
+import { startCluster } from '../fixture.js';
+import { connectSettings } from '../fixture-internals.js';
 
 describe('the default logger', () => {
   const warnings: string[] = [];
@@ -18,16 +19,17 @@ describe('the default logger', () => {
   });
 
   it('emits process warnings for a lost lease, and for a ttl that was probably meant in seconds', async () => {
-    const cluster = new SdkCluster(1);
-    await cluster.startAll();
-    const ports = { clock: cluster.clock, transport: cluster.network };
-    const client = await cluster.run(connect(cluster.addresses, ports));
-    const lease = await cluster.run(client.lease.grant({ ttl: 10 }));
-    const other = await cluster.connect();
-    await cluster.run(other.lease.revoke(lease.id));
-    await cluster.clock.advance(lease.ttlMs);
+    const cluster = await startCluster();
+    const { endpoints, ...settings } = await connectSettings(cluster, 'client');
+    const client = await connect(endpoints, settings);
+    const lease = await client.lease.grant({ ttl: 10 });
+    const other = await cluster.connect('other');
+    await other.lease.revoke(lease.id);
+    await cluster.advance(lease.ttlMs);
     expect(lease.state).toBe('lost');
-    await cluster.run(Promise.all([client.close(), other.close()]));
+    await cluster.advanceUntil(Promise.all([client.close(), other.close()]));
+    // Node.js emits process warnings asynchronously.
+    await new Promise((done) => setImmediate(done));
     expect(warnings).toEqual([
       `QuorateWarning: a lease was requested with a ttl of 10 ms and granted with ${lease.ttlMs} ms: for 10 s, pass 10000`,
       `QuorateWarning: lease ${lease.id} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`,
@@ -49,11 +51,10 @@ describe('the default logger', () => {
 it('the leaseGranted event has the requested TTL as requestedMs and as its deprecated alias askedMs', async () => {
   const events: unknown[] = [];
   const record = (event: unknown): void => void events.push(event);
-  const cluster = new SdkCluster(1);
-  await cluster.startAll();
-  const client = await cluster.connect();
+  const cluster = await startCluster();
+  const client = await cluster.connect('client');
   subscribe('quorate:lease', record);
-  await cluster.run(client.lease.grant({ ttl: 4_500 })).finally(() => unsubscribe('quorate:lease', record));
-  await cluster.run(client.close());
+  await client.lease.grant({ ttl: 4_500 }).finally(() => unsubscribe('quorate:lease', record));
+  await cluster.advanceUntil(client.close());
   expect(events).toMatchObject([{ kind: 'leaseGranted', requestedMs: 4_500, askedMs: 4_500 }]);
 });

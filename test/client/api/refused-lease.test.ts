@@ -1,22 +1,15 @@
 import { expect, it } from 'vitest';
-import { SdkCluster } from '../sdk-cluster.js';
+import { startCluster } from '../fixture.js';
+import { connectCustom, leaderOf } from '../fixture-internals.js';
 
 it('lease.grant revokes the new lease when it rejects with LEASE_AT_RISK after a clock jump', async () => {
-  const cluster = new SdkCluster(3, { seed: 3 });
-  await cluster.startAll();
-  const { clock } = cluster;
+  const cluster = await startCluster({ members: 3, seed: 3 });
+
   let setForwardMs = 0;
-  const client = await cluster.connect({
-    clock: {
-      now: () => clock.now(),
-      wallTime: () => clock.now() + setForwardMs,
-      setTimer: (callback, ms) => clock.setTimer(callback, ms),
-      defer: (callback) => clock.defer(callback),
-    },
-  });
+  const client = await connectCustom(cluster, 'client', { aheadMs: () => setForwardMs });
   const refused = client.lease.grant({ ttl: 10_000 }).catch(({ code }) => code);
   setForwardMs = 60_000;
-  expect(await cluster.run(refused)).toBe('LEASE_AT_RISK');
-  await clock.advance(1_000);
-  expect([client.stats().leases, cluster.nodes.leader()?.node.machine.leases.size]).toEqual([0, 0]);
+  expect(await cluster.advanceUntil(refused)).toBe('LEASE_AT_RISK');
+  await cluster.advance(1_000);
+  expect([client.stats().leases, leaderOf(cluster).node.machine.leases.size]).toEqual([0, 0]);
 });

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import {
   fastify,
   type FastifyInstance,
@@ -20,24 +21,24 @@ import {
 import type { Client } from '../../../../client/index.js';
 import { createDeferred } from '../../../../client/lib/deferred.js';
 import { startServer } from '../../../../server/index.js';
-import { DataCluster } from '../../recipes/data/data-cluster.js';
-import { SLOW_TICKS } from '../../sdk-cluster.js';
+import type { TestCluster } from '../../../../testing/index.js';
+import { startWithClients, waitFor } from '../../fixture.js';
+import { connectSettings } from '../../fixture-internals.js';
 
-let cluster: DataCluster;
-/** A client that `cluster.cutOff` disconnects. */
+let cluster: TestCluster;
 let client: Client;
 let other: Client;
+let sleep: (ms: number) => Promise<void>;
 let logged: string[];
 let runs: number;
 
 beforeEach(async () => {
-  ({ cluster, client, other } = await DataCluster.open(1, SLOW_TICKS));
+  ({ cluster, client, other, sleep } = await startWithClients());
   logged = [];
   runs = 0;
 });
 
 const scope = ({ headers }: FastifyRequest): string => headers['user'] as string;
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
 const count: RouteHandlerMethod = async () => ({ run: runs });
 
 async function create(options: FastifyQuorateOptions, server: FastifyServerOptions = {}): Promise<FastifyInstance> {
@@ -62,7 +63,18 @@ function inject(app: FastifyInstance, { headers, ...options }: InjectOptions = {
   return app.inject({ method: 'POST', url: '/orders/1', headers: Object.fromEntries(all), ...options });
 }
 
-const send = (app: FastifyInstance, options?: InjectOptions): Promise<Response> => cluster.run(inject(app, options));
+/** Like `cluster.advanceUntil`, but in small steps, because Fastify also needs the real event loop. */
+async function drive<Result>(work: Promise<Result>, timeLimit = 30_000): Promise<Result> {
+  const deadline = cluster.now + timeLimit;
+  const settled = Promise.allSettled([work]).then(() => true);
+  while (!(await Promise.race([settled, setImmediate(false)]))) {
+    if (cluster.now >= deadline) throw new Error(`still pending after ${timeLimit} virtual ms`);
+    await cluster.advance(2);
+  }
+  return work;
+}
+
+const send = (app: FastifyInstance, options?: InjectOptions): Promise<Response> => drive(inject(app, options));
 const refusalOf = (response: Response): unknown => [
   response.statusCode,
   response.json().code,
@@ -70,19 +82,18 @@ const refusalOf = (response: Response): unknown => [
 ];
 
 describe('fastifyQuorate', () => {
-  const connecting = (): FastifyQuorateOptions => ({
-    endpoints: cluster.addresses,
-    clock: cluster.clock,
-    transport: cluster.network,
+  let ownClient: FastifyQuorateOptions;
+  beforeEach(async () => {
+    ownClient = await connectSettings(cluster, 'app');
   });
 
   it('closes its own client after the onClose hooks of later plugins, and leaves a given client open', async () => {
-    const app = await cluster.run(create(connecting()));
+    const app = await drive(create(ownClient));
     app.addHook('onClose', () => app.quorate.kv.put('app/last', 'words'));
-    await cluster.run(app.close());
+    await drive(app.close());
     expect(app.quorate.state).toBe('closed');
     await (await create({ client })).close();
-    expect((await cluster.run(client.kv.get('last')))?.text()).toBe('words');
+    expect((await client.kv.get('last'))?.text()).toBe('words');
   });
 
   it('reports readiness, and serves other routes during an outage', async () => {
@@ -92,22 +103,22 @@ describe('fastifyQuorate', () => {
       return [response.statusCode, response.json()];
     };
     expect(await probe()).toEqual([200, { state: 'connected' }]);
-    cluster.crash(1n);
-    await cluster.clock.advance(100);
+    cluster.kill('m1');
+    await cluster.advance(100);
     expect(await probe()).toEqual([503, { state: 'reconnecting' }]);
     expect((await app.inject('/plain')).body).toBe('ok');
   });
 
   it("passes the client's messages to Fastify's logger as plain text", async () => {
-    const app = await cluster.run(create(connecting()));
+    const app = await drive(create(ownClient));
     await app.quorate.cron('100%s', { rule: '* * * * * *', timezone: 'UTC' }, () => Promise.reject(new Error('%o')));
-    await cluster.nodes.until(() => logged.length > 0);
+    await waitFor(cluster, () => logged.length > 0);
     expect(logged[0]).toMatch(/^schedule "100%s", .*: the job failed: Error: %o$/);
   });
 
   it('fails the startup while the cluster is down', async () => {
-    cluster.crash(1n);
-    expect(await cluster.errorOf(create(connecting()))).toMatchObject({ code: 'UNAVAILABLE' });
+    cluster.kill('m1');
+    await expect(drive(create(ownClient))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
   it('refuses to serve a route that was declared before the plugin was loaded', async () => {
@@ -178,8 +189,8 @@ describe('a Fastify idempotency key', () => {
     const app = await idempotent(() => sleep(15_000).then(() => 'done'));
     const [first, second] = [inject(app), sleep(100).then(() => inject(app))];
     const third = sleep(12_000).then(() => inject(app));
-    expect(refusalOf(await cluster.run(second))).toEqual([409, 'QUORATE_IDEMPOTENCY_IN_PROGRESS', '1']);
-    expect((await cluster.run(Promise.all([first, third]))).map(({ body }) => body)).toEqual(['done', 'done']);
+    expect(refusalOf(await drive(second))).toEqual([409, 'QUORATE_IDEMPOTENCY_IN_PROGRESS', '1']);
+    expect((await drive(Promise.all([first, third]))).map(({ body }) => body)).toEqual(['done', 'done']);
     expect(runs).toBe(1);
   });
 
@@ -209,7 +220,7 @@ describe('a Fastify idempotency key', () => {
     ]) {
       await send(app, { headers: { user, 'idempotency-key': key } });
     }
-    const { entries } = await cluster.run(client.kv.list({ prefix: '' }));
+    const { entries } = await client.kv.list({ prefix: '' });
     expect(entries.map(({ key }) => key)).toEqual(Array(5).fill(expect.stringMatching(/^once\/http\/[\da-f]{64}$/)));
     expect((await send(app, { headers: { user: undefined } })).statusCode).toBe(500);
     expect(runs).toBe(5);
@@ -232,7 +243,7 @@ describe('a Fastify idempotency key', () => {
   it('expires after its ttl', async () => {
     const app = await idempotent(count, { ttl: 5_000 });
     await send(app);
-    await cluster.clock.advance(30_000);
+    await cluster.advance(30_000);
     expect((await send(app)).json()).toEqual({ run: 2 });
   });
 
@@ -277,7 +288,7 @@ describe('a Fastify idempotency key', () => {
 
   it('responds with 503 during an outage, without running the handler', async () => {
     const app = await idempotent();
-    cluster.crash(1n);
+    cluster.kill('m1');
     const response = await send(app);
     expect([refusalOf(response), runs]).toEqual([[503, 'QUORATE_UNAVAILABLE', '1'], 0]);
     expect(response.body).not.toContain('m1');
@@ -285,11 +296,11 @@ describe('a Fastify idempotency key', () => {
 
   it('sends the response of a handler during which the outage began, and logs that it is not stored', async () => {
     const app = await idempotent(async () => {
-      cluster.crash(1n);
+      cluster.kill('m1');
       return 'charged';
     });
-    expect((await cluster.run(inject(app), 11_000)).body).toBe('charged');
-    await cluster.clock.advance(60_000);
+    expect((await drive(inject(app), 11_000)).body).toBe('charged');
+    await cluster.advance(60_000);
     expect(logged).toEqual(['the response may not be stored: a retry can run the handler again']);
   });
 
@@ -342,10 +353,10 @@ describe('a Fastify rate limit', () => {
     const two = addRoute(await create({ client: other }), { rateLimit });
     expect([(await send(one)).statusCode, (await send(two)).statusCode]).toEqual([200, 200]);
     const refused = await send(one);
-    const seconds = Math.ceil((60_000 - cluster.clock.now()) / 1_000);
+    const seconds = Math.ceil((60_000 - cluster.now) / 1_000);
     expect(refusalOf(refused)).toEqual([429, 'QUORATE_RATE_LIMITED', String(seconds)]);
     expect((await send(one, { headers: { user: 'bob' } })).statusCode).toBe(200);
-    await cluster.clock.advance(1_000 * seconds);
+    await cluster.advance(1_000 * seconds);
     expect([(await send(one)).statusCode, runs]).toEqual([200, 4]);
   });
 
@@ -364,9 +375,9 @@ describe('a Fastify rate limit', () => {
   it('rejects or allows requests during an outage', async () => {
     const strict = addRoute(await create({ client }), { rateLimit });
     const lenient = addRoute(await create({ client }), { rateLimit: { ...rateLimit, whenUnavailable: 'allow' } });
-    cluster.crash(1n);
-    expect(refusalOf(await cluster.run(inject(strict), 2_000))).toEqual([503, 'QUORATE_UNAVAILABLE', '1']);
-    expect((await cluster.run(inject(lenient), 2_000)).json()).toEqual({ run: 1 });
+    cluster.kill('m1');
+    expect(refusalOf(await drive(inject(strict), 2_000))).toEqual([503, 'QUORATE_UNAVAILABLE', '1']);
+    expect((await drive(inject(lenient), 2_000)).json()).toEqual({ run: 1 });
     expect(logged.at(-1)).toBe('the rate limit is unavailable, so the request is allowed');
   });
 });

@@ -26,16 +26,19 @@ import {
   WithLock,
 } from '../../../../client/integrations/nestjs/index.js';
 import { startServer } from '../../../../server/index.js';
-import { DataCluster } from '../../recipes/data/data-cluster.js';
-import { SLOW_TICKS } from '../../sdk-cluster.js';
+import type { TestCluster } from '../../../../testing/index.js';
+import { aborted, errorOf, startWithClients, waitFor } from '../../fixture.js';
+import { connectSettings } from '../../fixture-internals.js';
 
 const EVERY_SECOND = { rule: '* * * * * *', timezone: 'UTC' } as const;
 const HOUR_MS = 3_600_000;
 
-let cluster: DataCluster;
-/** A client that `cluster.cutOff` disconnects. */
+let cluster: TestCluster;
 let client: Client;
 let other: Client;
+let sleep: (ms: number) => Promise<void>;
+/** The options with which the module opens its own client. */
+let ownClient: QuorateModuleOptions;
 let logged: string[];
 let events: string[];
 
@@ -48,7 +51,8 @@ const logger: LoggerService = { log: log('log'), warn: log('warn'), error: log('
 const errors = (): readonly string[] => logged.filter((line) => line.startsWith('error'));
 
 beforeEach(async () => {
-  ({ cluster, client, other } = await DataCluster.open(1, SLOW_TICKS));
+  ({ cluster, client, other, sleep } = await startWithClients());
+  ownClient = await connectSettings(cluster, 'app');
   logged = [];
   events = [];
 });
@@ -60,18 +64,10 @@ function create(metadata: ModuleMetadata): Promise<INestApplicationContext> {
 }
 
 function start(options: QuorateModuleOptions, ...providers: NonNullable<ModuleMetadata['providers']>) {
-  return cluster.run(create({ imports: [QuorateModule.forRoot(options)], providers }));
+  return cluster.advanceUntil(create({ imports: [QuorateModule.forRoot(options)], providers }));
 }
 
-/** Returns the options with which the module opens its own client. */
-function connecting(): QuorateModuleOptions {
-  return { endpoints: cluster.addresses, clock: cluster.clock, transport: cluster.network };
-}
-
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
-const aborted = (signal: AbortSignal): Promise<unknown> =>
-  new Promise((resolve) => signal.addEventListener('abort', resolve));
-const until = (holds: () => boolean): Promise<void> => cluster.nodes.until(holds, 60_000);
+const until = (holds: () => boolean): Promise<void> => waitFor(cluster, holds, 60_000);
 
 describe('QuorateModule', () => {
   it('connects to an in-process member from forRootAsync, and closes its own client', async () => {
@@ -136,10 +132,10 @@ describe('QuorateModule', () => {
     @Global()
     @Module({ providers: [Hooks] })
     class Early {}
-    const imports = [Early, QuorateModule.forRoot(connecting())];
-    const app = await cluster.run(create({ imports, providers: [Hooks, Worker] }));
+    const imports = [Early, QuorateModule.forRoot(ownClient)];
+    const app = await cluster.advanceUntil(create({ imports, providers: [Hooks, Worker] }));
     await until(() => events.length === 4);
-    await cluster.run(app.close());
+    await cluster.advanceUntil(app.close());
     const order = ['bootstrap', 'job starts', 'job stops', 'destroy', 'shutdown'];
     expect(events).toEqual(order.flatMap((event) => [event, event]));
     expect(app.get(Client).state).toBe('closed');
@@ -153,19 +149,19 @@ describe('QuorateModule', () => {
         await sleep(HOUR_MS);
       }
     }
-    const app = await start({ ...connecting(), shutdownTimeout: 500 }, Stuck);
+    const app = await start({ ...ownClient, shutdownTimeout: 500 }, Stuck);
     await until(() => events.length === 1);
-    await cluster.run(app.close(), 3_000);
+    await cluster.advanceUntil(app.close(), { timeLimit: 3_000 });
     expect(logged).toContain('warn @LeaderOnly Stuck.lead has not stopped within the shutdownTimeout of 500 ms');
   });
 
   it('fails the startup while the cluster is down, unless connectTimeout is Infinity', async () => {
-    cluster.crash(1n);
-    await expect(start(connecting())).rejects.toMatchObject({ code: 'UNAVAILABLE' });
-    const starting = create({ imports: [QuorateModule.forRoot({ ...connecting(), connectTimeout: Infinity })] });
-    await cluster.clock.advance(60_000);
-    await cluster.start(1n);
-    const app = await cluster.run(starting, 60_000);
+    cluster.kill('m1');
+    await expect(start(ownClient)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    const starting = create({ imports: [QuorateModule.forRoot({ ...ownClient, connectTimeout: Infinity })] });
+    await cluster.advance(60_000);
+    await cluster.members[0].restart();
+    const app = await cluster.advanceUntil(starting, { timeLimit: 60_000 });
     await until(() => app.get(Client).state === 'connected');
   });
 
@@ -186,20 +182,20 @@ describe('QuorateModule', () => {
         events.push('locked');
       }
     }
-    await cluster.run(Promise.all([client.close(), other.close()]));
-    const app = await start(connecting(), Worker);
+    await cluster.advanceUntil(Promise.all([client.close(), other.close()]));
+    const app = await start(ownClient, Worker);
     const health = app.get(QuorateHealthIndicator);
-    await cluster.clock.advance(1_000);
+    await cluster.advance(1_000);
     expect(health.check()).toEqual({ quorate: { status: 'up', state: 'connected' } });
-    cluster.crash(1n);
+    cluster.kill('m1');
     const failure = app.get(Worker).locked();
     failure.catch(() => undefined);
-    await cluster.clock.advance(HOUR_MS);
+    await cluster.advance(HOUR_MS);
     await expect(failure).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect(health.check('locks')).toEqual({ locks: { status: 'down', state: 'reconnecting' } });
     expect(events).toEqual(['leads', 'stops']);
     expect(logged.length).toBeLessThan(20);
-    await cluster.start(1n);
+    await cluster.members[0].restart();
     await until(() => events.length === 4);
     expect(events.slice(2).toSorted()).toEqual(['leads', 'tick']);
     expect(health.check()['quorate']?.status).toBe('up');
@@ -234,7 +230,7 @@ describe('@ClusterCron', () => {
     await until(() => events.length === 1);
     await start({ client: other }, B);
     await until(() => events.length === 4);
-    await cluster.run(a.close());
+    await cluster.advanceUntil(a.close());
     await until(() => events.length === 8);
     const times = events.map((event) => Number(event.slice(2)));
     expect(times).toEqual(times.map((_, place) => (times[0] ?? 0) + 1_000 * place));
@@ -248,7 +244,7 @@ describe('@ClusterCron', () => {
         throw new Error('no database');
       }
     }
-    await start(connecting(), Failing);
+    await start(ownClient, Failing);
     await until(() => errors().length > 0);
     expect(errors()[0]).toMatch(/the job failed: Error: no database.*Failing\.tick/s);
   });
@@ -263,7 +259,7 @@ describe('@ClusterCron', () => {
       bad(): void {}
     }
     await expect(start({ client }, Worker)).rejects.toThrow('@ClusterCron on Worker.bad: rule "nightly"');
-    await cluster.clock.advance(3_000);
+    await cluster.advance(3_000);
     expect(events).toEqual([]);
   });
 });
@@ -283,10 +279,10 @@ describe('@LeaderOnly', () => {
     const first = await start({ client }, Subscriber);
     await until(() => events.length === 1);
     const second = await start({ client: other }, Subscriber);
-    await cluster.clock.advance(30_000);
+    await cluster.advance(30_000);
     expect(events).toEqual(['starts']);
-    await cluster.run(first.close());
-    await cluster.clock.advance(100);
+    await cluster.advanceUntil(first.close());
+    await cluster.advance(100);
     expect(events).toEqual(['starts', 'stops', 'starts']);
     expect(second.get(Subscriber).term?.state).toBe('held');
     expect(errors()).toEqual([]);
@@ -295,7 +291,7 @@ describe('@LeaderOnly', () => {
   it('campaigns again after the application resigns', async () => {
     const app = await start({ client }, Subscriber);
     await until(() => events.length === 1);
-    await cluster.run(Promise.resolve(app.get(Subscriber).term?.resign()));
+    await Promise.resolve(app.get(Subscriber).term?.resign());
     await until(() => events.length === 3);
     expect(events).toEqual(['starts', 'stops', 'starts']);
   });
@@ -305,12 +301,12 @@ describe('@LeaderOnly', () => {
     class Failing {
       @LeaderOnly('leader')
       lead(term: Term): void {
-        terms.push({ at: cluster.clock.now(), term });
+        terms.push({ at: cluster.now, term });
         throw new Error('no database');
       }
     }
     await start({ client }, Failing);
-    await cluster.clock.advance(100_000);
+    await cluster.advance(100_000);
     const pauses = terms.slice(1).map(({ at }, place) => Math.round((at - (terms[place]?.at ?? 0)) / 1_000));
     expect(pauses).toEqual([1, 2, 4, 8, 16, 30, 30]);
     expect(terms.map(({ term }) => [term.state, term.stopSignal.aborted])).toEqual(terms.map(() => ['released', true]));
@@ -329,10 +325,10 @@ describe('@LeaderOnly', () => {
     }
     await start({ client }, Slow);
     await until(() => events.length === 1);
-    cluster.cutOff();
+    cluster.isolate(client);
     await until(() => errors().length === 1);
     expect(errors()[0]).toContain('TERM_OVERRUN');
-    cluster.reconnect();
+    await cluster.recover();
     await until(() => events.length === 3);
     expect(events).toEqual(['starts', 'returns', 'starts']);
   });
@@ -348,8 +344,8 @@ describe('@LeaderOnly', () => {
     }
     await start({ client }, Waiting);
     await until(() => events.length === 1);
-    await cluster.run(client.close());
-    await cluster.clock.advance(5_000);
+    await cluster.advanceUntil(client.close());
+    await cluster.advance(5_000);
     expect([events, errors()]).toEqual([['leads'], []]);
   });
 });
@@ -412,7 +408,9 @@ describe('@WithLock', () => {
     const one = (await start({ client }, Accounts)).get(Accounts);
     const scoped = await start({ client: other }, { provide: Accounts, useClass: Accounts, scope: Scope.REQUEST });
     const two = await scoped.resolve(Accounts);
-    const tokens = await cluster.run(Promise.all([one.change('a'), one.change('a'), two.change('a'), two.change('b')]));
+    const tokens = await cluster.advanceUntil(
+      Promise.all([one.change('a'), one.change('a'), two.change('a'), two.change('b')]),
+    );
     expect(events.filter((event) => event.endsWith('a'))).toEqual([1, 2, 3].flatMap(() => ['enters a', 'leaves a']));
     expect(events.indexOf('enters b')).toBeLessThan(events.indexOf('leaves a'));
     expect(new Set(tokens.slice(0, 3)).size).toBe(3);
@@ -421,16 +419,16 @@ describe('@WithLock', () => {
   it("uses the client of the instance's own application", async () => {
     const one = (await start({ client }, Accounts)).get(Accounts);
     const two = (await start({ client: other }, Accounts)).get(Accounts);
-    await cluster.run(other.close());
-    await expect(cluster.run(two.change('a'))).rejects.toMatchObject({ code: 'CLOSED' });
-    expect(await cluster.run(one.change('a'))).toBeGreaterThan(0);
+    await cluster.advanceUntil(other.close());
+    await expect(cluster.advanceUntil(two.change('a'))).rejects.toMatchObject({ code: 'CLOSED' });
+    expect(await cluster.advanceUntil(one.change('a'))).toBeGreaterThan(0);
   });
 
   it('rejects a nested call of the same name, and releases the lock after that error', async () => {
     const accounts = (await start({ client }, Accounts)).get(Accounts);
     const nested = accounts.change('a', () => accounts.change('a'));
-    expect(await cluster.errorOf(nested)).toMatchObject({ code: 'GRANT_OWNED' });
-    expect(await cluster.run(other.mutex('accounts/a').tryAcquire())).not.toBeNull();
+    expect(await errorOf(cluster, nested)).toMatchObject({ code: 'GRANT_OWNED' });
+    expect(await other.mutex('accounts/a').tryAcquire()).not.toBeNull();
   });
 
   it('keeps the name, the length and the metadata of the method, whatever the order of the decorators', async () => {

@@ -6,15 +6,14 @@ import { Instances } from './instances.js';
 type Instance = Awaited<ReturnType<Instances['start']>>;
 let all: Instances;
 beforeEach(async () => {
-  all = new Instances();
-  await all.startCluster();
+  all = await Instances.create();
 });
 
 it('client.cron catches up a run missed during a deploy, even if the deploy changes an option', async () => {
   const options = { rule: '*/20 * * * * *' };
   const { client } = await all.start('a', options);
   await all.until(35);
-  await all.cluster.run(client.close());
+  await all.cluster.advanceUntil(client.close());
   all.starts.length = 0;
   await all.until(45);
   await all.start('b', { ...options, keep: 60 });
@@ -27,14 +26,14 @@ it('schedules.trigger does not replace a scheduled run that is still delayed by 
   const { client } = await all.start('a', { rule: '0 3 * * * *', spread: 60_000 });
   await all.until(181);
   expect(all.starts).toEqual([]);
-  await all.cluster.run(client.schedules.trigger('job'));
+  await all.cluster.advanceUntil(client.schedules.trigger('job'));
   await all.until(245);
   expect(all.slots).toHaveLength(2);
 });
 
 it("client.cron retries a failed run even with missed: 'skip'", async () => {
   await all.start('a', { rule: '0 * * * * *', retries: 1, missed: 'skip' }, async () => {
-    await new Promise<void>((done) => void all.cluster.clock.setTimer(done, 11_000));
+    await all.sleep(11_000);
     throw new Error('broken');
   });
   await all.until(115);
@@ -46,7 +45,7 @@ it('client.cron retries a run that fails after the next tick was skipped because
   const job = async (): Promise<void> => {
     runs += 1;
     if (runs > 1) return;
-    await new Promise<void>((done) => void all.cluster.clock.setTimer(done, 75_000));
+    await all.sleep(75_000);
     throw new Error('broken');
   };
   await all.start('a', { rule: '0 * * * * *', retries: 1 }, job);
@@ -58,17 +57,13 @@ it('client.cron retries a run that fails after the next tick was skipped because
 });
 
 it.each<[string, CronJob, (instance: Instance) => Promise<unknown> | void]>([
-  ['dies', () => new Promise<void>(() => undefined), ({ process }) => process.end()],
-  [
-    'closes',
-    () => new Promise<void>((done) => void all.cluster.clock.setTimer(done, 7_000)),
-    ({ client }) => all.cluster.run(client.close()),
-  ],
+  ['dies', () => new Promise<void>(() => undefined), ({ name }) => all.cluster.kill(name)],
+  ['closes', () => all.sleep(7_000), ({ client }) => all.cluster.advanceUntil(client.close())],
 ])('another cron instance takes over the remaining catch-up runs of an instance that %s', async (_, job, end) => {
   const options = { rule: '*/20 * * * * *', missed: { all: 3 } } as const;
   const first = await all.start('a', options);
   await all.until(25);
-  await all.cluster.run(first.client.close());
+  await all.cluster.advanceUntil(first.client.close());
   await all.until(81);
   all.starts.length = 0;
   const second = await all.start('b', options, job);

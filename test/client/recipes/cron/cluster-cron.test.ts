@@ -9,8 +9,9 @@ import { systemClock } from '../../../../client/lib/clock.js';
 import { createDeferred } from '../../../../client/lib/deferred.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
-import { SdkCluster } from '../../sdk-cluster.js';
 import { NodeCronJob, type Start, until } from './node-cron-job.js';
+import { startCluster } from '../../fixture.js';
+import { advanceExactly } from '../../fixture-internals.js';
 
 /** The CommonJS build of node-cron, which shares no state with the ES module build. */
 const required = createRequire(import.meta.url)('node-cron') as typeof imported;
@@ -286,21 +287,19 @@ describe.concurrent('clusterCron', () => {
 
 describe('clusterCron during a loss of quorum', () => {
   it('retries until the cluster recovers, and then runs only the latest tick', async () => {
-    const cluster = new SdkCluster(3, { heartbeatMs: 250 });
-    const { clock } = cluster;
-    await cluster.startAll();
-    const client = await cluster.connect();
+    const cluster = await startCluster({ members: 3 });
+    const client = await cluster.connect('client');
     const { runCoordinator } = await clusterCron(client, { name: 'away', timezone: 'UTC' });
     const call = (): Promise<boolean> =>
-      runCoordinator.shouldRun(`away:${new Date(clock.wallTime()).toISOString()}`, Infinity);
+      runCoordinator.shouldRun(`away:${new Date(cluster.now).toISOString()}`, Infinity);
     const first = call();
     // Once the client has a lease, its next request is the claim.
-    while (client.stats().leases === 0) await clock.advance(1);
-    for (const id of [1n, 2n]) cluster.crash(id);
-    await clock.advance(60_000);
+    while (client.stats().leases === 0) await advanceExactly(cluster, 0.1);
+    for (const member of ['m1', 'm2']) cluster.kill(member);
+    await cluster.advance(60_000);
     const second = call();
-    await clock.advance(60_000);
-    for (const id of [1n, 2n]) await cluster.start(id);
-    expect(await cluster.run(Promise.all([first, second]))).toEqual([false, true]);
+    await cluster.advance(60_000);
+    for (const member of ['m1', 'm2']) cluster.restart(member);
+    expect(await cluster.advanceUntil(Promise.all([first, second]))).toEqual([false, true]);
   });
 });

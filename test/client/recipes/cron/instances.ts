@@ -1,11 +1,9 @@
 /** Runs cron instances, each with its own wall clock, on a virtual-time cluster, and records their job starts. */
-import type { Client, ConnectOptions, CronJob, CronOptions, CronRun, Schedule } from '../../../../client/index.js';
-import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { Connection, Transport } from '../../../../client/transport/transport.js';
-import type { Clock } from '../../../../server/lib/clock.js';
-import type { ClockProcess } from '../../../server/node/virtual-clock.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { expect } from 'vitest';
+import type { Client, CronJob, CronOptions, CronRun, Schedule } from '../../../../client/index.js';
+import type { TestCluster } from '../../../../testing/index.js';
+import { startCluster } from '../../fixture.js';
+import { advanceExactly, connectCustom, type CustomClientOptions } from '../../fixture-internals.js';
 
 export interface Start {
   readonly by: string;
@@ -19,54 +17,51 @@ export interface Start {
 export interface Instance {
   readonly client: Client;
   readonly schedule: Schedule;
-  /** The simulated process, which can be paused as by SIGSTOP or killed without cleanup. */
-  readonly process: ClockProcess;
+  /** The name by which faults of the cluster address the instance. */
+  readonly name: string;
 }
 
 export class Instances {
-  /** A long heartbeat interval saves ticks, which cost most of the CPU time of these tests. */
-  readonly cluster = new SdkCluster(3, { heartbeatMs: 250 });
   readonly starts: Start[] = [];
   readonly warnings: string[] = [];
+  #runner: Client | undefined;
 
-  async startCluster(): Promise<void> {
-    // Preload node-cron, because the import takes real time and the virtual clock would not wait for it.
-    await loadParser();
-    await this.cluster.startAll();
+  private constructor(readonly cluster: TestCluster) {}
+
+  static async create(): Promise<Instances> {
+    return new Instances(await startCluster({ members: 3 }));
   }
 
   async start(
     by: string,
     options: Partial<CronOptions> = {},
     job: CronJob = () => undefined,
-    connect: ConnectOptions & { readonly aheadMs?: number } = {},
+    custom?: CustomClientOptions,
   ): Promise<Instance> {
     const { cluster, warnings } = this;
-    const { aheadMs = 0, ...others } = connect;
-    const process = cluster.clock.process();
-    const client = await cluster.connect({
-      name: by,
-      clock: shifted(process, aheadMs),
-      transport: pausableTransport(process, cluster.network),
-      random: seededRandom(by.charCodeAt(0)),
-      logger: { debug() {}, info() {}, warn: (message) => warnings.push(`${by}: ${message}`), error() {} },
-      ...others,
-    });
+    const logger = { debug() {}, info() {}, warn: (message: string) => warnings.push(`${by}: ${message}`), error() {} };
+    const client = await (custom ? connectCustom(cluster, by, { logger, ...custom }) : cluster.connect(by, { logger }));
     const noted = (run: CronRun): unknown => {
       const { attempt, token } = run;
-      this.starts.push({ by, slot: timeOf(run.scheduledAt), attempt, token, at: cluster.clock.now() });
+      this.starts.push({ by, slot: timeOf(run.scheduledAt), attempt, token, at: cluster.now });
+      this.#runner = client;
       return job(run);
     };
-    const schedule = await cluster.run(client.cron('job', { rule: '* * * * * *', timezone: 'UTC', ...options }, noted));
-    return { client, schedule, process };
+    const schedule = await client.cron('job', { rule: '* * * * * *', timezone: 'UTC', ...options }, noted);
+    return { client, schedule, name: by };
   }
 
   /** Advances the virtual clock to `seconds` after its start. */
   async until(seconds: number): Promise<void> {
-    const { clock } = this.cluster;
-    const left = seconds * 1_000 - clock.now();
-    if (left < 0) throw new Error(`it is ${clock.now()} already`);
-    await clock.advance(left);
+    const { now } = this.cluster;
+    const left = seconds * 1_000 - now;
+    if (left < 0) throw new Error(`it is ${now} already`);
+    await advanceExactly(this.cluster, left);
+  }
+
+  /** Sleeps in the process of the instance that started the latest run. Call it at the start of a job. */
+  sleep(ms: number): Promise<void> {
+    return this.cluster.processOf(this.#runner ?? expect.unreachable()).sleep(ms);
   }
 
   get slots(): readonly string[] {
@@ -76,31 +71,3 @@ export class Instances {
 
 /** Returns the time of day as HH:MM:SS. The date is omitted because virtual time starts in 1970. */
 export const timeOf = (date: Date): string => date.toISOString().slice(11, 19);
-
-function shifted(clock: Clock, aheadMs: number): Clock {
-  return {
-    now: () => clock.now(),
-    wallTime: () => clock.wallTime() + aheadMs,
-    setTimer: (callback, ms) => clock.setTimer(callback, ms),
-    defer: (callback) => clock.defer(callback),
-  };
-}
-
-/** Wraps a transport so that responses to a paused process are delivered only when it resumes. */
-function pausableTransport(process: ClockProcess, transport: Transport): Transport {
-  return {
-    connect(address): Connection {
-      const connection = transport.connect(address);
-      return {
-        unary: (method, request, options, done) =>
-          connection.unary(method, request, options, (status, answer) => process.run(() => done(status, answer))),
-        stream: (method, metadata, handler) =>
-          connection.stream(method, metadata, {
-            onMessage: (bytes) => process.run(() => handler.onMessage(bytes)),
-            onEnd: (status) => process.run(() => handler.onEnd(status)),
-          }),
-        close: () => connection.close(),
-      };
-    },
-  };
-}

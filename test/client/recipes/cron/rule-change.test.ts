@@ -8,8 +8,7 @@ import { Instances } from './instances.js';
 
 let all: Instances;
 beforeEach(async () => {
-  all = new Instances();
-  await all.startCluster();
+  all = await Instances.create();
 });
 
 it.each<[CronOptions['missed'] & {}, string[]]>([
@@ -19,12 +18,12 @@ it.each<[CronOptions['missed'] & {}, string[]]>([
 ])('a cron rule change with missed %j catches up only ticks that match both rules', async (missed, expected) => {
   const { client } = await all.start('a', { rule: '*/20 * * * * *' });
   await all.until(15);
-  await all.cluster.run(client.close());
+  await all.cluster.advanceUntil(client.close());
   await all.until(55);
   const next = await all.start('b', { rule: '*/10 * * * * *', missed });
   await all.until(59);
   expect(all.slots).toEqual(expected);
-  const [newest] = await all.cluster.run(next.client.schedules.history('job'));
+  const [newest] = await next.client.schedules.history('job');
   expect(newest?.state).toBe(missed === 'skip' ? 'missed' : 'succeeded');
 });
 
@@ -64,36 +63,36 @@ describe("application keys under a recipe's prefix", () => {
   it('survive history pruning and schedules.remove', async () => {
     const { client, schedule } = await all.start('a', { keep: 2 });
     const own = ['cron/a%z/x', 'cron/job/runs/0', 'cron/job/runs/z', 'cron/job/target'];
-    for (const key of own) await all.cluster.run(client.kv.put(key, 'mine'));
+    for (const key of own) await client.kv.put(key, 'mine');
     await all.until(10.5);
-    expect(await all.cluster.run(client.schedules.history('job'))).toHaveLength(2);
-    expect(await all.cluster.run(client.schedules.list())).toHaveLength(1);
-    await all.cluster.run(schedule.close());
-    await all.cluster.run(client.schedules.remove('job'));
-    const { entries } = await all.cluster.run(client.kv.list({ prefix: 'cron/' }));
+    expect(await client.schedules.history('job')).toHaveLength(2);
+    expect(await client.schedules.list()).toHaveLength(1);
+    await all.cluster.advanceUntil(schedule.close());
+    await client.schedules.remove('job');
+    const { entries } = await client.kv.list({ prefix: 'cron/' });
     expect(entries.map(({ key }) => key)).toEqual(own);
   });
 
   it('are not overwritten by a new schedule, barrier or latch', async () => {
-    const client = await all.cluster.connect();
+    const client = await all.cluster.connect('client');
     const value = '1970-01-01T00:00:00.000Z';
     const own = ['cron/job/last', 'barrier/b/ready', 'latch/l/web', 'latch/m'];
-    for (const key of own) await all.cluster.run(client.kv.put(key, value));
+    for (const key of own) await client.kv.put(key, value);
     await all.start('a');
     await all.until(10);
     expect(all.warnings.join()).toContain('"cron/job/last" is not a schedule record');
-    await all.cluster.run(client.schedules.remove('job'));
-    await expect(all.cluster.run(client.barrier('b').enter({ count: 1 }))).rejects.toThrow('barrier/b/ready');
-    await expect(all.cluster.run(client.latch('l', ['web']).countDown('web'))).rejects.toThrow('latch/l/web');
-    await all.cluster.run(client.latch('m', ['web']).remove());
-    for (const key of own) expect((await all.cluster.run(client.kv.get(key)))?.text()).toBe(value);
+    await client.schedules.remove('job');
+    await expect(client.barrier('b').enter({ count: 1 })).rejects.toThrow('barrier/b/ready');
+    await expect(client.latch('l', ['web']).countDown('web')).rejects.toThrow('latch/l/web');
+    await client.latch('m', ['web']).remove();
+    for (const key of own) expect((await client.kv.get(key))?.text()).toBe(value);
   });
 
   it('do not count as participants of a barrier', async () => {
-    const client = await all.cluster.connect();
-    await all.cluster.run(client.kv.put('barrier/b/member/note', 'mine'));
-    const presence = await all.cluster.run(client.barrier('b').enter({ count: 1 }));
-    await all.cluster.run(presence.leave());
-    expect(await all.cluster.run(client.kv.count({ prefix: 'barrier/' }))).toBe(1);
+    const client = await all.cluster.connect('client');
+    await client.kv.put('barrier/b/member/note', 'mine');
+    const presence = await client.barrier('b').enter({ count: 1 });
+    await presence.leave();
+    expect(await client.kv.count({ prefix: 'barrier/' })).toBe(1);
   });
 });

@@ -1,14 +1,15 @@
 /** Tests how the instances of a schedule cooperate, on a whole cluster in virtual time. */
-import { beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { CronJob, CronOptions, CronRun } from '../../../../client/index.js';
 import type { Transport } from '../../../../client/transport/transport.js';
 import { asEtcd } from '../../etcd-transport.js';
 import { type Instance, Instances, timeOf } from './instances.js';
+import { PeerNetwork } from '../../../../testing/peer-network.js';
+import { connectCustom } from '../../fixture-internals.js';
 
 let all: Instances;
 beforeEach(async () => {
-  all = new Instances();
-  await all.startCluster();
+  all = await Instances.create();
 });
 
 const never = new Promise<void>(() => undefined);
@@ -65,9 +66,9 @@ describe('client.cron on three instances', () => {
     const instances = await startThree(every10s);
     await all.until(15);
     const stopped = runner(instances);
-    stopped.process.pause();
+    all.cluster.pause(stopped.name);
     await all.until(35);
-    stopped.process.resume();
+    all.cluster.resume(stopped.name);
     await all.until(55);
     expect(new Set(all.slots).size).toBe(all.slots.length);
     expect(all.slots.slice(0, 5)).toEqual(['00:00:10', '00:00:20', '00:00:30', '00:00:40', '00:00:50']);
@@ -77,7 +78,7 @@ describe('client.cron on three instances', () => {
   it('does not repeat the run of a killed instance by default', async () => {
     const instances = await startThree(every10s, () => never);
     await all.until(11);
-    runner(instances).process.end();
+    all.cluster.kill(runner(instances).name);
     await all.until(19);
     expect(all.slots).toEqual(['00:00:10']);
   });
@@ -85,14 +86,14 @@ describe('client.cron on three instances', () => {
   it('repeats the run of a killed instance with a new token, up to `retries` times', async () => {
     const instances = await startThree({ rule: '0 * * * * *', retries: 1 }, () => never);
     await all.until(61);
-    runner(instances).process.end();
+    all.cluster.kill(runner(instances).name);
     await all.until(80);
     expect(all.starts).toMatchObject([
       { slot: '00:01:00', attempt: 1 },
       { slot: '00:01:00', attempt: 2 },
     ]);
     expect(all.starts[1]?.token).toBeGreaterThan(all.starts[0]?.token ?? 0);
-    runner(instances).process.end();
+    all.cluster.kill(runner(instances).name);
     await all.until(100);
     expect(all.starts).toHaveLength(2);
   });
@@ -104,20 +105,20 @@ describe('schedules.trigger', () => {
   it('starts an extra run at once on one instance', async () => {
     const { a } = await startThree(every10s);
     await all.until(23);
-    const at = await all.cluster.run((a as Instance).client.schedules.trigger('job'));
+    const at = await all.cluster.advanceUntil((a as Instance).client.schedules.trigger('job'));
     await all.until(31);
     expect(all.slots).toEqual(['00:00:10', '00:00:20', '00:00:23', '00:00:30']);
     expect(all.starts[2]?.at).toBeLessThan(24_000);
-    const history = await all.cluster.run((a as Instance).client.schedules.history('job'));
+    const history = await (a as Instance).client.schedules.history('job');
     expect(history[1]).toMatchObject({ scheduledAt: at, state: 'succeeded' });
   });
 
   it('starts a run of a yearly schedule at once, ignoring `spread`', async () => {
     await startThree(yearly);
     await all.until(10);
-    const operator = await all.cluster.connect();
+    const operator = await all.cluster.connect('operator');
     for (const seconds of [11, 12]) {
-      await all.cluster.run(operator.schedules.trigger('job'));
+      await all.cluster.advanceUntil(operator.schedules.trigger('job'));
       await all.until(seconds);
     }
     expect(all.slots).toEqual(['00:00:10', '00:00:11']);
@@ -126,11 +127,11 @@ describe('schedules.trigger', () => {
   it('keeps the run pending until an instance starts', async () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
-    await all.cluster.run(schedule.close());
-    const operator = await all.cluster.connect();
-    const at = await all.cluster.run(operator.schedules.trigger('job'));
-    expect(await all.cluster.run(operator.schedules.trigger('job'))).toBeInstanceOf(Date);
-    expect((await all.cluster.run(operator.schedules.list()))[0]?.next).toEqual(new Date(Date.UTC(1971, 0, 1)));
+    await all.cluster.advanceUntil(schedule.close());
+    const operator = await all.cluster.connect('operator');
+    const at = await all.cluster.advanceUntil(operator.schedules.trigger('job'));
+    expect(await all.cluster.advanceUntil(operator.schedules.trigger('job'))).toBeInstanceOf(Date);
+    expect((await operator.schedules.list())[0]?.next).toEqual(new Date(Date.UTC(1971, 0, 1)));
     await all.until(100);
     await all.start('b', yearly);
     await all.until(110);
@@ -140,9 +141,9 @@ describe('schedules.trigger', () => {
   it('keeps the pending run when an instance starts with another rule', async () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
-    await all.cluster.run(schedule.close());
-    const operator = await all.cluster.connect();
-    await all.cluster.run(operator.schedules.trigger('job'));
+    await all.cluster.advanceUntil(schedule.close());
+    const operator = await all.cluster.connect('operator');
+    await all.cluster.advanceUntil(operator.schedules.trigger('job'));
     await all.until(100);
     await all.start('b', { rule: '0 0 2 1 *' });
     await all.until(110);
@@ -151,7 +152,7 @@ describe('schedules.trigger', () => {
 
   it('starts a run right after the schedule is created', async () => {
     const { client } = await all.start('a', yearly);
-    const at = await all.cluster.run(client.schedules.trigger('job'));
+    const at = await all.cluster.advanceUntil(client.schedules.trigger('job'));
     await all.until(5);
     expect(all.starts).toMatchObject([{ by: 'a', slot: timeOf(at) }]);
   });
@@ -160,12 +161,12 @@ describe('schedules.trigger', () => {
     const { client, schedule } = await all.start('a', yearly);
     const requested = client.schedules.trigger('job');
     void schedule.close();
-    await expect(all.cluster.run(requested)).rejects.toMatchObject({ code: 'KEY_NOT_FOUND' });
+    await expect(all.cluster.advanceUntil(requested)).rejects.toMatchObject({ code: 'KEY_NOT_FOUND' });
   });
 
   it('rejects with KEY_NOT_FOUND for an unknown schedule', async () => {
-    const operator = await all.cluster.connect();
-    await expect(all.cluster.run(operator.schedules.trigger('other'))).rejects.toMatchObject({
+    const operator = await all.cluster.connect('operator');
+    await expect(all.cluster.advanceUntil(operator.schedules.trigger('other'))).rejects.toMatchObject({
       code: 'KEY_NOT_FOUND',
       detail: 'no instance of client.cron has registered a schedule "other"',
     });
@@ -176,7 +177,8 @@ describe('client.cron on a slow cluster', () => {
   it('still runs jobs when starting a run takes longer than the interval between ticks', async () => {
     await startThree();
     await all.until(10);
-    all.cluster.nodes.network = () => [200];
+    const latency = vi.spyOn(PeerNetwork.prototype, 'latencyMs').mockReturnValue(200);
+    onTestFinished(() => latency.mockRestore());
     await all.until(40);
     expect(all.starts.filter(({ at }) => at > 20_000).length).toBeGreaterThan(3);
     expect(all.slots).toEqual([...new Set(all.slots)].sort());
@@ -186,13 +188,13 @@ describe('client.cron on a slow cluster', () => {
 describe('a cron instance with stale state', () => {
   it('does not repeat a tick that another instance has run', async () => {
     let isBehind = false;
-    const transport = withDroppedWatchEvents(all.cluster.network, () => isBehind);
-    const { process } = await all.start('a', { missed: { all: 3 } });
-    await all.start('b', { missed: { all: 3 } }, undefined, { transport });
+    const wrapTransport = (transport: Transport) => withDroppedWatchEvents(transport, () => isBehind);
+    await all.start('a', { missed: { all: 3 } });
+    await all.start('b', { missed: { all: 3 } }, undefined, { wrapTransport });
     await all.until(10.5);
     isBehind = true;
     await all.until(13.5);
-    process.pause();
+    all.cluster.pause('a');
     await all.until(20);
     expect(all.starts.filter(({ by }) => by === 'b').length).toBeGreaterThan(0);
     expect(new Set(all.slots).size).toBe(all.slots.length);
@@ -201,20 +203,19 @@ describe('a cron instance with stale state', () => {
   it('does not retry a run that has succeeded in the meantime', async () => {
     const minutely = { rule: '0 * * * * *', retries: 1 };
     let isBehind = false;
-    const transport = withDroppedWatchEvents(all.cluster.network, () => isBehind);
+    const wrapTransport = (transport: Transport) => withDroppedWatchEvents(transport, () => isBehind);
     const dying = await all.start('a', minutely, () => never);
     await all.until(61);
-    await all.start('b', minutely, undefined, { transport });
-    const { kv } = await all.cluster.connect();
-    dying.process.end();
-    const isAlive = async (): Promise<boolean> =>
-      (await all.cluster.run(kv.list({ prefix: 'cron/job/live/' }))).entries.length > 0;
-    while (await isAlive()) await all.cluster.clock.advance(20);
+    await all.start('b', minutely, undefined, { wrapTransport });
+    const { kv } = await all.cluster.connect('operator');
+    all.cluster.kill(dying.name);
+    const isAlive = async (): Promise<boolean> => (await kv.list({ prefix: 'cron/job/live/' })).entries.length > 0;
+    while (await isAlive()) await all.cluster.advance(20);
     isBehind = true;
-    const [run] = (await all.cluster.run(kv.list({ prefix: 'cron/job/runs/' }))).entries;
+    const [run] = (await kv.list({ prefix: 'cron/job/runs/' })).entries;
     if (run === undefined) throw new Error('there is no run');
-    await all.cluster.run(kv.put(run.key, run.text().replace('running', 'succeeded')));
-    await all.cluster.clock.advance(3_000);
+    await kv.put(run.key, run.text().replace('running', 'succeeded'));
+    await all.cluster.advance(3_000);
     expect(all.starts).toHaveLength(1);
   });
 
@@ -222,9 +223,9 @@ describe('a cron instance with stale state', () => {
     const instances = { a: await all.start('a'), b: await all.start('b') };
     await all.until(10.002);
     const stopped = runner(instances);
-    stopped.process.pause();
+    all.cluster.pause(stopped.name);
     await all.until(11.95);
-    stopped.process.resume();
+    all.cluster.resume(stopped.name);
     await all.until(15);
     expect(all.slots).not.toContain('00:00:10');
     expect(all.slots).toEqual([...new Set(all.slots)].sort());
@@ -237,11 +238,11 @@ describe('a cron job that throws', () => {
       if (attempt < 3) throw new Error(`no luck\nat ${attempt}`);
     });
     await all.until(60.9);
-    const failed = await all.cluster.run(client.schedules.history('job'));
+    const failed = await client.schedules.history('job');
     expect(failed).toMatchObject([{ state: 'failed', attempt: 1, error: 'Error: no luck', by: 'a' }]);
     await all.until(80);
     expect(all.starts.map(({ attempt }) => attempt)).toEqual([1, 2, 3]);
-    expect(await all.cluster.run(client.schedules.history('job'))).toMatchObject([{ state: 'succeeded', attempt: 3 }]);
+    expect(await client.schedules.history('job')).toMatchObject([{ state: 'succeeded', attempt: 3 }]);
   });
 });
 
@@ -259,7 +260,7 @@ describe('a cron run that outlasts the next ticks', () => {
     await all.until(41);
     // The instance waited to learn whether the previous runner had died, so its run is late.
     expect(all.slots).toEqual(['00:00:10', '00:00:30']);
-    const history = await all.cluster.run(runner(instances).client.schedules.history('job'));
+    const history = await runner(instances).client.schedules.history('job');
     expect(history.map(({ scheduledAt, state }) => [timeOf(scheduledAt), state])).toEqual([
       ['00:00:40', 'running'],
       ['00:00:30', 'running'],
@@ -285,7 +286,7 @@ describe('a cron run that outlasts the next ticks', () => {
   it('does not block the next tick if its instance was killed', async () => {
     const instances = await startThree(every20s, long);
     await all.until(39);
-    runner(instances).process.end();
+    all.cluster.kill(runner(instances).name);
     await all.until(59);
     expect(all.slots).toEqual(['00:00:20', '00:00:40']);
   });
@@ -295,7 +296,7 @@ describe('cron ticks that were missed while no instance was running', () => {
   const away = async (missed: 'once' | 'skip' | { all: number }): Promise<readonly string[]> => {
     const { client } = await all.start('a', { ...every20s, missed });
     await all.until(25);
-    await all.cluster.run(client.close());
+    await all.cluster.advanceUntil(client.close());
     await all.until(95);
     all.starts.length = 0;
     await all.start('b', { ...every20s, missed });
@@ -314,10 +315,9 @@ describe('client.cron after a cluster outage', () => {
   it('runs only the latest missed tick', async () => {
     await startThree({ rule: '*/20 * * * * *' });
     await all.until(39.9);
-    const { nodes } = all.cluster;
-    for (const id of nodes.ids) all.cluster.crash(id);
+    for (const member of all.cluster.members) all.cluster.kill(member);
     await all.until(230);
-    for (const id of nodes.ids) await all.cluster.start(id);
+    for (const member of all.cluster.members) all.cluster.restart(member);
     await all.until(255);
     expect(all.slots).toEqual(['00:00:20', '00:03:40', '00:04:00']);
   });
@@ -345,9 +345,9 @@ describe('client.cron with corrupted state', () => {
   it.each(['spec', 'last'])('keeps running after its key "%s" is overwritten and deleted', async (key) => {
     const { client } = await all.start('a', every10s);
     await all.until(15);
-    await all.cluster.run(client.kv.put(`cron/job/${key}`, 'hello'));
+    await client.kv.put(`cron/job/${key}`, 'hello');
     await all.until(25);
-    await all.cluster.run(client.kv.delete(`cron/job/${key}`));
+    await client.kv.delete(`cron/job/${key}`);
     await all.until(35);
     expect(all.slots).toEqual(['00:00:10', '00:00:20', '00:00:30']);
   });
@@ -357,7 +357,7 @@ describe('schedules.history', () => {
   it('never prunes a run that is still in progress', async () => {
     const instances = await startThree({ keep: 2 }, () => never);
     await all.until(25);
-    const history = await all.cluster.run(runner(instances).client.schedules.history('job'));
+    const history = await runner(instances).client.schedules.history('job');
     expect(history.filter(({ state }) => state === 'overlapped').length).toBeGreaterThan(2);
     expect(history.map(({ scheduledAt, state }) => `${timeOf(scheduledAt)} ${state}`)).toContain(
       `${all.starts[0]?.slot} running`,
@@ -367,7 +367,7 @@ describe('schedules.history', () => {
   it('keeps the last `keep` runs', async () => {
     const { client } = await all.start('a', { keep: 3 });
     await all.until(10.5);
-    const runs = await all.cluster.run(client.schedules.history('job'));
+    const runs = await client.schedules.history('job');
     expect(runs).toHaveLength(3);
     expect(runs.every(({ state, lateMs = -1 }) => state === 'succeeded' && lateMs >= 0 && lateMs < 50)).toBe(true);
   });
@@ -378,12 +378,12 @@ describe('closing a cron schedule', () => {
     let seen: CronRun | undefined;
     const { schedule, client } = await all.start('a', { ...every10s, retries: 1 }, async (run) => {
       seen = run;
-      await new Promise<void>((resolve) => all.cluster.clock.setTimer(resolve, 3_000));
+      await all.sleep(3_000);
     });
     await all.until(11);
-    await all.cluster.run(schedule.close());
+    await all.cluster.advanceUntil(schedule.close());
     expect(seen?.state).toBe('released');
-    expect(await all.cluster.run(client.schedules.list())).toMatchObject([
+    expect(await client.schedules.list()).toMatchObject([
       { name: 'job', rule: every10s.rule, timezone: 'UTC', failures: 0, lastRun: { state: 'succeeded' } },
     ]);
     await all.until(45);
@@ -393,24 +393,21 @@ describe('closing a cron schedule', () => {
   it('does not deadlock when the job itself calls schedule.close()', async () => {
     const instance = await all.start('a', every10s, () => instance.schedule.close());
     await all.until(25);
-    expect(await all.cluster.run(instance.client.schedules.list())).toMatchObject([
-      { lastRun: { state: 'succeeded' } },
-    ]);
+    expect(await instance.client.schedules.list()).toMatchObject([{ lastRun: { state: 'succeeded' } }]);
     expect(all.starts).toHaveLength(1);
   });
 
   it('does not deadlock when the job itself calls client.close()', async () => {
-    const { clock } = all.cluster;
     let tookMs = Infinity;
     const instance = await all.start('a', every10s, async () => {
-      const since = clock.now();
+      const since = all.cluster.now;
       await instance.client.close();
-      tookMs = clock.now() - since;
+      tookMs = all.cluster.now - since;
     });
     await all.until(25);
     expect(tookMs).toBeLessThan(1_000);
     const { client } = await all.start('b', every10s);
-    expect((await all.cluster.run(client.schedules.history('job'))).at(-1)).toMatchObject({ state: 'lost', by: 'a' });
+    expect((await client.schedules.history('job')).at(-1)).toMatchObject({ state: 'lost', by: 'a' });
   });
 });
 
@@ -418,7 +415,7 @@ describe('closing a cron instance just after a tick', () => {
   it.each([0, 1, 2, 3, 4, 5, 7, 9])('%i ms later neither loses nor repeats the run', async (laterMs) => {
     const instances = await startThree(every10s);
     await all.until(20 + laterMs / 1_000);
-    await all.cluster.run(runner(instances).client.close());
+    await all.cluster.advanceUntil(runner(instances).client.close());
     await all.until(25);
     expect(all.slots).toEqual(['00:00:10', '00:00:20']);
   });
@@ -426,7 +423,7 @@ describe('closing a cron instance just after a tick', () => {
 
 describe('client.cron validation', () => {
   const refusal = async (name: unknown, options: object, job: unknown = () => undefined): Promise<string> => {
-    const client = await all.cluster.connect();
+    const client = await all.cluster.connect('client');
     const refused = await client.cron(name as string, options as CronOptions, job as CronJob).catch(String);
     return typeof refused === 'string' ? refused : 'accepted';
   };
@@ -455,12 +452,12 @@ describe('client.cron validation', () => {
     const { client, schedule } = await all.start('a');
     const again = () => client.cron('job', { rule: '* * * * *', timezone: 'UTC' }, () => undefined);
     await expect(again()).rejects.toThrow('runs the schedule "job" already');
-    await all.cluster.run(schedule.close());
+    await all.cluster.advanceUntil(schedule.close());
     await again();
   });
 
   it('rejects with UNSUPPORTED on etcd', async () => {
-    const client = await all.cluster.connect({ transport: asEtcd(all.cluster.network) });
+    const client = await connectCustom(all.cluster, 'etcd', { wrapTransport: asEtcd });
     const started = client.cron('x', { rule: '* * * * *', timezone: 'UTC' }, () => undefined);
     await expect(started).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
@@ -468,7 +465,7 @@ describe('client.cron validation', () => {
 
 describe('a cron instance with a skewed clock', () => {
   it('starts no run early, and logs a warning, when it is a day ahead', async () => {
-    await all.start('a', every10s, undefined, { aheadMs: 86_400_000 });
+    await all.start('a', every10s, undefined, { aheadMs: () => 86_400_000 });
     await all.start('b', every10s);
     await all.until(35);
     expect(all.slots).toEqual(['00:00:10', '00:00:20', '00:00:30']);
@@ -476,7 +473,7 @@ describe('a cron instance with a skewed clock', () => {
   });
 
   it('does not delay any run when it is a day behind', async () => {
-    await all.start('a', every10s, undefined, { aheadMs: -86_400_000 });
+    await all.start('a', every10s, undefined, { aheadMs: () => -86_400_000 });
     await all.start('b', every10s);
     await all.until(35);
     expect(all.slots).toEqual(['00:00:10', '00:00:20', '00:00:30']);

@@ -2,52 +2,56 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, QuorateError, type Transaction } from '../../../../client/index.js';
 import { asEtcd } from '../../etcd-transport.js';
-import { DataCluster } from './data-cluster.js';
+import { errorOf, startWithClients } from '../../fixture.js';
+import { connectCustom } from '../../fixture-internals.js';
 
 const times = <T>(count: number, call: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, index) => call(index)));
 
 it('a counter starts at 0, and its watch follows additions', async () => {
-  const { cluster, client, other } = await DataCluster.open();
+  const { client, other } = await startWithClients();
   const values = client.counter('c').watch();
-  expect([await cluster.run(client.counter('c').get()), (await cluster.run(values.next())).value]).toEqual([0, 0]);
-  await cluster.run(other.counter('c').add(5));
-  expect([await cluster.run(client.counter('c').get()), (await cluster.run(values.next())).value]).toEqual([5, 5]);
+  expect([await client.counter('c').get(), (await values.next()).value]).toEqual([0, 0]);
+  await other.counter('c').add(5);
+  expect([await client.counter('c').get(), (await values.next()).value]).toEqual([5, 5]);
 });
 
 describe('IDs from client.ids', () => {
   it('are unique, increase within a client, and cost one write per block', async () => {
-    const { cluster, client, other } = await DataCluster.open();
+    const { client, other } = await startWithClients();
     const take = (one: Client): Promise<number[]> => times(25, () => one.ids('i', { block: 10 }).next());
-    const lists = await cluster.run(Promise.all([take(client), take(other)]));
+    const lists = await Promise.all([take(client), take(other)]);
     expect(new Set(lists.flat()).size).toBe(50);
     for (const list of lists) expect(list).toEqual(list.toSorted((a, b) => a - b));
-    expect(await cluster.run(client.kv.get('ids/i'))).toMatchObject({ version: 6 });
+    expect(await client.kv.get('ids/i')).toMatchObject({ version: 6 });
   });
 
   it('keep increasing after the counter was set back, as by a restore', async () => {
-    const { cluster, client } = await DataCluster.open();
-    const next = (): Promise<number> => cluster.run(client.ids('i', { block: 2 }).next());
-    await cluster.run(client.kv.put('ids/i', '100'));
+    const { client } = await startWithClients();
+    const next = (): Promise<number> => client.ids('i', { block: 2 }).next();
+    await client.kv.put('ids/i', '100');
     expect([await next(), await next()]).toEqual([101, 102]);
-    await cluster.run(client.kv.put('ids/i', '5'));
+    await client.kv.put('ids/i', '5');
     expect(await next()).toBeGreaterThan(102);
   });
 
   it('are issued to the next caller when the first one aborts', async () => {
-    const { cluster, client } = await DataCluster.open();
+    const { cluster, client } = await startWithClients();
     const aborter = new AbortController();
     const calls = Promise.allSettled([client.ids('i').next({ signal: aborter.signal }), client.ids('i').next()]);
     aborter.abort();
-    expect(await cluster.run(calls)).toMatchObject([{ reason: { code: 'CANCELED' } }, { value: expect.any(Number) }]);
+    expect(await cluster.advanceUntil(calls)).toMatchObject([
+      { reason: { code: 'CANCELED' } },
+      { value: expect.any(Number) },
+    ]);
   });
 });
 
 describe('client.once', () => {
   it('runs one of the concurrent callbacks, and returns its stored result to all callers', async () => {
-    const { cluster, client, other } = await DataCluster.open();
+    const { cluster, client, other } = await startWithClients();
     const tokens: number[] = [];
-    const results = await cluster.run(
+    const results = await cluster.advanceUntil(
       times(6, (index) =>
         (index % 2 === 0 ? client : other).once('k', ({ token }) => (tokens.push(token), new Date(index))),
       ),
@@ -55,87 +59,100 @@ describe('client.once', () => {
     expect(tokens).toEqual([expect.any(Number)]);
     expect([...new Set(results)]).toEqual([expect.stringMatching(/^1970/)]);
     const { sent } = client.stats();
-    await cluster.run(client.once('k', () => expect.unreachable()));
+    await client.once('k', () => expect.unreachable());
     expect(client.stats().sent).toBe(sent + 1);
   });
 
   it('lets the next caller run after a failure, an invalid result, or the ttl', async () => {
-    const { cluster, client } = await DataCluster.open();
-    expect(await cluster.errorOf(client.once('k', () => Promise.reject(new Error('failed'))))).toEqual(
-      new Error('failed'),
-    );
-    expect(await cluster.errorOf(client.once('k', () => 1n))).toMatchObject({ code: 'INVALID_VALUE' });
-    expect(await cluster.errorOf(client.once('k', () => 0, { value: z.number().min(1) }))).toMatchObject({
+    const { cluster, client } = await startWithClients();
+    expect(
+      await errorOf(
+        cluster,
+        client.once('k', () => Promise.reject(new Error('failed'))),
+      ),
+    ).toEqual(new Error('failed'));
+    expect(
+      await errorOf(
+        cluster,
+        client.once('k', () => 1n),
+      ),
+    ).toMatchObject({ code: 'INVALID_VALUE' });
+    expect(
+      await errorOf(
+        cluster,
+        client.once('k', () => 0, { value: z.number().min(1) }),
+      ),
+    ).toMatchObject({
       code: 'INVALID_VALUE',
     });
     const unreadable = client.once('k', () => new Date(0), { value: z.date() });
-    expect(await cluster.errorOf(unreadable)).toMatchObject({ code: 'INVALID_VALUE' });
-    await cluster.run(client.once('k', () => undefined, { ttl: 2_000 }));
-    expect(await cluster.run(client.once('k', () => 2))).toBeUndefined();
-    await cluster.clock.advance(4_000);
-    expect(await cluster.run(client.once('k', () => 3))).toBe(3);
+    expect(await errorOf(cluster, unreadable)).toMatchObject({ code: 'INVALID_VALUE' });
+    await client.once('k', () => undefined, { ttl: 2_000 });
+    expect(await client.once('k', () => 2)).toBeUndefined();
+    await cluster.advance(4_000);
+    expect(await client.once('k', () => 3)).toBe(3);
   });
 
   it('gives a runner that lost its lock the result of the next runner', async () => {
-    const { cluster, client, other } = await DataCluster.open();
+    const { cluster, client, other } = await startWithClients();
     const slow = client.once(
       'k',
       ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', () => resolve('stale'))),
       { lockTtl: 2_000 },
     );
-    await cluster.clock.advance(100);
-    cluster.cutOff();
-    expect(await cluster.run(other.once('k', () => 'fresh'))).toBe('fresh');
-    cluster.reconnect();
-    expect(await cluster.run(slow)).toBe('fresh');
+    await cluster.advance(100);
+    cluster.isolate(client);
+    expect(await cluster.advanceUntil(other.once('k', () => 'fresh'))).toBe('fresh');
+    await cluster.recover();
+    expect(await cluster.advanceUntil(slow)).toBe('fresh');
   });
 });
 
 describe('a rate limiter', () => {
   const open = async () => {
-    const opened = await DataCluster.open();
-    await opened.cluster.clock.advance(10_100 - (opened.cluster.clock.wallTime() % 10_000));
+    const opened = await startWithClients();
+    await opened.cluster.advance(10_100 - (opened.cluster.now % 10_000));
     return opened;
   };
 
   it('shares a small limit between clients, refuses locally, and opens after retryAfter', async () => {
     const { cluster, client, other } = await open();
     const take = (one: Client) => one.rateLimiter('r', { limit: 5, window: 10_000 }).take();
-    const decisions = await cluster.run(times(8, (index) => take(index % 2 === 0 ? client : other)));
+    const decisions = await cluster.advanceUntil(times(8, (index) => take(index % 2 === 0 ? client : other)));
     expect(decisions.filter(({ ok }) => ok)).toHaveLength(5);
-    cluster.cutOff();
+    cluster.isolate(client);
     const { ok, retryAfter } = await take(client);
     expect([ok, Math.round(retryAfter / 1_000)]).toEqual([false, 10]);
-    cluster.reconnect();
-    await cluster.clock.advance(retryAfter);
-    expect(await cluster.run(take(client))).toEqual({ ok: true, retryAfter: 0 });
-    await cluster.clock.advance(30_000);
-    expect(await cluster.run(client.kv.count({ prefix: '' }))).toBe(0);
+    await cluster.recover();
+    await cluster.advance(retryAfter);
+    expect(await take(client)).toEqual({ ok: true, retryAfter: 0 });
+    await cluster.advance(30_000);
+    expect(await client.kv.count({ prefix: '' })).toBe(0);
   });
 
   it('grants a large limit exactly, with one write per 100 permits', async () => {
     const { cluster, client } = await open();
     const limiter = client.rateLimiter('r', { limit: 10_000, window: 10_000 });
-    const decisions = await cluster.run(times(10_050, () => limiter.take()));
+    const decisions = await cluster.advanceUntil(times(10_050, () => limiter.take()));
     expect(decisions.filter(({ ok }) => ok)).toHaveLength(10_000);
-    expect((await cluster.run(client.kv.list({ prefix: 'rateLimiter/' }))).entries).toMatchObject([{ version: 100 }]);
+    expect((await client.kv.list({ prefix: 'rateLimiter/' })).entries).toMatchObject([{ version: 100 }]);
   });
 
   it('leaves the rest of the window to other clients when it refuses a large request', async () => {
-    const { cluster, client, other } = await open();
+    const { client, other } = await open();
     const take = async (one: Client, permits: number): Promise<boolean> =>
-      (await cluster.run(one.rateLimiter('r', { limit: 100, window: 10_000 }).take(permits))).ok;
+      (await one.rateLimiter('r', { limit: 100, window: 10_000 }).take(permits)).ok;
     expect([await take(client, 60), await take(other, 60), await take(client, 40)]).toEqual([true, false, true]);
   });
 
   it('does not use the permits of an earlier window during an outage', async () => {
     const { cluster, client } = await open();
     const limiter = client.rateLimiter('r', { limit: 1_000, window: 10_000 });
-    await cluster.run(limiter.take());
-    cluster.cutOff();
+    await limiter.take();
+    cluster.isolate(client);
     expect((await limiter.take()).ok).toBe(true);
-    await cluster.clock.advance(10_000);
-    expect(await cluster.errorOf(limiter.take())).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    await cluster.advance(10_000);
+    expect(await errorOf(cluster, limiter.take())).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
   });
 
   it('rejects invalid settings, and etcd', async () => {
@@ -143,7 +160,7 @@ describe('a rate limiter', () => {
     expect(() => client.rateLimiter('r', { limit: 0, window: 1_000 })).toThrow(/limit must be a whole number from 1/);
     expect(() => client.rateLimiter('r', { limit: 1, window: 60 })).toThrow(/window must be a whole number from 100/);
     await expect(client.rateLimiter('r', { limit: 1, window: 1_000 }).take(2)).rejects.toThrow(/permits/);
-    const etcd = await cluster.another({ transport: asEtcd(cluster.quiet) });
+    const etcd = await connectCustom(cluster, 'etcd', { wrapTransport: asEtcd });
     expect(() => etcd.rateLimiter('r', { limit: 1, window: 1_000 })).toThrow(/UNSUPPORTED/);
   });
 });
@@ -152,17 +169,17 @@ describe('client.transact', () => {
   const numberOf = async (tx: Transaction, key: string): Promise<number> => Number((await tx.get(key))?.text() ?? 0);
 
   it('retries after a conflict, also on a key that was absent', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    await cluster.run(
+    const { cluster, client, other } = await startWithClients();
+    await cluster.advanceUntil(
       times(6, (index) =>
         (index % 2 === 0 ? client : other).transact(async (tx) => tx.put('n', String((await numberOf(tx, 'n')) + 1))),
       ),
     );
-    expect((await cluster.run(client.kv.get('n')))?.text()).toBe('6');
+    expect((await client.kv.get('n'))?.text()).toBe('6');
   });
 
   it('reads one snapshot and its own writes, and starts again if the snapshot is compacted', async () => {
-    const { cluster, client, other } = await DataCluster.open();
+    const { cluster, client, other } = await startWithClients();
     const seen: number[] = [];
     const run = async (tx: Transaction): Promise<unknown> => {
       await tx.get('a');
@@ -171,24 +188,32 @@ describe('client.transact', () => {
       seen.push(await numberOf(tx, 'b'));
       return tx;
     };
-    const ended = (await cluster.run(client.transact(run))) as Transaction;
+    const ended = (await cluster.advanceUntil(client.transact(run))) as Transaction;
     expect(seen).toEqual([1]);
     expect(() => ended.put('late', '')).toThrow(/has ended/);
     const own = client.transact(
       async (tx) => (tx.put('a', '7'), tx.delete('b'), [await numberOf(tx, 'a'), await tx.get('b')]),
     );
-    expect(await cluster.run(own)).toEqual([7, null]);
+    expect(await cluster.advanceUntil(own)).toEqual([7, null]);
   });
 
   it('writes nothing if the function throws or outlasts the timeout', async () => {
-    const { cluster, client } = await DataCluster.open();
-    expect(await cluster.errorOf(client.transact((tx) => (tx.put('k', ''), Promise.reject(new Error('no')))))).toEqual(
-      new Error('no'),
-    );
+    const { cluster, client } = await startWithClients();
+    expect(
+      await errorOf(
+        cluster,
+        client.transact((tx) => (tx.put('k', ''), Promise.reject(new Error('no')))),
+      ),
+    ).toEqual(new Error('no'));
     const compacted = new QuorateError('COMPACTED');
-    expect(await cluster.errorOf(client.transact(() => Promise.reject(compacted)))).toBe(compacted);
+    expect(
+      await errorOf(
+        cluster,
+        client.transact(() => Promise.reject(compacted)),
+      ),
+    ).toBe(compacted);
     const endless = client.transact((tx) => (tx.put('k', ''), new Promise(() => undefined)));
-    expect(await cluster.errorOf(endless)).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
-    expect(await cluster.run(client.kv.count('k'))).toBe(0);
+    expect(await errorOf(cluster, endless)).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
+    expect(await client.kv.count('k')).toBe(0);
   });
 });

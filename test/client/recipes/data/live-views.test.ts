@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, del, put } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
-import { DataCluster } from './data-cluster.js';
+import { errorOf, startWithClients } from '../../fixture.js';
 
 const value = z.number();
 const compact = async (client: Client): Promise<unknown> =>
@@ -10,14 +10,12 @@ const compact = async (client: Client): Promise<unknown> =>
 
 describe('client.mirror', () => {
   it('applies each revision atomically with an async schema, and lists invalid values separately', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    await cluster.run(
-      other
-        .txn()
-        .then(put('m/a', '1'), put('m/b', '2'), put(Buffer.from('m/\xff', 'latin1'), '3'))
-        .commit(),
-    );
-    const mirror = await cluster.run(client.mirror('m/', { value: value.refine(async () => true) }));
+    const { cluster, client, other } = await startWithClients();
+    await other
+      .txn()
+      .then(put('m/a', '1'), put('m/b', '2'), put(Buffer.from('m/\xff', 'latin1'), '3'))
+      .commit();
+    const mirror = await client.mirror('m/', { value: value.refine(async () => true) });
     expect([[...mirror], mirror.stale, mirror.invalid.size]).toEqual([
       [
         ['a', 1],
@@ -28,10 +26,8 @@ describe('client.mirror', () => {
     ]);
     const seen: unknown[] = [];
     mirror.onChange(({ kind, key, previous }) => seen.push([kind, key, previous, [...mirror.keys()]]));
-    const { revision } = await cluster.run(
-      other.txn().then(del('m/a'), put('m/b', '"text"'), put('m/c', '3')).commit(),
-    );
-    await cluster.run(mirror.waitFor(revision));
+    const { revision } = await other.txn().then(del('m/a'), put('m/b', '"text"'), put('m/c', '3')).commit();
+    await cluster.advanceUntil(mirror.waitFor(revision));
     expect(seen).toEqual([
       ['delete', 'a', 1, ['c']],
       ['invalid', 'b', 2, ['c']],
@@ -41,19 +37,20 @@ describe('client.mirror', () => {
   });
 
   it('keeps its contents while disconnected, and reports only the differences after a resync', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    await cluster.run(other.txn().then(put('m/kept', '1'), put('m/gone', '2')).commit());
-    const mirror = await cluster.run(client.mirror('m/', { value }));
+    const { cluster, client, other } = await startWithClients();
+    await other.txn().then(put('m/kept', '1'), put('m/gone', '2')).commit();
+    const mirror = await client.mirror('m/', { value });
     const changes: string[] = [];
     mirror.onChange(({ kind, key }) => changes.push(`${kind} ${key}`));
-    await cluster.clock.advance(100);
-    cluster.cutOff();
-    await cluster.run(other.txn().then(del('m/gone'), put('m/new', '3')).commit());
-    await cluster.run(compact(other));
-    await cluster.clock.advance(10_000);
+    await cluster.advance(100);
+    cluster.isolate(client);
+    await other.txn().then(del('m/gone'), put('m/new', '3')).commit();
+    await compact(other);
+    // Keepalive pings detect a silent partition within 13 seconds.
+    await cluster.advance(14_000);
     expect([mirror.stale, mirror.size]).toEqual([true, 2]);
-    cluster.reconnect();
-    await cluster.clock.advance(5_000);
+    await cluster.recover();
+    await cluster.advance(5_000);
     expect([mirror.stale, Object.fromEntries(mirror), changes]).toEqual([
       false,
       { kept: 1, new: 3 },
@@ -62,33 +59,36 @@ describe('client.mirror', () => {
   });
 
   it('resolves waitFor for the revision of an unrelated write, and times out for a future one', async () => {
-    const { cluster, client } = await DataCluster.open();
-    const mirror = await cluster.run(client.mirror('m/', { value }));
-    const { revision } = await cluster.run(client.kv.put('unrelated', ''));
-    await cluster.run(mirror.waitFor(revision));
+    const { cluster, client } = await startWithClients();
+    const mirror = await client.mirror('m/', { value });
+    const { revision } = await client.kv.put('unrelated', '');
+    await cluster.advanceUntil(mirror.waitFor(revision));
     expect(mirror.revision).toBe(revision);
-    expect(await cluster.errorOf(mirror.waitFor(revision + 1, { timeout: 3_000 }))).toMatchObject({
+    expect(await errorOf(cluster, mirror.waitFor(revision + 1, { timeout: 3_000 }))).toMatchObject({
       code: 'DEADLINE_EXCEEDED',
     });
     const waiting = mirror.waitFor(revision + 1);
     mirror.close();
-    expect(await cluster.errorOf(waiting)).toMatchObject({ code: 'CLOSED' });
+    expect(await errorOf(cluster, waiting)).toMatchObject({ code: 'CLOSED' });
     expect(client.stats().watches).toBe(0);
   });
 
   it('ends at its size limit with its last contents, and survives a listener that throws', async () => {
-    const { cluster } = await DataCluster.open();
+    const { cluster } = await startWithClients();
     const logged: string[] = [];
     const log = (message: string): void => void logged.push(message);
-    const client = await cluster.another({ logger: { ...silentLogger, warn: log, error: log } });
-    const mirror = await cluster.run(client.mirror('m/', { value, maxKeys: 1 }));
+    const client = await cluster.connect('logged', {
+      namespace: 'app/',
+      logger: { ...silentLogger, warn: log, error: log },
+    });
+    const mirror = await client.mirror('m/', { value, maxKeys: 1 });
     mirror.onChange(() => expect.unreachable('listener'));
-    await cluster.run(mirror.waitFor((await cluster.run(client.kv.put('m/a', '1'))).revision));
-    const { revision } = await cluster.run(client.kv.put('m/b', '2'));
-    expect(await cluster.errorOf(mirror.waitFor(revision))).toMatchObject({ code: 'MIRROR_TOO_LARGE' });
+    await cluster.advanceUntil(mirror.waitFor((await client.kv.put('m/a', '1')).revision));
+    const { revision } = await client.kv.put('m/b', '2');
+    expect(await errorOf(cluster, mirror.waitFor(revision))).toMatchObject({ code: 'MIRROR_TOO_LARGE' });
     expect([[...mirror.values()], mirror.stale, mirror.signal.aborted]).toEqual([[1], true, true]);
     expect(logged).toEqual([expect.stringContaining('a listener'), expect.stringContaining('maxKeys is 1')]);
-    expect(await cluster.errorOf(client.mirror('m/', { value, maxBytes: 5 }))).toMatchObject({
+    expect(await errorOf(cluster, client.mirror('m/', { value, maxBytes: 5 }))).toMatchObject({
       code: 'MIRROR_TOO_LARGE',
     });
   });
@@ -98,13 +98,13 @@ describe('client.config', () => {
   const open = (client: Client) => client.config('c', value, { default: 0 });
 
   it('keeps the last valid value, and returns to the default when the key is deleted', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    const config = await cluster.run(open(client));
+    const { cluster, client, other } = await startWithClients();
+    const config = await open(client);
     const seen: unknown[] = [];
     config.onChange((change) => seen.push([change.value, change.error?.code]));
-    for (const text of ['1', 'bad', '2']) await cluster.run(other.kv.put('c', text));
-    await cluster.run(other.kv.delete('c'));
-    await cluster.clock.advance(100);
+    for (const text of ['1', 'bad', '2']) await other.kv.put('c', text);
+    await other.kv.delete('c');
+    await cluster.advance(100);
     expect(seen).toEqual([
       [1, undefined],
       [1, 'INVALID_VALUE'],
@@ -114,40 +114,40 @@ describe('client.config', () => {
   });
 
   it('starts with the last valid value from the key history, or from its backup key after a compaction', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    for (const text of ['1', '2', 'bad', '"worse"']) await cluster.run(other.kv.put('c', text));
-    expect(await cluster.run(open(client))).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
-    await cluster.clock.advance(100);
-    await cluster.run(compact(other));
-    expect(await cluster.run(open(other))).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
+    const { cluster, client, other } = await startWithClients();
+    for (const text of ['1', '2', 'bad', '"worse"']) await other.kv.put('c', text);
+    expect(await open(client)).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
+    await cluster.advance(100);
+    await compact(other);
+    expect(await open(other)).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
   it('does not revert to an older value from its backup key after a resync', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    const { revision } = await cluster.run(other.kv.put('c', '1'));
-    await cluster.run(other.kv.put('c', '2'));
-    const config = await cluster.run(open(client));
-    await cluster.clock.advance(100);
-    cluster.cutOff();
-    await cluster.run(other.kv.put('lastValidConfig/c', `${String(revision).padStart(16, '0')}1`));
-    await cluster.run(other.kv.put('c', 'bad'));
-    await cluster.run(compact(other));
-    cluster.reconnect();
-    await cluster.clock.advance(5_000);
+    const { cluster, client, other } = await startWithClients();
+    const { revision } = await other.kv.put('c', '1');
+    await other.kv.put('c', '2');
+    const config = await open(client);
+    await cluster.advance(100);
+    cluster.isolate(client);
+    await other.kv.put('lastValidConfig/c', `${String(revision).padStart(16, '0')}1`);
+    await other.kv.put('c', 'bad');
+    await compact(other);
+    await cluster.recover();
+    await cluster.advance(5_000);
     expect(config).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
   it('ignores the backed-up value of a key that was deleted since', async () => {
-    const { cluster, client, other } = await DataCluster.open();
-    await cluster.run(other.kv.put('c', '1'));
-    const running = await cluster.run(open(client));
-    await cluster.run(other.kv.delete('c'));
-    await cluster.run(other.kv.put('c', 'bad'));
-    expect([(await cluster.run(open(other))).value, running.value]).toEqual([0, 0]);
+    const { client, other } = await startWithClients();
+    await other.kv.put('c', '1');
+    const running = await open(client);
+    await other.kv.delete('c');
+    await other.kv.put('c', 'bad');
+    expect([(await open(other)).value, running.value]).toEqual([0, 0]);
   });
 
   it('needs a schema and a default', async () => {
-    const { client } = await DataCluster.open();
+    const { client } = await startWithClients();
     await expect(client.config('c', {} as never, { default: 0 })).rejects.toThrow(/Standard Schema/);
     await expect(client.config('c', value, {} as never)).rejects.toThrow(/default/);
   });

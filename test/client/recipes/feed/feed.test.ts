@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, del, type FeedBatch, type FeedSink, put, QuorateError } from '../../../../client/index.js';
 import { FeedCursors } from '../../../../server/member/maintenance/feed-cursors.js';
-import { never, OUTAGE_MS, openCluster } from '../work-cluster.js';
+import { errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
+import { countCommands, leaderOf } from '../../fixture-internals.js';
 
 function textOf(batch: FeedBatch): string {
   if (batch.kind === 'initial') return batch.entries.map(({ key }) => key).join('+');
@@ -10,43 +11,43 @@ function textOf(batch: FeedBatch): string {
 }
 
 async function openFeed(prefix = 'd/') {
-  const opened = await openCluster();
+  const opened = await startWithClients();
   const { cluster, other } = opened;
   const seen: string[] = [];
   const consume = (client: Client, then: (batch: FeedBatch) => unknown = () => undefined) => {
     const stopping = new AbortController();
     const take = (batch: FeedBatch) => seen.push(textOf(batch)) && then(batch);
     const running = client.feed('f', { prefix }).consume(take, { signal: stopping.signal });
-    return { running, stop: () => (stopping.abort(), cluster.run(running)) };
+    return { running, stop: () => (stopping.abort(), cluster.advanceUntil(running)) };
   };
   return {
     ...opened,
     consume,
-    seenIn: async (ms: number) => (await cluster.clock.advance(ms), seen.splice(0)),
-    write: (key: string) => cluster.run(other.kv.put(key, '')),
-    compact: async () => cluster.run(other.kv.compact((await cluster.run(other.kv.list('any'))).revision)),
+    seenIn: async (ms: number) => (await cluster.advance(ms), seen.splice(0)),
+    write: (key: string) => other.kv.put(key, ''),
+    compact: async () => other.kv.compact((await other.kv.list('any')).revision),
   };
 }
 
 describe('a change feed', () => {
   it('delivers a snapshot and whole revisions to one consumer, and the next one continues after it', async () => {
-    const { cluster, client, other, consume, seenIn, write } = await openFeed();
+    const { client, other, consume, seenIn, write } = await openFeed();
     await write('d/a');
     const first = consume(client);
     expect(await seenIn(100)).toEqual(['resync', 'd/a', 'synced']);
     consume(other);
-    await cluster.run(other.txn().then(put('d/b', ''), del('d/a'), put('x', '')).commit());
+    await other.txn().then(put('d/b', ''), del('d/a'), put('x', '')).commit();
     expect(await seenIn(100)).toEqual(['put d/b+del d/a']);
     await Promise.all([first.stop(), write('d/c')]);
     expect(await seenIn(100)).toEqual(['put d/c']);
   });
 
   it('advances its cursor while the prefix is quiet, and takes a new snapshot only after missing events', async () => {
-    const { client, consume, seenIn, write, compact, commandsOf } = await openFeed();
+    const { cluster, client, consume, seenIn, write, compact } = await openFeed();
     const first = consume(client);
     await seenIn(100);
     for (const key of 'xyz') await write(key);
-    expect([await commandsOf(6_000), await commandsOf(60_000)]).toEqual([1, 0]);
+    expect([await countCommands(cluster, 6_000), await countCommands(cluster, 60_000)]).toEqual([1, 0]);
     await first.stop();
     await compact();
     const second = consume(client);
@@ -68,7 +69,7 @@ describe('a change feed', () => {
       );
       await seenIn(100);
       await write('d/b');
-      expect(await cluster.run(failing)).toBe('Error: no');
+      expect(await cluster.advanceUntil(failing)).toBe('Error: no');
       await seenIn(0);
       consume(client);
       expect(await seenIn(100)).toEqual(kind === 'events' ? ['put d/b'] : ['resync', 'd/a+d/b', 'synced']);
@@ -106,7 +107,7 @@ describe('a change feed', () => {
     };
     const running = client.feed('f', { prefix: 'd/' }).consume(sink);
     running.catch((error: unknown) => (outcome.rejection = error));
-    await cluster.clock.advance(10_000);
+    await cluster.advance(10_000);
     expect(outcome).toEqual({ calls, rejection: thrown });
   });
 
@@ -122,15 +123,15 @@ describe('a change feed', () => {
       },
     };
     void client.feed('f', { prefix: 'd/' }).consume(sink);
-    for (const key of 'abcdex') await cluster.clock.advance(3_000).then(() => write(`d/${key}`));
+    for (const key of 'abcdex') await cluster.advance(3_000).then(() => write(`d/${key}`));
     expect(stored.seen.slice(0, 5)).toEqual(['put d/a', 'put d/b', 'put d/c', 'put d/d', 'put d/e']);
   });
 
   it('restarts with a snapshot if batch.commit finds that the cursor was deleted', async () => {
-    const { cluster, client, other, consume, seenIn, write } = await openFeed();
+    const { client, other, consume, seenIn, write } = await openFeed();
     consume(client, (batch) => batch.commit());
     await seenIn(100);
-    await cluster.run(other.kv.delete('feed/f/cursor'));
+    await other.kv.delete('feed/f/cursor');
     await write('d/a');
     expect(await seenIn(5_000)).toEqual(['put d/a', 'resync', 'd/a', 'synced']);
   });
@@ -146,12 +147,12 @@ describe('a change feed', () => {
     await write('d/a');
     const second = consume(other);
     await seenIn(100);
-    cluster.cutOff();
+    cluster.isolate(client);
     expect([await seenIn(OUTAGE_MS), late]).toEqual([['put d/a'], expect.stringContaining('GRANT_LOST')]);
     await second.stop();
     await write('d/b');
-    cluster.reconnect();
-    expect([await seenIn(10_000), await cluster.run(other.kv.get('late'))]).toEqual([['put d/b'], null]);
+    await cluster.recover();
+    expect([await seenIn(10_000), await other.kv.get('late')]).toEqual([['put d/b'], null]);
   });
 
   it('commits operations atomically with its cursor, and delivers no events for cursor keys', async () => {
@@ -168,8 +169,8 @@ describe('a change feed', () => {
     await seenIn(100);
     const { revision } = await write('d/a');
     await seenIn(100);
-    const { node } = await cluster.nodes.untilLeader();
-    const lowestFrom = (floor: number) => cluster.run(new FeedCursors().lowest(node, cluster.clock, floor));
+    const { node, process } = leaderOf(cluster);
+    const lowestFrom = (floor: number) => cluster.advanceUntil(new FeedCursors().lowest(node, process, floor));
     expect([await lowestFrom(0), await lowestFrom(revision + 1)]).toEqual([revision, Infinity]);
   });
 
@@ -186,11 +187,13 @@ describe('a change feed', () => {
     const { cluster, client, other, consume, seenIn } = await openFeed();
     const first = consume(client);
     await seenIn(100);
-    await cluster.run(other.kv.delete('feed/f/cursor'));
-    await cluster.run(other.kv.put('x', ''));
+    await other.kv.delete('feed/f/cursor');
+    await other.kv.put('x', '');
     expect(await seenIn(7_000)).toEqual(['resync', 'synced']);
     await first.stop();
-    expect(String(await cluster.errorOf(other.feed('f', { prefix: 'e/' }).consume(never)))).toContain('"d/", not "e/"');
+    expect(String(await errorOf(cluster, other.feed('f', { prefix: 'e/' }).consume(never)))).toContain(
+      '"d/", not "e/"',
+    );
   });
 
   it("continues at a sink's cursor, even if the consumer died before it could commit", async () => {
@@ -205,9 +208,9 @@ describe('a change feed', () => {
     };
     const consume = () => client.feed('f', { prefix: 'd/' }).consume(sink);
     void consume().catch(consume);
-    for (const key of ['x', 'd/a', 'd/b']) await cluster.clock.advance(100).then(() => write(key));
+    for (const key of ['x', 'd/a', 'd/b']) await cluster.advance(100).then(() => write(key));
     const { revision } = await write('x');
-    await cluster.clock.advance(6_000);
+    await cluster.advance(6_000);
     expect(stored).toMatchObject({ name: 'app/feed/f', seen: ['resync', 'synced', 'put d/a', 'put d/b'] });
     expect(stored.cursor).toBeGreaterThanOrEqual(revision);
   });

@@ -1,23 +1,20 @@
 /** Tests that async work which outlives the callback of `run` no longer counts as holding the lock. */
 import { AsyncResource } from 'node:async_hooks';
 import { expect, it } from 'vitest';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { startCluster } from '../../fixture.js';
 
 it('async work started inside mutex.run can acquire that mutex only after the callback returns', async () => {
-  const cluster = new SdkCluster(1, { seed: 3 });
-  await cluster.startAll();
-  const client = await cluster.connect();
+  const cluster = await startCluster();
+  const client = await cluster.connect('client');
   const takeAgain = (): Promise<string> =>
     client
       .mutex('m')
       .run(() => 'taken')
       .catch(({ code }) => String(code));
   let later = takeAgain;
-  const during = await cluster.run(
-    client.mutex('m').run(() => {
-      later = AsyncResource.bind(takeAgain);
-      return takeAgain();
-    }),
-  );
-  expect([during, await cluster.run(later())]).toEqual(['GRANT_OWNED', 'taken']);
+  const during = await client.mutex('m').run(() => {
+    later = AsyncResource.bind(takeAgain);
+    return takeAgain();
+  });
+  expect([during, await later()]).toEqual(['GRANT_OWNED', 'taken']);
 });

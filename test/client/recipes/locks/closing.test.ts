@@ -1,33 +1,25 @@
 /** Tests closing a client while it holds locks. */
 import { expect, it } from 'vitest';
-import { pause } from '../../../../client/calls/waiting.js';
 import type { Client, Term } from '../../../../client/index.js';
-import { seededRandom } from '../../../../server/lib/random.js';
-import { SdkCluster } from '../../sdk-cluster.js';
-
-async function twoClients() {
-  const cluster = new SdkCluster(1, { seed: 3 });
-  await cluster.startAll();
-  return { cluster, first: await cluster.connect(), second: await cluster.connect({ random: seededRandom(9) }) };
-}
+import { startWithClients } from '../../fixture.js';
 
 const untilStopped = (term: Term): Promise<unknown> =>
   new Promise((resolve) => term.signal.addEventListener('abort', resolve));
 
 it('client.close keeps the lock and the client usable until a running callback returns', async () => {
-  const { cluster, first, second } = await twoClients();
+  const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
-  const running = first.mutex('m').run(async (lock) => {
-    await pause(cluster.clock, 3_000, undefined);
+  const running = client.mutex('m').run(async (lock) => {
+    await sleep(3_000);
     seen.push(lock.state);
-    await first.kv.put('k', 'v');
+    await client.kv.put('k', 'v');
     seen.push('written');
   });
-  await cluster.clock.advance(500);
-  const closed = first.close();
-  await cluster.run(second.mutex('m').acquire());
+  await cluster.advance(500);
+  const closed = client.close();
+  await cluster.advanceUntil(other.mutex('m').acquire());
   seen.push('next');
-  await cluster.run(Promise.all([running, closed]));
+  await cluster.advanceUntil(Promise.all([running, closed]));
   expect(seen).toEqual(['held', 'written', 'next']);
 });
 
@@ -39,143 +31,143 @@ const holds = {
 it.each(Object.entries(holds))(
   'client.close waits for the callback of %s up to its timeout, and not for its own caller',
   async (_, hold) => {
-    const { cluster, first, second } = await twoClients();
+    const { cluster, client, other } = await startWithClients();
     const forever = (): Promise<void> => new Promise(() => undefined);
-    hold(first, 'm', forever).catch(() => undefined);
-    hold(second, 'n', () => second.close().then(forever)).catch(() => undefined);
-    await cluster.clock.advance(500);
-    const beganAt = cluster.clock.now();
-    await cluster.run(second.close());
-    expect(cluster.clock.now() - beganAt).toBeLessThan(500);
-    await cluster.run(first.close({ timeout: 1_000 }));
-    expect(cluster.clock.now() - beganAt).toBeLessThan(2_500);
+    hold(client, 'm', forever).catch(() => undefined);
+    hold(other, 'n', () => other.close().then(forever)).catch(() => undefined);
+    await cluster.advance(500);
+    const beganAt = cluster.now;
+    await cluster.advanceUntil(other.close());
+    expect(cluster.now - beganAt).toBeLessThan(500);
+    await cluster.advanceUntil(client.close({ timeout: 1_000 }));
+    expect(cluster.now - beganAt).toBeLessThan(2_500);
   },
 );
 
 it('client.close applies its timeout only once while the cluster is unreachable', async () => {
-  const { cluster, first } = await twoClients();
-  void first
+  const { cluster, client } = await startWithClients();
+  void client
     .mutex('m')
     .run(() => new Promise(() => undefined))
     .catch(() => undefined);
-  await cluster.clock.advance(500);
-  cluster.network.refuse('m1:1');
-  const beganAt = cluster.clock.now();
-  await cluster.run(first.close({ timeout: 3_000 }));
-  expect(cluster.clock.now() - beganAt).toBeLessThanOrEqual(4_000);
+  await cluster.advance(500);
+  await cluster.leader.crash();
+  const beganAt = cluster.now;
+  await cluster.advanceUntil(client.close({ timeout: 3_000 }));
+  expect(cluster.now - beganAt).toBeLessThanOrEqual(4_000);
 });
 
 it('client.close also waits for queued lock callbacks that start while it is waiting', async () => {
-  const { cluster, first, second } = await twoClients();
+  const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
   const work = (name: string, ms: number) => async (): Promise<void> => {
     seen.push(`${name} begins`);
-    await pause(cluster.clock, ms, undefined);
+    await sleep(ms);
     seen.push(`${name} ends`);
   };
-  const queue = first.mutex('m', { queue: true });
+  const queue = client.mutex('m', { queue: true });
   const running = [
-    first.mutex('n').run(work('other', 2_000)),
+    client.mutex('n').run(work('other', 2_000)),
     queue.run(work('a', 1_000)),
     queue.run(work('b', 2_000)),
   ];
-  await cluster.clock.advance(500);
-  running.push(first.close());
-  await cluster.clock.advance(1_000);
-  running.push(second.mutex('m').run(work('c', 100)));
-  await cluster.run(Promise.all(running));
+  await cluster.advance(500);
+  running.push(client.close());
+  await cluster.advance(1_000);
+  running.push(other.mutex('m').run(work('c', 100)));
+  await cluster.advanceUntil(Promise.all(running));
   expect(seen.slice(-4)).toEqual(['other ends', 'b ends', 'c begins', 'c ends']);
 });
 
 it('client.close lets the callback of an election leader finish before the next leader starts', async () => {
-  const { cluster, first, second } = await twoClients();
+  const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
-  const leading = first.election('e').lead(async (term) => {
+  const leading = client.election('e').lead(async (term) => {
     await untilStopped(term);
-    await pause(cluster.clock, 1_000, undefined);
-    await first.kv.put('k', 'the last write');
+    await sleep(1_000);
+    await client.kv.put('k', 'the last write');
     seen.push(`ends its work, ${term.state}`);
   });
   const outcome = leading.catch((error: unknown) => error);
-  await cluster.clock.advance(500);
-  const next = second.election('e').lead(() => void seen.push('the next one leads'));
-  await cluster.clock.advance(500);
+  await cluster.advance(500);
+  const next = other.election('e').lead(() => void seen.push('the next one leads'));
+  await cluster.advance(500);
   expect(seen).toEqual([]);
-  await cluster.run(Promise.all([first.close(), next]));
+  await cluster.advanceUntil(Promise.all([client.close(), next]));
   expect(seen).toEqual(['ends its work, held', 'the next one leads']);
   expect(await outcome).toMatchObject({ code: 'CLOSED' });
 });
 
 it('client.close releases the lock of a callback that throws during the close', async () => {
-  const { cluster, first, second } = await twoClients();
-  const failing = first.mutex('m').run(async () => {
-    await pause(cluster.clock, 1_000, undefined);
+  const { cluster, client, other, sleep } = await startWithClients();
+  const failing = client.mutex('m').run(async () => {
+    await sleep(1_000);
     throw new Error('of the body');
   });
   const outcome = failing.catch((error: unknown) => error);
-  await cluster.clock.advance(500);
-  await cluster.run(first.close());
+  await cluster.advance(500);
+  await cluster.advanceUntil(client.close());
   expect(await outcome).toMatchObject({ message: 'of the body' });
-  expect(await cluster.run(second.mutex('m').tryAcquire())).not.toBeNull();
+  expect(await other.mutex('m').tryAcquire()).not.toBeNull();
 });
 
 it('client.close keeps the leadership of a slow callback that ends within the timeout', async () => {
-  const { cluster, first, second } = await twoClients();
+  const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
-  const leading = first.election('e').lead(async (term) => {
+  const leading = client.election('e').lead(async (term) => {
     await untilStopped(term);
-    await pause(cluster.clock, 7_000, undefined);
+    await sleep(7_000);
     seen.push(`ends its work, ${term.state}`);
   });
   const outcome = leading.catch((error: unknown) => error);
-  await cluster.clock.advance(500);
-  const next = second.election('e').lead(() => void seen.push('the next one leads'));
-  await cluster.run(Promise.all([first.close({ timeout: 10_000 }), next]));
+  await cluster.advance(500);
+  const next = other.election('e').lead(() => void seen.push('the next one leads'));
+  await cluster.advanceUntil(Promise.all([client.close({ timeout: 10_000 }), next]));
   expect(seen).toEqual(['ends its work, held', 'the next one leads']);
   expect(await outcome).toMatchObject({ code: 'CLOSED' });
 });
 
 it('election.lead rejects with TERM_OVERRUN if its callback outlasts the timeout of client.close', async () => {
-  const { cluster, first } = await twoClients();
-  const leading = first.election('e').lead(() => new Promise(() => undefined));
+  const { cluster, client } = await startWithClients();
+  const leading = client.election('e').lead(() => new Promise(() => undefined));
   const outcome = leading.catch((error: unknown) => error);
-  await cluster.clock.advance(500);
-  await cluster.run(first.close({ timeout: 1_000 }));
-  expect(await cluster.run(outcome)).toMatchObject({ code: 'TERM_OVERRUN' });
+  await cluster.advance(500);
+  await cluster.advanceUntil(client.close({ timeout: 1_000 }));
+  expect(await cluster.advanceUntil(outcome)).toMatchObject({ code: 'TERM_OVERRUN' });
 });
 
 it('election.lead starts no new term while the client is closing', async () => {
-  const { cluster, first } = await twoClients();
+  const { cluster, client, sleep } = await startWithClients();
   const seen: string[] = [];
   const led = (name: string, who: string, ms: number): Promise<unknown> =>
-    first
+    client
       .election(name)
       .lead(async (term) => {
         seen.push(`${who} begins`);
         await untilStopped(term);
-        await pause(cluster.clock, ms, undefined);
+        await sleep(ms);
       })
       .catch((error: unknown) => error);
   const outcomes = [led('e', 'a', 1_000), led('f', 'other', 3_000)];
-  await cluster.clock.advance(500);
+  await cluster.advance(500);
   outcomes.push(led('e', 'b', 1_000));
-  await cluster.clock.advance(500);
-  await cluster.run(first.close());
+  await cluster.advance(500);
+  await cluster.advanceUntil(client.close());
   const closed = { code: 'CLOSED' };
-  expect(await cluster.run(Promise.all(outcomes))).toMatchObject([closed, closed, closed]);
+  expect(await cluster.advanceUntil(Promise.all(outcomes))).toMatchObject([closed, closed, closed]);
   expect(seen).toEqual(['a begins', 'other begins']);
 });
 
 it('client.close called from a lock callback still waits for the other callbacks', async () => {
-  const { cluster, first, second } = await twoClients();
+  const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
   const work = async (held: { readonly state: string }): Promise<void> => {
-    await pause(cluster.clock, 2_000, undefined);
+    await sleep(2_000);
     seen.push(held.state);
   };
-  const others = [first.mutex('m').run(work), second.election('e').lead(work)];
-  await cluster.clock.advance(500);
-  const closing = [first.mutex('n').run(() => first.close()), second.election('f').lead(() => second.close())];
-  await cluster.run(Promise.allSettled([...others, ...closing]));
+  const others = [client.mutex('m').run(work), other.election('e').lead(work)];
+  await cluster.advance(500);
+  const closing = [client.mutex('n').run(() => client.close()), other.election('f').lead(() => other.close())];
+  await cluster.advanceUntil(Promise.allSettled([...others, ...closing]));
   expect(seen).toEqual(['held', 'held']);
 });

@@ -6,7 +6,9 @@ import { describe, expect, it } from 'vitest';
 import { type Client, type Grant, isQuorateError } from '../../../../client/index.js';
 import { type Random, seededRandom } from '../../../../server/lib/random.js';
 import { runs } from '../../../harness/seed.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import type { TestCluster } from '../../../../testing/index.js';
+import { startCluster } from '../../fixture.js';
+import { advanceExactly, internalsOf, leaderOf } from '../../fixture-internals.js';
 
 /** The tests use virtual time. The long timeout only allows for a busy machine. */
 const longTimeout = { timeout: 300_000 };
@@ -17,18 +19,16 @@ const DEATHS_PER_SEED = 30;
 const REVOCATIONS = runs({ always: 15, exploring: 200 });
 
 interface Setup {
-  readonly cluster: SdkCluster;
+  readonly cluster: TestCluster;
   readonly clients: readonly Client[];
   readonly random: Random;
 }
 
 async function setUp(seed: number): Promise<Setup> {
-  const cluster = new SdkCluster(3, { seed });
-  await cluster.startAll();
+  const cluster = await startCluster({ members: 3, seed });
   const clients: Client[] = [];
   for (let place = 0; place < CLIENTS; place += 1) {
-    // Attempt IDs are random, so each client needs its own seed.
-    clients.push(await cluster.connect({ random: seededRandom(seed * 1_000 + place) }));
+    clients.push(await cluster.connect(`client ${place}`));
   }
   return { cluster, clients, random: seededRandom(seed) };
 }
@@ -54,10 +54,6 @@ class Watchdog {
   }
 }
 
-function delay(cluster: SdkCluster, ms: number): Promise<void> {
-  return new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
-}
-
 /** Acquires the lock, retrying if the lease is lost while waiting. */
 async function untilGranted(client: Client, name: string, onLoss: () => void): Promise<Grant> {
   for (;;) {
@@ -71,12 +67,11 @@ async function untilGranted(client: Client, name: string, onLoss: () => void): P
 }
 
 async function killTheLeader({ cluster, random }: Setup): Promise<void> {
-  let leader = cluster.nodes.leader();
-  for (; leader === undefined; leader = cluster.nodes.leader()) await delay(cluster, 10);
-  const { id } = leader.node;
-  cluster.crash(id);
-  await delay(cluster, 50 + random.below(400));
-  await cluster.start(id);
+  while (internalsOf(cluster).findLeader() === undefined) await advanceExactly(cluster, 10);
+  const { leader } = cluster;
+  cluster.kill(leader);
+  await advanceExactly(cluster, 50 + random.below(400));
+  cluster.restart(leader);
 }
 
 describe('a crash of the Raft leader', longTimeout, () => {
@@ -89,31 +84,30 @@ describe('a crash of the Raft leader', longTimeout, () => {
       const name = `n${trial % 3}`;
       const watchdog = new Watchdog();
       const round = clients.map(async (client, place) => {
-        await delay(cluster, place * random.below(12));
+        await advanceExactly(cluster, place * random.below(12));
         const grant = await untilGranted(client, name, () => {
           sum.lost += 1;
         });
         watchdog.enter(grant);
-        await delay(cluster, random.below(25));
+        await advanceExactly(cluster, random.below(25));
         watchdog.leave(grant);
         if (grant.state === 'lost') sum.lost += 1;
         else await grant.release().catch(() => undefined);
         sum.grants += 1;
       });
-      const death = delay(cluster, random.below(60)).then(async () => {
+      const death = advanceExactly(cluster, random.below(60)).then(async () => {
         await killTheLeader(setup);
         sum.kills += 1;
       });
-      await cluster.run(Promise.all([...round, death]), 120_000);
+      await cluster.advanceUntil(Promise.all([...round, death]), { timeLimit: 120_000 });
       expect(watchdog.violations).toEqual([]);
       expect(watchdog.tokens).toHaveLength(CLIENTS);
     }
     // Wait for the leases of releases with an unknown outcome to expire. No grant may remain after that.
-    await cluster.clock.advance(TTL_MS + 3_000);
-    const leader = await cluster.nodes.untilLeader();
-    const described = await cluster.run(leader.grants.describe(undefined, 100));
-    expect(described.queues).toEqual([]);
-    await cluster.run(Promise.all(clients.map((client) => client.close())));
+    await cluster.advance(TTL_MS + 3_000);
+    expect(leaderOf(cluster).node.machine.grants.names()).toEqual([]);
+    await cluster.advanceUntil(Promise.all(clients.map((client) => client.close())));
+    await cluster.close();
     return sum;
   };
 
@@ -145,24 +139,24 @@ describe('revoking the lease of a lock waiter', longTimeout, () => {
       );
     for (let trial = 0; trial < REVOCATIONS; trial += 1) {
       const name = `m${trial % 5}`;
-      const holder = await cluster.run(one.mutex(name).acquire());
-      const lease = await cluster.run(two.lease.grant({ ttl: 60_000 }));
+      const holder = await one.mutex(name).acquire();
+      const lease = await two.lease.grant({ ttl: 60_000 });
       let diedAt = Infinity;
-      const dead = codeOf(two.mutex(name).acquire({ lease })).then((code) => ({ code, at: cluster.clock.now() }));
-      await cluster.clock.advance(5);
+      const dead = codeOf(two.mutex(name).acquire({ lease })).then((code) => ({ code, at: cluster.now }));
+      await cluster.advance(5);
       const alive = three.mutex(name).acquire();
-      await cluster.clock.advance(5 + random.below(30));
-      // Revoke on the member, so that the client learns of it only from the cluster.
-      await cluster.run(cluster.nodes.member(1n).leases.revoke(BigInt.asIntN(64, BigInt(`0x${lease.id}`))));
-      diedAt = cluster.clock.now();
-      const { code, at } = await cluster.run(dead);
+      await cluster.advance(5 + random.below(30));
+      // Another client revokes the lease, so that the waiter learns of it only from the cluster.
+      await one.lease.revoke(lease.id);
+      diedAt = cluster.now;
+      const { code, at } = await cluster.advanceUntil(dead);
       expect(code).toMatch(/^(GRANT_LOST|LEASE_LOST)$/);
       expect(at - diedAt).toBeLessThan(50);
-      expect(await cluster.run(holder.release())).toBe(true);
-      const next = await cluster.run(alive);
+      expect(await holder.release()).toBe(true);
+      const next = await cluster.advanceUntil(alive);
       expect(next.token).toBe(holder.token + 1);
-      await cluster.run(next.release());
+      await next.release();
     }
-    await cluster.run(Promise.all(clients.map((client) => client.close())));
+    await cluster.advanceUntil(Promise.all(clients.map((client) => client.close())));
   });
 });

@@ -1,12 +1,11 @@
 /** Tests that every recipe call without a timeout survives a long outage of the cluster. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type Grant, type Presence, put, type Term, type TryRunResult } from '../../../../client/index.js';
-import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
 import type { Transport } from '../../../../client/transport/transport.js';
-import { seededRandom } from '../../../../server/lib/random.js';
 import { runs } from '../../../harness/seed.js';
 import { asEtcd } from '../../etcd-transport.js';
-import { SdkCluster } from '../../sdk-cluster.js';
+import { type TestCluster, testCluster } from '../../../../testing/index.js';
+import { advanceExactly, connectCustom } from '../../fixture-internals.js';
 
 const HOUR_MS = 3_600_000;
 /** At least twice the session TTL, and a multiple of the ten minutes between the runs of the schedule. */
@@ -310,46 +309,35 @@ class Trigger {
 
 interface Outage {
   readonly rows: typeof rows;
-  readonly over?: (network: Transport) => Transport;
-  begin(cluster: SdkCluster): void;
-  end(cluster: SdkCluster): Promise<void>;
+  readonly wrapTransport?: (network: Transport) => Transport;
+  begin(cluster: TestCluster): void;
+  end(cluster: TestCluster): void;
 }
 
 const membersDown: Pick<Outage, 'begin' | 'end'> = {
-  begin: (cluster) => cluster.nodes.ids.forEach((id) => cluster.crash(id)),
-  async end(cluster) {
-    for (const id of cluster.nodes.ids) await cluster.start(id);
-  },
+  begin: (cluster) => cluster.kill(cluster.leader),
+  end: (cluster) => cluster.restart('m1'),
 };
 
 const outages: Readonly<Record<string, Outage>> = {
   'every member is down': { ...membersDown, rows },
-  'every member of plain etcd is down': { ...membersDown, rows: onPlainEtcd, over: asEtcd },
+  'every member of plain etcd is down': { ...membersDown, rows: onPlainEtcd, wrapTransport: asEtcd },
   'the client alone is cut off': {
     rows,
-    begin(cluster) {
-      cluster.network.fault = () => 'cutBefore';
-      for (const address of cluster.addresses) cluster.network.cut(address);
-    },
-    async end(cluster) {
-      cluster.network.fault = () => 'none';
-    },
+    begin: (cluster) => void cluster.isolate('client'),
+    end: (cluster) => cluster.heal(),
   },
 };
 
 describe.each(Object.entries(outages))(
   'after a long outage in which %s',
-  (_, { rows: own, over: through = (network) => network, ...outage }) => {
+  (_, { rows: own, wrapTransport = (network) => network, ...outage }) => {
     const results = new Map<string, unknown>();
 
     beforeAll(async () => {
-      // Preload node-cron, because the import takes real time.
-      await loadParser();
-      // Long Raft timeouts keep the number of ticks during the outage low.
-      const cluster = new SdkCluster(1, { heartbeatMs: 1_000, electionMs: 10_000 });
-      await cluster.startAll();
-      const client = await cluster.connect({ transport: through(cluster.network) });
-      const rival = await cluster.connect({ transport: through(cluster.quiet), random: seededRandom(9) });
+      const cluster = await testCluster({ members: 1, stallTimeout: Infinity });
+      const client = await connectCustom(cluster, 'client', { wrapTransport });
+      const rival = await connectCustom(cluster, 'rival', { wrapTransport });
       const [before, during, over] = [new Trigger(), new Trigger(), new Trigger()];
       for (const { title, scenario } of own) {
         for (const [when, { promise: begin }] of Object.entries({ before, during })) {
@@ -360,17 +348,18 @@ describe.each(Object.entries(outages))(
           );
         }
       }
-      await cluster.clock.advance(1_000);
+      await cluster.advance(1_000);
       before.fire();
-      await cluster.clock.advance(2);
+      await advanceExactly(cluster, 2);
       outage.begin(cluster);
-      await cluster.clock.advance(RECOVERY_MS);
+      await cluster.advance(RECOVERY_MS);
       during.fire();
-      await cluster.clock.advance(OUTAGE_MS - RECOVERY_MS);
-      await outage.end(cluster);
+      await cluster.advance(OUTAGE_MS - RECOVERY_MS);
+      outage.end(cluster);
       over.fire();
-      await cluster.clock.advance(RECOVERY_MS);
-      await cluster.run(Promise.all([client.close(), rival.close()]));
+      await cluster.advance(RECOVERY_MS);
+      await cluster.advanceUntil(Promise.all([client.close(), rival.close()]), { timeLimit: 30_000 });
+      await cluster.close();
     }, 300_000);
 
     it.each(own)('$title completes', ({ title }) => {

@@ -4,19 +4,21 @@ import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { SPLIT_FOR_MS } from '../../../../client/api/txn-releases.js';
 import { add, type Client, cmp, get, type Grant, type GrantEvent, put } from '../../../../client/index.js';
 import { FEATURES } from '../../../../server/node/options.js';
-import { testCluster } from '../../../../testing/index.js';
-import { DataCluster } from '../data/data-cluster.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { startCluster } from '../../fixture.js';
+import { SdkCluster } from '../../sdk-cluster.js';
 
-let cluster: DataCluster;
+let cluster: SdkCluster;
 let client: Client;
 let other: Client;
 
 /** Starts three members, of which the last supports only the feature level `known`. */
 async function open(known: number): Promise<void> {
-  cluster = new DataCluster(3);
+  cluster = new SdkCluster(3);
   cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known } : FEATURES);
   await cluster.startAll();
-  [client, other] = [await cluster.another({ transport: cluster.network }), await cluster.another()];
+  client = await cluster.connect({ namespace: 'app/', random: seededRandom(1) });
+  other = await cluster.connect({ namespace: 'app/', random: seededRandom(2), transport: cluster.quiet });
 }
 
 const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimer(resolve, ms));
@@ -118,7 +120,7 @@ describe.each([6, 5])('lock.releaseOp() in a transaction, at cluster feature lev
 
   scenario('releases the lock of a client with another namespace', async () => {
     const lock = await client.mutex('x').acquire();
-    await (await cluster.another({ namespace: 'b/' })).txn().then(lock.releaseOp()).commit();
+    await (await cluster.connect({ namespace: 'b/' })).txn().then(lock.releaseOp()).commit();
     expect([lock.state, await isFree()]).toEqual(['released', true]);
   });
 
@@ -180,7 +182,7 @@ describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level
       cluster.network.fault = (_, direction) => (direction === lost ? 'cutBefore' : 'none');
       await expect(finish(lock, { timeout: 300 })).rejects.toMatchObject({ outcome: 'unknown' });
       expect([lock.state, lock.signal.aborted]).toEqual(['released', true]);
-      cluster.reconnect();
+      cluster.network.fault = () => 'none';
       expect((await mutex.acquire({ timeout: 5_000 })).token).toBe(lock.token + 1);
     });
   }
@@ -215,7 +217,7 @@ describe('lock.releaseOp() with restarting members', () => {
       expect(await versionOf('k')).toBe(1);
       for (const id of cluster.nodes.ids) cluster.crash(id);
       for (const id of cluster.nodes.ids) await cluster.start(id);
-      cluster.reconnect();
+      cluster.network.fault = () => 'none';
       return committing;
     });
     expect([revision, await versionOf('k'), await isFree()]).toEqual([2, 1, true]);
@@ -223,8 +225,7 @@ describe('lock.releaseOp() with restarting members', () => {
 });
 
 it('the timeline of quorate/testing shows releaseOp as a release', async () => {
-  const testing = await testCluster({ stallTimeout: 60_000 });
-  onTestFinished(() => testing.close());
+  const testing = await startCluster({ members: 3 });
   client = await testing.connect('a');
   await client.mutex('x').run(finish);
   expect(testing.timeline.join()).toContain('a releases mutex/x');

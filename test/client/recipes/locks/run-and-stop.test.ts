@@ -1,19 +1,18 @@
 /** Tests `run` and `tryRun` of all locks, the stop signals, `client.state` and the replacement of a schedule. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { Client, CronRun, LockCallback, TryRunResult } from '../../../../client/index.js';
-import { type TestCluster, testCluster } from '../../../../testing/index.js';
+import type { TestCluster } from '../../../../testing/index.js';
+import { aborted, startCluster } from '../../fixture.js';
 
 let cluster: TestCluster;
 let a: Client;
 let b: Client;
 beforeEach(async () => {
-  cluster = await testCluster({ stallTimeout: 60_000 });
+  cluster = await startCluster({ members: 3 });
   [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
 });
-afterEach(() => cluster.close());
 
 const sleep = (ms: number) => cluster.processOf(a).sleep(ms);
-const aborted = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', resolve));
 
 interface Runnable {
   run<Result>(body: LockCallback<Result>): Promise<Result>;

@@ -1,11 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, type Partition, type PartitionsOptions, put } from '../../../../client/index.js';
 import { planFor } from '../../../../client/recipes/partitions/partition-plan.js';
-import { aborted, never, OUTAGE_MS, openCluster } from '../work-cluster.js';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
+import { countCommands } from '../../fixture-internals.js';
 
 /** Workers that record what they own. */
 async function openWorkers(options: PartitionsOptions) {
-  const opened = await openCluster();
+  const opened = await startWithClients();
   const workers: Set<Partition>[] = [];
   const seen = { starts: 0, overlaps: 0 };
   const join = (client: Client, work = (partition: Partition): Promise<unknown> => aborted(partition.signal)) => {
@@ -23,7 +24,7 @@ async function openWorkers(options: PartitionsOptions) {
   };
   const startsIn = async (ms: number): Promise<number> => {
     const before = seen.starts;
-    await opened.cluster.clock.advance(ms);
+    await opened.cluster.advance(ms);
     return seen.starts - before;
   };
   return { ...opened, join, seen, startsIn, shares: () => workers.map(({ size }) => size).sort((a, b) => a - b) };
@@ -31,7 +32,7 @@ async function openWorkers(options: PartitionsOptions) {
 
 describe('partitions', () => {
   it('are split evenly, move as few as possible, and cost no log entries while idle', async () => {
-    const { other, join, seen, shares, startsIn, commandsOf } = await openWorkers({ count: 64 });
+    const { cluster, other, join, seen, shares, startsIn } = await openWorkers({ count: 64 });
     const [first] = [1, 2, 3, 4].map(() => join(other));
     await startsIn(1_000);
     expect(shares()).toEqual([16, 16, 16, 16]);
@@ -42,13 +43,13 @@ describe('partitions', () => {
     const left = first?.owned.size;
     first?.stop();
     expect([await startsIn(1_000), shares()]).toEqual([left, [0, 12, 13, 13, 13, 13]]);
-    expect([await commandsOf(120_000), seen.overlaps]).toEqual([0, 0]);
+    expect([await countCommands(cluster, 120_000), seen.overlaps]).toEqual([0, 0]);
   });
 
   it('settle on 32 workers that start together with at most 5 log entries per partition', async () => {
-    const { other, join, shares, commandsOf } = await openWorkers({ count: 1_024 });
+    const { cluster, other, join, shares } = await openWorkers({ count: 1_024 });
     const start = () => Array.from({ length: 32 }, () => join(other));
-    expect(await commandsOf(3_000, start)).toBeLessThanOrEqual(5 * 1_024);
+    expect(await countCommands(cluster, 3_000, start)).toBeLessThanOrEqual(5 * 1_024);
     expect(shares()).toEqual(Array(32).fill(32));
   });
 
@@ -59,11 +60,11 @@ describe('partitions', () => {
     const hung = [...old.owned].find(({ index }) => index === 3) as Partition;
     const next = join(other);
     expect([await startsIn(1_900), await startsIn(3_000)]).toEqual([0, 1]);
-    await cluster.run(client.txn().require(hung).then(put('last', '')).commit());
+    await client.txn().require(hung).then(put('last', '')).commit();
     expect(await startsIn(1_000)).toBe(1);
     expect(() => hung.assertHeld()).toThrow('GRANT_LOST');
     const stale = { assertHeld: () => undefined, guards: hung.guards };
-    expect(await cluster.errorOf(client.txn().require(stale).then(put('late', '')).commit())).toMatchObject({
+    expect(await errorOf(cluster, client.txn().require(stale).then(put('late', '')).commit())).toMatchObject({
       code: 'FENCED',
     });
     expect([...next.owned].every(({ token }) => token > hung.token)).toBe(true);
@@ -91,20 +92,20 @@ describe('partitions', () => {
     const { cluster, client, other, join, seen, shares, startsIn } = await openWorkers({ count: 4 });
     for (const one of [client, other]) join(one);
     await startsIn(100);
-    cluster.cutOff();
+    cluster.isolate(client);
     await startsIn(OUTAGE_MS);
     expect(shares()).toEqual([0, 4]);
-    cluster.reconnect();
+    await cluster.recover();
     await startsIn(10_000);
     expect([shares(), seen.overlaps]).toEqual([[2, 2], 0]);
   });
 
   it('restart their callback after it throws, and after their owner key is deleted', async () => {
-    const { cluster, client, join, startsIn } = await openWorkers({ count: 1 });
+    const { client, join, startsIn } = await openWorkers({ count: 1 });
     let calls = 0;
     join(client, ({ signal }) => ((calls += 1) < 3 ? Promise.reject(new Error('no')) : aborted(signal)));
     expect(await startsIn(1_000)).toBe(3);
-    await cluster.run(client.kv.delete('partitions/work/owners/0'));
+    await client.kv.delete('partitions/work/owners/0');
     expect(await startsIn(1_000)).toBe(1);
   });
 
@@ -112,7 +113,7 @@ describe('partitions', () => {
     const { cluster, client, other, join, startsIn } = await openWorkers({ count: 4 });
     join(client);
     await startsIn(100);
-    const error = await cluster.errorOf(other.partitions('work', { count: 5 }).run(never));
+    const error = await errorOf(cluster, other.partitions('work', { count: 5 }).run(never));
     expect(error).toMatchObject({ detail: 'count is 5, but the running workers of "work" use 4' });
     expect(await startsIn(1_000)).toBe(0);
     expect(() => client.partitions('work', { count: 0 })).toThrow('from 1 to 4096, not 0');

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, cmp, type Job, put } from '../../../../client/index.js';
-import { aborted, never, OUTAGE_MS, openCluster } from '../work-cluster.js';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients } from '../../fixture.js';
+import { countCommands } from '../../fixture-internals.js';
 
 const queueOf = (client: Client, maxDepth = 1_000) => client.queue('jobs', { value: z.number(), maxDepth });
 const EMPTY = { ready: 0, delayed: 0, active: 0, dead: 0 };
@@ -14,8 +15,8 @@ async function deadLettersOf(client: Client) {
 
 describe('a queue', () => {
   it('runs jobs in the order of arrival, with rising tokens and at most `concurrency` at a time', async () => {
-    const { cluster, client, other, sleep } = await openCluster();
-    for (let value = 0; value < 20; value += 1) await cluster.run(queueOf(other).add(value));
+    const { cluster, client, other, sleep } = await startWithClients();
+    for (let value = 0; value < 20; value += 1) await queueOf(other).add(value);
     const jobs: Job<number>[] = [];
     let [running, most] = [0, 0];
     const run = async (job: Job<number>) => {
@@ -25,119 +26,115 @@ describe('a queue', () => {
       running -= 1;
     };
     void queueOf(client).process(run, { concurrency: 3 });
-    await cluster.clock.advance(5_000);
+    await cluster.advance(5_000);
     expect(jobs.map(({ value }) => value)).toEqual([...Array(20).keys()]);
     expect(jobs.map(({ token }) => token)).toEqual(jobs.map(({ token }) => token).sort((a, b) => a - b));
-    expect([most, await cluster.run(queueOf(other).stats())]).toEqual([3, { ...EMPTY, consumers: 1 }]);
+    expect([most, await queueOf(other).stats()]).toEqual([3, { ...EMPTY, consumers: 1 }]);
   });
 
   it('costs 2 log entries per job, 3 with a delay and none while idle, and wakes one of four consumers', async () => {
-    const { cluster, other, commandsOf } = await openCluster();
+    const { cluster, other } = await startWithClients();
     const runs: number[] = [];
     const consumers = [];
-    for (let count = 0; count < 4; count += 1) consumers.push(await cluster.another());
+    for (let count = 0; count < 4; count += 1)
+      consumers.push(await cluster.connect(`consumer ${count}`, { namespace: 'app/' }));
     for (const consumer of consumers)
       void queueOf(consumer).process(({ value }) => runs.push(value), { concurrency: 2 });
-    await cluster.clock.advance(1_000);
+    await cluster.advance(1_000);
     const sentBefore = consumers.map((consumer) => consumer.stats().sent);
-    expect(await commandsOf(100, () => queueOf(other).add(0))).toBe(2);
+    expect(await countCommands(cluster, 100, () => queueOf(other).add(0))).toBe(2);
     expect(
       consumers.map((consumer, at) => consumer.stats().sent - (sentBefore[at] ?? 0)).sort((a, b) => a - b),
     ).toEqual([0, 0, 0, 1]);
     const burst = () => Promise.all(Array.from({ length: 100 }, (_, at) => queueOf(other).add(at + 1)));
-    expect(await commandsOf(1_000, burst)).toBe(200);
-    expect(await commandsOf(2_000, () => queueOf(other).add(101, { delay: 500 }))).toBe(3);
-    expect(await commandsOf(120_000)).toBe(0);
+    expect(await countCommands(cluster, 1_000, burst)).toBe(200);
+    expect(await countCommands(cluster, 2_000, () => queueOf(other).add(101, { delay: 500 }))).toBe(3);
+    expect(await countCommands(cluster, 120_000)).toBe(0);
     expect(runs.sort((a, b) => a - b)).toEqual([...Array(102).keys()]);
   });
 
   it('drops a duplicate ID until the job is done, and rejects a job beyond its limits', async () => {
-    const { cluster, client } = await openCluster();
+    const { cluster, client } = await startWithClients();
     const queue = queueOf(client, 2);
-    const added = async () => (await cluster.run(queue.add(1, { id: 'a' }))).added;
+    const added = async () => (await queue.add(1, { id: 'a' })).added;
     expect([await added(), await added()]).toEqual([true, false]);
-    await cluster.run(queue.add(2, { delay: 60_000 }));
-    expect(await cluster.errorOf(queue.add(3))).toMatchObject({
+    await queue.add(2, { delay: 60_000 });
+    expect(await errorOf(cluster, queue.add(3))).toMatchObject({
       code: 'QUEUE_FULL',
       detail: '2 jobs, and the limit is 2',
     });
-    expect(await cluster.errorOf(queue.add('3' as never))).toMatchObject({ code: 'INVALID_VALUE' });
+    expect(await errorOf(cluster, queue.add('3' as never))).toMatchObject({ code: 'INVALID_VALUE' });
     const large = client.queue('texts', { value: z.string() }).add('x'.repeat(256 * 1024));
-    expect(await cluster.errorOf(large)).toMatchObject({ code: 'REQUEST_TOO_LARGE' });
+    expect(await errorOf(cluster, large)).toMatchObject({ code: 'REQUEST_TOO_LARGE' });
     void queue.process(() => undefined);
-    await cluster.clock.advance(100);
+    await cluster.advance(100);
     expect(await added()).toBe(true);
   });
 
   it('runs delayed jobs when they are due, also if an earlier one is added later', async () => {
-    const { cluster, client, other } = await openCluster();
-    const start = cluster.clock.now();
+    const { cluster, client, other } = await startWithClients();
+    const start = cluster.now;
     const runs: number[][] = [];
-    await cluster.run(Promise.all(Array.from({ length: 40 }, () => queueOf(other).add(90, { delay: 90_000 }))));
-    void queueOf(client).process(({ value }) =>
-      runs.push([value, Math.round((cluster.clock.now() - start) / 2_000) * 2]),
-    );
-    await cluster.clock.advance(200);
-    await cluster.run(queueOf(other).add(4, { delay: 4_000 }));
-    await cluster.clock.advance(100_000);
+    await Promise.all(Array.from({ length: 40 }, () => queueOf(other).add(90, { delay: 90_000 })));
+    void queueOf(client).process(({ value }) => runs.push([value, Math.round((cluster.now - start) / 2_000) * 2]));
+    await cluster.advance(200);
+    await queueOf(other).add(4, { delay: 4_000 });
+    await cluster.advance(100_000);
     expect(runs).toEqual([[4, 4], ...Array(40).fill([90, 90])]);
   });
 
   it('retries with backoff, then keeps a dead letter that can be retried or deleted', async () => {
-    const { cluster, client } = await openCluster();
+    const { cluster, client } = await startWithClients();
     const queue = queueOf(client, 1);
-    const start = cluster.clock.now();
+    const start = cluster.now;
     const runs: number[][] = [];
     const fail = ({ attempt }: Job<number>) => {
-      runs.push([attempt, Math.round((cluster.clock.now() - start) / 1_000)]);
+      runs.push([attempt, Math.round((cluster.now - start) / 1_000)]);
       throw new Error('no');
     };
     void queue.process(fail, { attempts: 3 });
-    await cluster.run(queue.add(1, { id: 'a' }));
-    await cluster.clock.advance(10_000);
-    expect(await cluster.run(deadLettersOf(client))).toEqual([{ id: 'a', attempts: 3, error: 'no' }]);
-    expect(await cluster.run(queue.retryDeadLetter('a'))).toBe(true);
-    await cluster.clock.advance(10_000);
+    await queue.add(1, { id: 'a' });
+    await cluster.advance(10_000);
+    expect(await deadLettersOf(client)).toEqual([{ id: 'a', attempts: 3, error: 'no' }]);
+    expect(await queue.retryDeadLetter('a')).toBe(true);
+    await cluster.advance(10_000);
     expect(runs.join(' ')).toBe('1,0 2,1 3,3 1,10 2,11 3,13');
-    expect(await cluster.run(Promise.all([queue.deleteDeadLetter('a'), queue.retryDeadLetter('b')]))).toEqual([
-      true,
-      false,
-    ]);
-    expect(await cluster.run(queue.add(1, { id: 'a' }))).toMatchObject({ added: true });
+    expect(await Promise.all([queue.deleteDeadLetter('a'), queue.retryDeadLetter('b')])).toEqual([true, false]);
+    expect(await queue.add(1, { id: 'a' })).toMatchObject({ added: true });
   });
 
   it('dead-letters a malformed job or one that fails the schema, without running it', async () => {
-    const { cluster, client } = await openCluster();
-    await cluster.run(client.kv.put('queue/jobs/ready/!', 'text'));
-    await cluster.run(client.queue('jobs', { value: z.string() }).add('text', { id: 'a' }));
+    const { cluster, client } = await startWithClients();
+    await client.kv.put('queue/jobs/ready/!', 'text');
+    await client.queue('jobs', { value: z.string() }).add('text', { id: 'a' });
     void queueOf(client).process(() => expect.unreachable());
-    await cluster.clock.advance(100);
-    expect((await cluster.run(deadLettersOf(client))).map(({ error }) => error)).toEqual([
+    await cluster.advance(100);
+    expect((await deadLettersOf(client)).map(({ error }) => error)).toEqual([
       expect.stringContaining('expected number'),
       'the stored value is not a job',
     ]);
   });
 
   it('deletes a malformed dead letter by the ID that it lists', async () => {
-    const { cluster, client } = await openCluster();
-    await cluster.run(client.kv.put('queue/jobs/dead/a/1', 'text'));
-    const [letter] = await cluster.run(deadLettersOf(client));
-    expect(await cluster.run(queueOf(client).deleteDeadLetter(letter?.id ?? ''))).toBe(true);
+    const { cluster, client } = await startWithClients();
+    await client.kv.put('queue/jobs/dead/a/1', 'text');
+    const [letter] = await deadLettersOf(client);
+    expect(await cluster.advanceUntil(queueOf(client).deleteDeadLetter(letter?.id ?? ''))).toBe(true);
   });
 
   it('aborts a running job at once when an operator deletes the queue', async () => {
-    const { cluster, client } = await openCluster();
+    const { cluster, client } = await startWithClients();
     const signals: AbortSignal[] = [];
-    await cluster.run(queueOf(client).add(1));
+    await queueOf(client).add(1);
     void queueOf(client).process(({ signal }) => signals.push(signal) && never());
-    await cluster.clock.advance(100);
-    await cluster.run(client.kv.delete({ prefix: 'queue/jobs/' }));
-    await cluster.clock.advance(100);
+    await cluster.advance(100);
+    await client.kv.delete({ prefix: 'queue/jobs/' });
+    await cluster.advance(100);
     expect(signals.map((signal) => signal.aborted)).toEqual([true]);
   });
 
   it('adds and acknowledges jobs as part of a transaction, and only if that branch runs', async () => {
-    const { cluster, client, commandsOf } = await openCluster();
+    const { cluster, client } = await startWithClients();
     const queue = queueOf(client);
     const runs: number[] = [];
     void queue.process(async (job) => {
@@ -151,80 +148,80 @@ describe('a queue', () => {
         .commit();
       throw new Error('too late to matter');
     });
-    await cluster.clock.advance(100);
+    await cluster.advance(100);
     const add = async () =>
       client
         .txn()
         .then(put('order', ''), await queue.addOp(1))
         .commit();
-    expect(await commandsOf(5_000, add)).toBe(5);
-    expect([runs, await cluster.run(queue.stats())]).toEqual([[1, 2], { ...EMPTY, consumers: 1 }]);
+    expect(await countCommands(cluster, 5_000, add)).toBe(5);
+    expect([runs, await queue.stats()]).toEqual([[1, 2], { ...EMPTY, consumers: 1 }]);
   });
 
   it('gives the job of a lost consumer to another one first, and fences the old attempt', async () => {
-    const { cluster, client, other, sleep } = await openCluster();
+    const { cluster, client, other, sleep } = await startWithClients();
     const jobs: Job<number>[] = [];
-    for (const value of [1, 2, 3]) await cluster.run(queueOf(other).add(value));
+    for (const value of [1, 2, 3]) await queueOf(other).add(value);
     void queueOf(client).process((job) => jobs.push(job) && never(), { attempts: 1 });
-    await cluster.clock.advance(100);
+    await cluster.advance(100);
     void queueOf(other).process((job) => jobs.push(job) && sleep(16_000), { attempts: 1 });
-    cluster.cutOff();
-    await cluster.clock.advance(17_000);
+    cluster.isolate(client);
+    await cluster.advance(17_000);
     const [old, , again] = jobs as [Job<number>, unknown, Job<number>];
     expect([old.signal.aborted, again.value, again.attempt, again.token > old.token]).toEqual([true, 1, 2, true]);
-    expect(await cluster.errorOf(other.txn().then(put('late', ''), old.ackOp()).commit())).toMatchObject({
+    expect(await errorOf(cluster, other.txn().then(put('late', ''), old.ackOp()).commit())).toMatchObject({
       code: 'FENCED',
     });
   });
 
   it('finishes its jobs and takes no others when it is stopped, and aborts them after `stopTimeout`', async () => {
-    const { cluster, client, other, sleep } = await openCluster();
+    const { cluster, client, other, sleep } = await startWithClients();
     const stopping = new AbortController();
     const run = (job: Job<number>) => (job.value === 1 ? sleep(1_000) : aborted(job.signal));
     const processing = queueOf(client).process(run, { concurrency: 3, stopTimeout: 2_000, signal: stopping.signal });
-    for (const value of [1, 2]) await cluster.run(queueOf(other).add(value));
-    await cluster.clock.advance(100);
+    for (const value of [1, 2]) await queueOf(other).add(value);
+    await cluster.advance(100);
     const racing = queueOf(other).add(3);
     stopping.abort();
-    await cluster.run(Promise.all([processing, racing]));
+    await cluster.advanceUntil(Promise.all([processing, racing]));
     const attempts: number[][] = [];
     void queueOf(other).process(({ value, attempt }) => attempts.push([value, attempt]));
-    await cluster.clock.advance(100);
+    await cluster.advance(100);
     expect(attempts.map(String).sort().join(' ')).toBe('2,2 3,1');
   });
 
   it('runs delayed jobs while its oldest consumer is stopping', async () => {
-    const { cluster, client, other } = await openCluster();
+    const { cluster, client, other } = await startWithClients();
     const stopping = new AbortController();
-    await cluster.run(queueOf(other).add(1));
+    await queueOf(other).add(1);
     void queueOf(client).process(never, { signal: stopping.signal });
-    await cluster.clock.advance(100);
+    await cluster.advance(100);
     const runs: number[] = [];
     void queueOf(other).process(({ value }) => runs.push(value));
     stopping.abort();
-    await cluster.run(queueOf(other).add(2, { delay: 1_000 }));
-    await cluster.clock.advance(2_000);
+    await queueOf(other).add(2, { delay: 1_000 });
+    await cluster.advance(2_000);
     expect(runs).toEqual([2]);
   });
 
   it('resumes after a long outage, and after an operator has deleted the queue', async () => {
-    const { cluster, client, other } = await openCluster();
+    const { cluster, client, other } = await startWithClients();
     const runs: number[] = [];
     void queueOf(client).process(({ value }) => runs.push(value));
-    await cluster.clock.advance(100);
-    cluster.cutOff();
-    await cluster.run(queueOf(other).add(1));
-    await cluster.clock.advance(OUTAGE_MS);
-    cluster.reconnect();
-    await cluster.clock.advance(10_000);
-    await cluster.run(other.kv.delete({ prefix: 'queue/jobs/' }));
-    await cluster.run(queueOf(other).add(2));
-    await cluster.clock.advance(10_000);
+    await cluster.advance(100);
+    cluster.isolate(client);
+    await queueOf(other).add(1);
+    await cluster.advance(OUTAGE_MS);
+    await cluster.recover();
+    await cluster.advance(10_000);
+    await other.kv.delete({ prefix: 'queue/jobs/' });
+    await queueOf(other).add(2);
+    await cluster.advance(10_000);
     expect(runs).toEqual([1, 2]);
   });
 
   it('rejects invalid names and options', async () => {
-    const { client } = await openCluster();
+    const { client } = await startWithClients();
     expect(() => client.queue('a/b', { value: z.number() })).toThrow('without "/", not "a/b"');
     expect(() => client.queue('a', {} as never)).toThrow('Standard Schema');
     await expect(queueOf(client).add(1, { priority: 1 } as never)).rejects.toThrow('no option "priority"');
