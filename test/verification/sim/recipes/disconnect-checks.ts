@@ -33,6 +33,13 @@ export class CheckedLease {
     return this.#parts.ports.leaseRecords?.lives.find(({ id }) => id === String(this.#id))?.ended;
   }
 
+  /** A renewal that the client abandoned at an older member can reach the leader late, and then removes the binding. */
+  get mayBeUnbound(): boolean {
+    return this.#parts.proxy.renewals.some(
+      ({ lease, stream, isAcknowledged }) => lease === this.#id && stream.isOld && !isAcknowledged,
+    );
+  }
+
   /** A client that saw its bound stream break must not rely on the lease after the grace period, unless it has renewed. */
   checkHeld(): void {
     const graceStartMs = this.#parts.ports.clock.now() - this.graceMs / RATE.min;
@@ -46,8 +53,9 @@ export class CheckedLease {
   checkLoss(): void {
     const { ports, tally } = this.#parts;
     // The response that reveals the end of the grace period or of the TTL has not renewed the lease for the client.
-    const recent = this.#since(-2);
-    const renewed = recent.filter(({ isAcknowledged }) => isAcknowledged).length < 2 ? [] : recent;
+    const isAccepted = ({ isAcknowledged, isIgnored }: SeenRenewal): boolean => isAcknowledged && !isIgnored;
+    const recent = this.#since(-2, isAccepted);
+    const renewed = recent.filter(isAccepted).length < 2 ? [] : recent;
     if (this.ending !== undefined || ports.clock.now() >= this.#ttlEndMs(renewed) - this.lease.ttlMs / 100) return;
     if (this.graceMs < Infinity && recent.some(({ stream }) => stream.brokeAtMs !== undefined))
       tally.add('leases given up after a disconnect');
@@ -70,13 +78,13 @@ export class CheckedLease {
 
   /** The last acknowledged renewal and all later ones. */
   get #recent(): readonly SeenRenewal[] {
-    return this.#since(-1);
+    return this.#since(-1, ({ isAcknowledged }) => isAcknowledged);
   }
 
-  /** Returns the renewals from the acknowledged one at `position` on, or all if there is no such renewal. */
-  #since(position: number): readonly SeenRenewal[] {
+  /** Returns the renewals from the matching one at `position` on, or all if there is no such renewal. */
+  #since(position: number, matches: (renewal: SeenRenewal) => boolean): readonly SeenRenewal[] {
     const all = this.#parts.proxy.renewals.filter(({ lease }) => lease === this.#id);
-    const first = all.filter(({ isAcknowledged }) => isAcknowledged).at(position);
+    const first = all.filter(matches).at(position);
     return first === undefined ? all : all.slice(all.indexOf(first));
   }
 

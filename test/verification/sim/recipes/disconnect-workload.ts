@@ -101,7 +101,7 @@ class Holder implements Process {
     await this.end(true);
     await sleep(ports.clock, HANDOVER_MS_MAX);
     for (const held of this.#held) {
-      if (!isBound || held.graceMs === Infinity) continue;
+      if (!isBound || held.graceMs === Infinity || held.mayBeUnbound) continue;
       tally.add('handovers checked after a kill');
       if (held.ending === undefined) held.report('late', `has outlived its process by ${HANDOVER_MS_MAX} ms`);
     }

@@ -22,6 +22,8 @@ export interface SeenRenewal {
   readonly sentAtMs: number;
   readonly hasEpoch: boolean;
   isAcknowledged: boolean;
+  /** Set if the response arrived after the client had moved to another stream. */
+  isIgnored?: true;
 }
 
 export class KeepaliveProxy implements Transport {
@@ -63,6 +65,7 @@ export class KeepaliveProxy implements Transport {
         const { ID, TTL } = LeaseKeepAliveResponse.decode(bytes);
         const renewal = ID === 0n ? undefined : pending.shift();
         if (renewal !== undefined) renewal.isAcknowledged = TTL > 0n;
+        if (renewal !== undefined && stream !== this.current) renewal.isIgnored = true;
         handler.onMessage(bytes);
       },
       onEnd: (status) => {
