@@ -27,4 +27,5 @@ export const entryPoints: readonly EntryPoint[] = [
 /** Only `@quorate/client` exports these, for `@quorate/ctl`. */
 export const internalEntryPoints: readonly EntryPoint[] = [
   { subpath: './internal/saved-text', module: 'client/lib/saved-text' },
+  { subpath: './internal/records', module: 'client/recipes/records' },
 ];

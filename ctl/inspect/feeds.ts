@@ -1,10 +1,11 @@
 /** Reads and resets change feeds. A feed has the key `feed/NAME/cursor`, and its active consumer holds the lock `feed/NAME`. */
 import { isQuorateError } from '@quorate/client';
+import { cursorKey, decodeCursor, FEED_LAYOUT } from '@quorate/client/internal/records';
 import { ignoreUnimplemented } from '../core/failure.js';
 import { describeClient, readGrants } from './grants.js';
 import { readRange } from './keys.js';
 import { singleKey } from './ranges.js';
-import { fieldsOf, type Recipe, type Scope } from './recipes.js';
+import type { Recipe, Scope } from './recipes.js';
 
 export interface FeedInfo {
   readonly name: string;
@@ -26,10 +27,9 @@ export interface FeedInfo {
 
 export const feeds: Recipe<FeedInfo> = {
   noun: 'feed',
-  directory: 'feed/',
-  keys: 'cursor',
+  ...FEED_LAYOUT,
   async read({ admin, namespace }, name) {
-    const key = singleKey(Buffer.from(`feed/${name}/cursor`));
+    const key = singleKey(Buffer.from(cursorKey(name)));
     const [{ entries, revision: now }, grants] = await Promise.all([
       readRange(admin, key, { namespace }),
       readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
@@ -37,17 +37,16 @@ export const feeds: Recipe<FeedInfo> = {
     const [[entry], [lock]] = [entries, grants?.queues ?? []];
     const holder = lock?.granted.find(({ isBar }) => !isBar);
     if (entry === undefined && holder === undefined) return undefined;
-    const { revision, synced, prefix } = entry === undefined ? {} : fieldsOf(entry.value);
-    const isValid = typeof revision === 'number' && typeof prefix === 'string';
-    const cursor = isValid && synced === true ? revision : undefined;
+    const record = entry && decodeCursor(entry.value.toString());
+    const cursor = record?.synced === true ? record.revision : undefined;
     const isStopped = holder === undefined && cursor !== undefined && Number.isSafeInteger(cursor) && cursor < now;
     const isPassed =
       isStopped && (await isCompacted(readRange(admin, key, { namespace, revision: BigInt(cursor + 1) })));
     const cursorState = isPassed ? 'compacted' : 'synced';
     return {
       name,
-      state: entry !== undefined && !isValid ? 'invalid' : cursor === undefined ? 'snapshot' : cursorState,
-      prefix: isValid ? prefix : undefined,
+      state: entry !== undefined && record === undefined ? 'invalid' : cursor === undefined ? 'snapshot' : cursorState,
+      prefix: record?.prefix,
       cursor,
       lag: cursor === undefined ? undefined : Math.max(0, now - 1 - cursor),
       consumer: holder && { name: describeClient(holder), lease: holder.lease, token: holder.token },
@@ -67,5 +66,5 @@ async function isCompacted(read: Promise<unknown>): Promise<boolean> {
 }
 
 export async function resetFeed(scope: Scope, name: string): Promise<void> {
-  await (await scope.client()).kv.delete(`feed/${name}/cursor`);
+  await (await scope.client()).kv.delete(cursorKey(name));
 }

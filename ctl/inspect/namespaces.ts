@@ -1,5 +1,6 @@
 /** Finds the client namespaces that use a recipe. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
 import type { Admin } from '@quorate/client';
+import type { KeyLayout } from '@quorate/client/internal/records';
 import { textOf } from '../output/text.js';
 import { readRange } from './keys.js';
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.js';
@@ -8,14 +9,6 @@ const SCAN_PAGE_KEYS = 1_000;
 const SCAN_PAGES_MAX = 50;
 /** Limits the work of a listing, which may open one connection per namespace, one after another. */
 const NAMESPACES_MAX = 100;
-
-/** The keys of a recipe, which have the form `DIRECTORY/NAME/KEY` inside a namespace. */
-export interface KeyLayout {
-  /** The recipe's directory with its slash, such as `cron/`. */
-  readonly directory: string;
-  /** A regular expression for the part of a key after `NAME/`. */
-  readonly keys: string;
-}
 
 /** Returns the non-empty namespaces that have keys of the layout. If the list may be incomplete, `gap` names the limit reached. */
 export async function scanNamespaces(

@@ -1,5 +1,13 @@
 /** Reads and releases partitions, which are stored as `partitions/NAME/workers/LEASE` and `partitions/NAME/owners/INDEX`. */
-import { clientNameOf, fieldsOf, readUnder, type Recipe, type Scope } from './recipes.js';
+import {
+  decodeWorker,
+  ownerKey,
+  parseOwnerKey,
+  PARTITIONS_LAYOUT,
+  partitionsPrefix,
+  WORKERS,
+} from '@quorate/client/internal/records';
+import { readUnder, type Recipe, type Scope } from './recipes.js';
 
 export interface OwnedPartition {
   readonly index: number;
@@ -26,30 +34,22 @@ export interface PartitionSetInfo {
   readonly isTruncated: boolean;
 }
 
-const COUNT_MAX = 4_096;
-const OWNER_KEY = /^owners\/(0|[1-9]\d{0,3})$/;
-
 export const partitionSets: Recipe<PartitionSetInfo> = {
   noun: 'partition set',
-  directory: 'partitions/',
-  keys: '(?:workers|owners)/[^/]+',
+  ...PARTITIONS_LAYOUT,
   async read(scope, name) {
-    const { entries, more } = await readUnder(scope, `partitions/${name}/`);
+    const { entries, more } = await readUnder(scope, partitionsPrefix(name));
     const owners = entries
-      .map(({ key, modRevision: token, lease }) => ({
-        index: Number(OWNER_KEY.exec(key.toString())?.[1]),
-        token,
-        lease,
-      }))
-      .filter(({ index }) => index < COUNT_MAX)
+      .flatMap(({ key, modRevision: token, lease }) => {
+        const index = parseOwnerKey(key.toString());
+        return index === undefined ? [] : [{ index, token, lease }];
+      })
       .toSorted((a, b) => a.index - b.index);
     const records = entries
       .toSorted((a, b) => a.createRevision - b.createRevision)
-      .flatMap((entry) => {
-        const { key, value, lease } = entry;
-        const { count } = fieldsOf(value);
-        const isWorker = lease !== undefined && key.toString().startsWith('workers/');
-        return isWorker && isCount(count) ? [{ name: clientNameOf(entry), lease, count }] : [];
+      .flatMap(({ key, value, lease }) => {
+        const record = key.toString().startsWith(WORKERS) ? decodeWorker(value.toString()) : undefined;
+        return lease === undefined || record === undefined ? [] : [{ ...record, lease }];
       });
     if (records.length + owners.length === 0) return undefined;
     const ownedBy = (isOwner: (lease: string | undefined) => boolean): readonly OwnedPartition[] =>
@@ -71,14 +71,10 @@ export const partitionSets: Recipe<PartitionSetInfo> = {
   },
 };
 
-function isCount(count: unknown): count is number {
-  return typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= COUNT_MAX;
-}
-
 /** Deletes the owner key of a partition. Returns the fencing token that this ends, or undefined if there was no owner. */
 export async function releasePartition(scope: Scope, name: string, index: number): Promise<number | undefined> {
   const { kv } = await scope.client();
-  const { prev } = await kv.delete(`partitions/${name}/owners/${index}`, { prevKv: true });
+  const { prev } = await kv.delete(ownerKey(name, index), { prevKv: true });
   return prev?.[0]?.modRevision;
 }
 

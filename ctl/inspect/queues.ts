@@ -1,8 +1,9 @@
 /** Reads and repairs work queues, which are stored under `queue/NAME/`. For the wait queues of locks, see grants.ts. */
 import type { DeadLetter, Queue, QueueStats, StandardSchema } from '@quorate/client';
+import { decodeConsumer, QUEUE_LAYOUT, queueKeys, tryDecodeJob } from '@quorate/client/internal/records';
 import { readRange } from './keys.js';
 import { singleKey } from './ranges.js';
-import { clientNameOf, fieldsOf, readUnder, type Recipe, type Scope } from './recipes.js';
+import { readUnder, type Recipe, type Scope } from './recipes.js';
 
 export interface QueueInfo {
   readonly name: string;
@@ -41,13 +42,12 @@ const ANY_JOB: StandardSchema = { '~standard': { version: 1, vendor: 'quoratectl
 
 export const queues: Recipe<QueueInfo> = {
   noun: 'queue',
-  directory: 'queue/',
-  keys: 'depth|(?:ready|delayed|active|dead|ids|idle|consumers)/.+',
+  ...QUEUE_LAYOUT,
   async read(scope, name) {
     const stats = await (await queueOf(scope, name)).stats();
     if (Object.values(stats).some((count) => count > 0)) return { name, stats };
     // An empty queue keeps only this key.
-    const depth = singleKey(Buffer.from(`queue/${name}/depth`));
+    const depth = singleKey(Buffer.from(queueKeys(name).depth));
     const { count } = await readRange(scope.admin, depth, { namespace: scope.namespace, countOnly: true });
     return count === 0 ? undefined : { name, stats };
   },
@@ -58,22 +58,20 @@ async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
 }
 
 export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<QueueDetails> {
+  const keys = queueKeys(info.name);
   const [records, active] = await Promise.all([
-    readUnder(scope, `queue/${info.name}/consumers/`),
-    readUnder(scope, `queue/${info.name}/active/`, { limit: ACTIVE_JOBS_MAX, pageKeys: JOBS_PER_PAGE }),
+    readUnder(scope, keys.consumers),
+    readUnder(scope, keys.active, { limit: ACTIVE_JOBS_MAX, pageKeys: JOBS_PER_PAGE }),
   ]);
-  const consumers = records.entries.flatMap((entry) => {
-    const [{ lease }, { concurrency }] = [entry, fieldsOf(entry.value)];
-    return lease === undefined || typeof concurrency !== 'number'
-      ? []
-      : [{ name: clientNameOf(entry), lease, concurrency }];
+  const consumers = records.entries.flatMap(({ value, lease }) => {
+    const record = decodeConsumer(value.toString());
+    if (lease === undefined || record === undefined) return [];
+    return [{ name: record.name, lease, concurrency: record.concurrency }];
   });
   const activeJobs = active.entries.map(({ key, value, modRevision: token }): ActiveJob => {
-    // A job is one line of JSON, followed by its payload.
-    const { id, failures, losses } = fieldsOf(value.subarray(0, value.indexOf('\n') + 1));
-    const isJob = typeof id === 'string' && typeof failures === 'number' && typeof losses === 'number';
+    const job = tryDecodeJob(value);
     const [lease = ''] = key.toString().split('/');
-    return { id: isJob ? id : undefined, attempt: isJob ? failures + losses + 1 : undefined, token, lease };
+    return { id: job?.id, attempt: job && job.failures + job.losses + 1, token, lease };
   });
   return { ...info, consumers, activeJobs, isTruncated: records.more || active.more };
 }
@@ -113,5 +111,5 @@ export async function repairDeadLetters(
 }
 
 export async function removeQueue(scope: Scope, name: string): Promise<void> {
-  await (await scope.client()).kv.delete({ prefix: `queue/${name}/` });
+  await (await scope.client()).kv.delete({ prefix: queueKeys(name).prefix });
 }

@@ -1,11 +1,12 @@
 /** Finds services, partition sets, queues and feeds by name, in one client namespace or in all of them. */
 import type { Admin, Client } from '@quorate/client';
+import { isName, type KeyLayout } from '@quorate/client/internal/records';
 import { Failure, ignore, usageError } from '../core/failure.js';
 import { textOf } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { childrenOf } from './key-tree.js';
-import { type Entry, type Found, type ReadOptions, readRange } from './keys.js';
-import { type KeyLayout, scanNamespaces } from './namespaces.js';
+import { type Found, type ReadOptions, readRange } from './keys.js';
+import { scanNamespaces } from './namespaces.js';
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from './ranges.js';
 
 /** The most instances, workers, owners or consumers that are read for one name. */
@@ -14,7 +15,6 @@ const KEYS_MAX = 10_000;
 const NAME_PAGES_MAX = 1_000;
 const NAME_PAGE_KEYS = 100;
 const NAMES_MAX = 1_000;
-const NAME_BYTES_MAX = 128;
 
 /** Access to one namespace. The SDK client connects on first use. */
 export interface Scope {
@@ -109,10 +109,6 @@ async function namesIn(
   return { names: names.slice(0, NAMES_MAX), isComplete: false };
 }
 
-function isName(text: string): boolean {
-  return /^[^/]+$/.test(text) && Buffer.byteLength(text) <= NAME_BYTES_MAX;
-}
-
 /** Reads the first keys under `prefix`, and returns them relative to it. */
 export function readUnder({ admin, namespace }: Scope, prefix: string, options: ReadOptions = {}): Promise<Found> {
   return readRange(
@@ -120,22 +116,4 @@ export function readUnder({ admin, namespace }: Scope, prefix: string, options: 
     { key: Buffer.alloc(0), rangeEnd: BOUNDLESS },
     { limit: KEYS_MAX, ...options, namespace: namespace + prefix },
   );
-}
-
-/** Returns the fields of a stored JSON object, or none if the value is something else. */
-export function fieldsOf(value: Buffer): Readonly<Record<string, unknown>> {
-  try {
-    const fields: unknown = JSON.parse(value.toString());
-    // This throws for a value that is nested too deeply to be printed.
-    JSON.stringify(fields);
-    return Object(fields) as Record<string, unknown>;
-  } catch {
-    return {};
-  }
-}
-
-/** Returns the client name in the record of a worker or consumer. */
-export function clientNameOf({ value }: Entry): string | undefined {
-  const { name } = fieldsOf(value);
-  return typeof name === 'string' ? name : undefined;
 }

@@ -1,11 +1,10 @@
 /** Finds schedules across client namespaces. */
 import type { Client, ScheduleInfo } from '@quorate/client';
+import { SCHEDULE_LAYOUT } from '@quorate/client/internal/records';
 import { ignore } from '../core/failure.js';
 import type { ClusterAccess } from './cluster.js';
 import { splitFullName } from './grants.js';
-import { type KeyLayout, scanNamespaces } from './namespaces.js';
-
-export const SCHEDULE_LAYOUT: KeyLayout = { directory: 'cron/', keys: 'spec|last' };
+import { scanNamespaces } from './namespaces.js';
 
 export interface ScheduleList {
   /** Schedules outside the selected namespace have their full name, such as `orders/cron/report`. */
@@ -22,7 +21,7 @@ export async function listSchedules(cluster: ClusterAccess): Promise<ScheduleLis
   if (scan === undefined) return { schedules, gap: 'this user may not read all keys' };
   for (const namespace of scan.namespaces) {
     for (const info of await schedulesIn(cluster, namespace)) {
-      schedules.push({ ...info, name: `${namespace}cron/${info.name}` });
+      schedules.push({ ...info, name: `${namespace}${SCHEDULE_LAYOUT.directory}${info.name}` });
     }
   }
   return { schedules, gap: scan.gap };

@@ -2,7 +2,7 @@
 import { type Client, connect, createAdmin, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { scanNamespaces } from '../../ctl/inspect/namespaces.js';
-import { SCHEDULE_LAYOUT } from '../../ctl/inspect/schedules.js';
+import { SCHEDULE_LAYOUT } from '../../client/recipes/records.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
