@@ -1,6 +1,5 @@
 /** Builds the blocks of a screen, and makes the text in them safe to read. */
-import { formatDuration } from '../../ctl/core/duration.js';
-import { formatBytes, oneLine } from '../../ctl/output/text.js';
+import { formatBytes, formatDuration, oneLine } from '../../ctl/inspect/index.js';
 import type { Action, Block, Cell, Filter, Notice, Route, Table, Text, Tone } from '../protocol.js';
 import type { Request } from './request.js';
 

@@ -1,12 +1,21 @@
 /** The screens Overview, Members and Events. They show what `quoratectl doctor` and `status` show. */
-import { findMember } from '../../ctl/inspect/members.js';
-import { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from '../../ctl/inspect/doctor/cluster-view.js';
-import { clusterFindings } from '../../ctl/inspect/doctor/clusters.js';
-import { collectClusterView } from '../../ctl/inspect/doctor/collect.js';
-import { conclusionOf, findingsOf } from '../../ctl/inspect/doctor/conclusion.js';
-import type { Finding } from '../../ctl/inspect/doctor/finding.js';
-import { collectedMembers, SILENCE_MS } from '../../ctl/inspect/doctor/relay.js';
-import { formatSize, pluralize } from '../../ctl/output/text.js';
+import {
+  appliedOf,
+  clusterFindings,
+  collectClusterView,
+  collectedMembers,
+  conclusionOf,
+  type Finding,
+  findingsOf,
+  findMember,
+  formatSize,
+  isReachable,
+  leaderOf,
+  type MemberView,
+  pluralize,
+  roleOf,
+  SILENCE_MS,
+} from '../../ctl/inspect/index.js';
 import type { Action, Diagram, Notice, Sample, Tone } from '../protocol.js';
 import { buttons, code, duration, facts, notice, paged, state, table } from './blocks.js';
 import type { Act, Request, View } from './request.js';

@@ -1,8 +1,6 @@
 /** The API of the web console. A member loads it on the first request, and passes each request with the user's access. */
 import { type ErrorCode, QuorateError } from '../../client/index.js';
-import type { Exit } from '../../ctl/core/exit.js';
-import { Failure, failureOf } from '../../ctl/core/failure.js';
-import { formatBytes, jsonText } from '../../ctl/output/text.js';
+import { type Exit, Failure, failureOf, formatBytes, jsonText } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.js';
 import type { ActionReply, Text, ViewReply } from '../protocol.js';
 import { code, printable } from './blocks.js';

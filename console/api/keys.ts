@@ -1,11 +1,19 @@
 /** The screens of keys: the tree, a value, and its history. Every change checks the revision that the user has seen. */
 import { cmp, del, type Op, put, revision as revisionOf } from '../../client/index.js';
-import { type Change, readHistory } from '../../ctl/inspect/key-history.js';
-import { listDir } from '../../ctl/inspect/key-tree.js';
-import { type Entry, readRange } from '../../ctl/inspect/keys.js';
-import { singleKey } from '../../ctl/inspect/ranges.js';
-import { Failure, usageError } from '../../ctl/core/failure.js';
-import { escapeMultiline, formatBytes, formatSize, textOf } from '../../ctl/output/text.js';
+import {
+  type Change,
+  type Entry,
+  escapeMultiline,
+  Failure,
+  formatBytes,
+  formatSize,
+  listDir,
+  readHistory,
+  readRange,
+  singleKey,
+  textOf,
+  usageError,
+} from '../../ctl/inspect/index.js';
 import type { Action, Block, Screen, Text } from '../protocol.js';
 import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.js';
 import { type Act, bytesOfId, idOf, type Request, TIMEOUT_MS, type View } from './request.js';

@@ -1,8 +1,6 @@
 /** The screens of leases and of clients. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { formatLeaseId, parseLeaseId } from '../../ctl/inspect/leases.js';
-import { Failure } from '../../ctl/core/failure.js';
-import { formatSize, pluralize } from '../../ctl/output/text.js';
+import { Failure, formatLeaseId, formatSize, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
 import type { LeaseFacts } from '../../server/http/console/console-port.js';
 import type { Action, Cell } from '../protocol.js';
 import {

@@ -1,18 +1,21 @@
 /** The screens of locks and elections. */
 import { CoordinationDefinition, GrantOrder } from '@quorate/proto/quorate/v1/coordination.js';
-import { type Deadlock, deadlockText, findDeadlocks } from '../../ctl/inspect/deadlocks.js';
 import {
   ageText,
+  type Deadlock,
+  deadlockText,
   describeClient,
+  findDeadlocks,
+  formatBytes,
+  ignore,
   isInUse,
+  prefixRange,
   type Queue,
   type QueueEntry,
   readContendedQueues,
   readGrantPage,
-} from '../../ctl/inspect/grants.js';
-import { prefixRange } from '../../ctl/inspect/ranges.js';
-import { ignore, usageError } from '../../ctl/core/failure.js';
-import { formatBytes } from '../../ctl/output/text.js';
+  usageError,
+} from '../../ctl/inspect/index.js';
 import type { FormerHolder } from '../../server/http/console/console-port.js';
 import type { Action, Block, Cell, Notice } from '../protocol.js';
 import {

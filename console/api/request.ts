@@ -4,10 +4,7 @@ import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quo
 import { createSessionlessClient } from '../../client/connect.js';
 import type { Client, InProcessMember } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import type { ClusterAccess } from '../../ctl/inspect/cluster.js';
-import { Failure, usageError } from '../../ctl/core/failure.js';
-import { wholeNumber } from '../../ctl/core/options.js';
-import { textOf } from '../../ctl/output/text.js';
+import { type ClusterAccess, Failure, textOf, usageError, wholeNumber } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess } from '../../server/http/console/console-port.js';
 import type { Route, Screen } from '../protocol.js';
 

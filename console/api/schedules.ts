@@ -1,7 +1,6 @@
 /** The screens of cron schedules. */
 import type { PastRun } from '../../client/index.js';
-import { listSchedules, openSchedule } from '../../ctl/inspect/schedules.js';
-import { Failure } from '../../ctl/core/failure.js';
+import { Failure, listSchedules, openSchedule } from '../../ctl/inspect/index.js';
 import type { Action, Cell, Tone } from '../protocol.js';
 import { code, duration, facts, gapNotice, LIST_REFRESH_MS, NAMESPACE_FILTER, paged, state, table } from './blocks.js';
 import type { Act, Request, View } from './request.js';

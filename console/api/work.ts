@@ -1,15 +1,21 @@
 /** The screens of services, partitions, queues and feeds: a list of each, and the details of one object. */
-import { feeds as feedRecipe, type FeedInfo } from '../../ctl/inspect/feeds.js';
-import { partitionSets, rangesText } from '../../ctl/inspect/partitions.js';
 import {
+  Failure,
+  type FeedInfo,
+  feeds as feedRecipe,
+  listRecipe,
+  partitionSets,
   queues as queueRecipe,
+  rangesText,
   readDeadLetters,
   readQueueDetails,
+  type Recipe,
   repairDeadLetters,
-} from '../../ctl/inspect/queues.js';
-import { listRecipe, type Recipe, type Scope, withRecipe } from '../../ctl/inspect/recipes.js';
-import { type ServiceInfo, services as serviceRecipe } from '../../ctl/inspect/services.js';
-import { Failure } from '../../ctl/core/failure.js';
+  type Scope,
+  type ServiceInfo,
+  services as serviceRecipe,
+  withRecipe,
+} from '../../ctl/inspect/index.js';
 import type { Action, Block, Cell } from '../protocol.js';
 import {
   buttons,

@@ -171,6 +171,7 @@ const importViolations: readonly Violation[] = [
   imports('client/to-testing.ts', '../testing/x.js', 'testing-importers'),
   imports('server/to-console.ts', '../console/api/x.js', 'console-importers'),
   imports('console/api/to-server.ts', '../../server/lib/x.js', 'console-api-imports'),
+  imports('console/api/to-ctl.ts', '../../ctl/spec/x.js', 'console-uses-inspect-index'),
   imports('server/to-test.ts', '../test/x.js', 'product-without-tests'),
   {
     file: 'server/lib/cycle-a.ts',

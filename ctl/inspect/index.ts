@@ -1,0 +1,35 @@
+/** The part of quoratectl that the web console uses: views of a cluster, with their errors and text formats. */
+export { formatDuration } from '../core/duration.js';
+export type { Exit } from '../core/exit.js';
+export { Failure, failureOf, ignore, usageError } from '../core/failure.js';
+export { wholeNumber } from '../core/options.js';
+export { escapeMultiline, formatBytes, formatSize, jsonText, oneLine, pluralize, textOf } from '../output/text.js';
+export type { ClusterAccess } from './cluster.js';
+export { type Deadlock, deadlockText, findDeadlocks } from './deadlocks.js';
+export { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from './doctor/cluster-view.js';
+export { clusterFindings } from './doctor/clusters.js';
+export { collectClusterView } from './doctor/collect.js';
+export { conclusionOf, findingsOf } from './doctor/conclusion.js';
+export type { Finding } from './doctor/finding.js';
+export { collectedMembers, SILENCE_MS } from './doctor/relay.js';
+export { type FeedInfo, feeds } from './feeds.js';
+export {
+  ageText,
+  describeClient,
+  isInUse,
+  type Queue,
+  type QueueEntry,
+  readContendedQueues,
+  readGrantPage,
+} from './grants.js';
+export { type Change, readHistory } from './key-history.js';
+export { listDir } from './key-tree.js';
+export { type Entry, readRange } from './keys.js';
+export { formatLeaseId, parseLeaseId } from './leases.js';
+export { findMember } from './members.js';
+export { partitionSets, rangesText } from './partitions.js';
+export { queues, readDeadLetters, readQueueDetails, repairDeadLetters } from './queues.js';
+export { prefixRange, singleKey } from './ranges.js';
+export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
+export { listSchedules, openSchedule } from './schedules.js';
+export { type ServiceInfo, services } from './services.js';
