@@ -2,24 +2,16 @@
  * The HTTP server for probes and metrics on their own addresses. It runs from before the member opens its data
  * directory until after shutdown. Each connection serves one request, so shutdown has no idle connections to wait for.
  */
-import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
-import type { AddressInfo, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import {
-  type EndpointUrl,
-  endpointUrl,
-  ipv6AddressOf,
-  isSecure,
-  type ListenAddress,
-  schemeOf,
-} from '../lib/endpoint-url.js';
+import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { silentLogger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
 import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
-import { ListenError, logIpv6Bind } from '../rpc/listener/listeners.js';
-import { listenOnSocket, nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
+import { bindAll } from '../rpc/listener/bind-all.js';
+import { nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import { type Certificates, useCertificates } from '../tls/certificates.js';
 import { logLimitCloses } from './limit-closes.js';
 import { addProbes } from './probes.js';
@@ -61,16 +53,12 @@ export class ProbeServer {
 
   /** Binds every URL. Rejects with ListenError if one cannot be bound; `close` then releases the others. */
   async listen(urls: readonly EndpointUrl[], logger = silentLogger): Promise<void> {
-    const bound: EndpointUrl[] = [];
-    for (const endpoint of urls) {
-      const taken = await this.#listenOn(endpoint, endpoint);
-      bound.push(taken);
-      this.#urls.push(taken.url);
-    }
-    for (const endpoint of bound) {
-      const address = ipv6AddressOf(endpoint);
-      if (address !== undefined) await logIpv6Bind(this.#listenOn(endpoint, address), endpoint, logger);
-    }
+    const bound = await bindAll(urls, {
+      logger,
+      create: (endpoint) => this.#createServer(endpoint),
+      onBound: (server) => this.#servers.push(server),
+    });
+    for (const { url } of bound) this.#urls.push(url);
   }
 
   /** Makes the probes report the member's health from now on, instead of "starting". */
@@ -89,7 +77,7 @@ export class ProbeServer {
     await Promise.all(closed);
   }
 
-  async #listenOn(endpoint: EndpointUrl, { host, port, ipv6Only = false }: ListenAddress): Promise<EndpointUrl> {
+  #createServer(endpoint: EndpointUrl): Server {
     const server = isSecure(endpoint) ? this.#createSecureServer() : createServer(serverOptions);
     server.on('request', (request, response) => void this.#answer(request, response));
     server.maxConnections = CONNECTIONS_MAX;
@@ -106,15 +94,7 @@ export class ProbeServer {
     }
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', () => undefined);
-    try {
-      if (path === undefined) await once(server.listen({ host, port, ipv6Only }), 'listening');
-      else await listenOnSocket(server, path);
-    } catch (error) {
-      throw new ListenError(path ?? `${host} port ${port}`, error);
-    }
-    this.#servers.push(server);
-    if (path !== undefined) return endpoint;
-    return endpointUrl(host, (server.address() as AddressInfo).port, schemeOf(endpoint));
+    return server;
   }
 
   #createSecureServer(): Server {

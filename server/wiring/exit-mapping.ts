@@ -4,7 +4,7 @@ import { HeapError } from '../lib/heap-account.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { Fatal } from '../node/fatal.js';
-import { ListenError } from '../rpc/listener/listeners.js';
+import { ListenError } from '../rpc/listener/bind-all.js';
 import { EngineError } from '../storage/engine/engine.js';
 import { codeOf } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';

@@ -2,45 +2,18 @@
  * The listeners of one port. They bind every address, limit the number of connections, hand each connection over
  * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
-import { lookup } from 'node:dns/promises';
-import { once } from 'node:events';
-import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import { createDeferred } from '../../lib/deferred.js';
-import {
-  type EndpointUrl,
-  endpointUrl,
-  ipv6AddressOf,
-  isSecure,
-  type ListenAddress,
-  schemeOf,
-} from '../../lib/endpoint-url.js';
+import { type EndpointUrl, isSecure } from '../../lib/endpoint-url.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Logger } from '../../lib/logger.js';
-import { messageOf } from '../../lib/quorate-error.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
+import { bindAll, type BoundAddress } from './bind-all.js';
 import { CloseLog } from './close-log.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax, peerConnectionsMax } from './connection-limits.js';
 import { Acceptor, type AcceptorParts } from './accept.js';
-import { listenOnSocket, nameUnixClient } from './unix-socket.js';
-
-/** A listen address could not be bound. `cause` is the system error. */
-export class ListenError extends Error {
-  override readonly name = 'ListenError';
-
-  constructor(address: string, cause: unknown) {
-    super(`cannot listen on ${address}: ${messageOf(cause)}`, { cause });
-  }
-}
-
-/** Logs whether the IPv6 socket of a `0.0.0.0` URL was bound. A failure is not an error: the machine may lack IPv6. */
-export function logIpv6Bind(bound: Promise<unknown>, { url }: EndpointUrl, logger: Logger): Promise<void> {
-  return bound.then(
-    () => logger.info('listening on IPv4 and IPv6', { url }),
-    (error: unknown) => logger.info('listening on IPv4 only', { url, reason: messageOf(error) }),
-  );
-}
+import { nameUnixClient } from './unix-socket.js';
 
 /** Minimum time between two warnings about connections dropped for the same limit. */
 const dropLogIntervalMs = 10_000;
@@ -73,17 +46,16 @@ export class Listeners {
 
   /** Binds every URL and returns them with the bound ports. On failure, closes all and rejects with ListenError. */
   async listen(endpoints: readonly EndpointUrl[]): Promise<readonly EndpointUrl[]> {
-    const taken: EndpointUrl[] = [];
-    for (const endpoint of endpoints) {
-      try {
-        taken.push(await this.#listenOn(endpoint));
-      } catch (error) {
-        this.stopListening();
-        throw new ListenError(endpoint.path ?? `${endpoint.host} port ${endpoint.port}`, error);
-      }
+    try {
+      return await bindAll(endpoints, {
+        logger: this.#ports.logger,
+        create: ({ path }) => (path === undefined ? createServer() : createServer((socket) => nameUnixClient(socket))),
+        onBound: (server, endpoint, address) => this.#serve(server, isSecure(endpoint), address),
+      });
+    } catch (error) {
+      this.stopListening();
+      throw error;
     }
-    for (const endpoint of taken) await this.#addIpv6(endpoint);
-    return taken;
   }
 
   /** Stops accepting connections. Established connections stay open. */
@@ -102,47 +74,8 @@ export class Listeners {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Binds every address that the host name resolves to. One is enough: a machine may lack IPv6 for `localhost`. */
-  async #listenOn(endpoint: EndpointUrl): Promise<EndpointUrl> {
-    const { host, path } = endpoint;
-    if (path !== undefined) {
-      const server = createServer((socket) => nameUnixClient(socket));
-      await listenOnSocket(server, path);
-      this.#serve(server, isSecure(endpoint), { path });
-      return endpoint;
-    }
-    const failures: unknown[] = [];
-    let port: number | undefined;
-    for (const { address } of await lookup(host, { all: true })) {
-      try {
-        port = await this.#bind({ host: address, port: port ?? endpoint.port }, isSecure(endpoint));
-      } catch (error) {
-        failures.push(error);
-      }
-    }
-    if (port === undefined) throw failures[0];
-    if (failures.length > 0)
-      this.#ports.logger.info('could not bind every address of the host', { host, port, failures });
-    return endpointUrl(host, port, schemeOf(endpoint));
-  }
-
-  async #addIpv6(endpoint: EndpointUrl): Promise<void> {
-    const address = ipv6AddressOf(endpoint);
-    if (address === undefined) return;
-    await logIpv6Bind(this.#bind(address, isSecure(endpoint), endpoint.host), endpoint, this.#ports.logger);
-  }
-
-  /** Binds one IP address and resolves with the bound port. Its connections count against the limit of `host`. */
-  async #bind(address: ListenAddress, isTls: boolean, host = address.host): Promise<number> {
-    const server = createServer();
-    await once(server.listen(address), 'listening');
-    const { port } = server.address() as AddressInfo;
-    this.#serve(server, isTls, { host, port });
-    return port;
-  }
-
   /** Accepts the connections of a bound server. Servers with an equal `address` share one connection limit. */
-  #serve(server: Server, isTls: boolean, address: { host: string; port: number } | { path: string }): void {
+  #serve(server: Server, isTls: boolean, address: BoundAddress): void {
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);

@@ -6,7 +6,8 @@ import { ProbeServer } from '../../../server/http/probe-server.js';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 import type { Check, Health } from '../../../server/member/health.js';
-import { ListenError } from '../../../server/rpc/listener/listeners.js';
+import { ListenError } from '../../../server/rpc/listener/bind-all.js';
+import { freePort } from '../../harness/ports.js';
 
 let server: ProbeServer;
 let url: string;
@@ -210,8 +211,9 @@ it('ProbeServer.close does not wait for open connections', async () => {
 
 it('ProbeServer.listen throws ListenError for a port in use, and close frees the other ports', async () => {
   const second = new ProbeServer(() => 0);
-  const both = [endpointUrl('127.0.0.1', 0), parseEndpointUrl(url)];
+  const free = endpointUrl('127.0.0.1', await freePort());
+  const both = [free, parseEndpointUrl(url)];
   await expect(second.listen(both)).rejects.toBeInstanceOf(ListenError);
   await second.close();
-  await expect(fetch(`${second.urls[0]}/livez`)).rejects.toThrow('fetch failed');
+  await expect(fetch(`${free.url}/livez`)).rejects.toThrow('fetch failed');
 });

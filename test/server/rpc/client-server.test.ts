@@ -17,7 +17,7 @@ import { createDeferred } from '../../../server/lib/deferred.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { TestClock } from '../../../server/testing/test-clock.js';
 import { servedServices } from '../../../server/rpc/client-services.js';
-import { ListenError } from '../../../server/rpc/listener/listeners.js';
+import { ListenError } from '../../../server/rpc/listener/bind-all.js';
 import { etcdApiVersion } from '../../../server/member/etcd-version.js';
 import { TestServer, refusalOf } from './test-server.js';
 import { header } from './fake-member.js';

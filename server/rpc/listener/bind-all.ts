@@ -1,0 +1,106 @@
+/** Binds the listen URLs of a client, peer or metrics port. */
+import { lookup } from 'node:dns/promises';
+import { once } from 'node:events';
+import type { AddressInfo, Server } from 'node:net';
+import { type EndpointUrl, endpointUrl, ipv6AddressOf, type ListenAddress, schemeOf } from '../../lib/endpoint-url.js';
+import type { Logger } from '../../lib/logger.js';
+import { messageOf } from '../../lib/quorate-error.js';
+import { listenOnSocket } from './unix-socket.js';
+
+/** A listen address could not be bound. `cause` is the system error. */
+export class ListenError extends Error {
+  override readonly name = 'ListenError';
+
+  constructor(address: string, cause: unknown) {
+    super(`cannot listen on ${address}: ${messageOf(cause)}`, { cause });
+  }
+}
+
+/** The address of a bound socket. Both sockets of a `0.0.0.0` URL have the host `0.0.0.0`. */
+export type BoundAddress = { readonly host: string; readonly port: number } | { readonly path: string };
+
+export interface BindDeps<S extends Server> {
+  readonly logger: Logger;
+  /** Called once for each address of a URL. */
+  create(endpoint: EndpointUrl): S;
+  /** Receives each server once it listens. The caller must close it, even if `bindAll` rejects. */
+  onBound(server: S, endpoint: EndpointUrl, address: BoundAddress): void;
+}
+
+interface BoundUrl {
+  readonly endpoint: EndpointUrl;
+  /** The IP addresses of the host that are not bound yet. */
+  readonly others: readonly string[];
+}
+
+/**
+ * Binds every address of every URL, and returns the URLs with their bound ports. One address per URL is enough, because
+ * a machine may lack IPv6. Rejects with ListenError if a URL has none.
+ */
+export async function bindAll<S extends Server>(
+  endpoints: readonly EndpointUrl[],
+  deps: BindDeps<S>,
+): Promise<readonly EndpointUrl[]> {
+  const bound: BoundUrl[] = [];
+  for (const endpoint of endpoints) {
+    try {
+      bound.push(await bindFirst(endpoint, deps));
+    } catch (error) {
+      throw new ListenError(endpoint.path ?? `${endpoint.host} port ${endpoint.port}`, error);
+    }
+  }
+  // The optional addresses come last, because another URL may name one of them.
+  for (const url of bound) await bindOthers(url, deps);
+  return bound.map(({ endpoint }) => endpoint);
+}
+
+async function bindFirst<S extends Server>(endpoint: EndpointUrl, deps: BindDeps<S>): Promise<BoundUrl> {
+  const { path } = endpoint;
+  if (path !== undefined) {
+    const server = deps.create(endpoint);
+    await listenOnSocket(server, path);
+    deps.onBound(server, endpoint, { path });
+    return { endpoint, others: [] };
+  }
+  const hosts = (await lookup(endpoint.host, { all: true })).map(({ address }) => address);
+  const failures: unknown[] = [];
+  for (const host of hosts) {
+    try {
+      const port = await bindIp(endpoint, { host, port: endpoint.port }, deps);
+      const others = hosts.filter((other) => other !== host);
+      return { endpoint: endpointUrl(endpoint.host, port, schemeOf(endpoint)), others };
+    } catch (error) {
+      failures.push(error);
+    }
+  }
+  throw failures[0];
+}
+
+async function bindOthers<S extends Server>({ endpoint, others }: BoundUrl, deps: BindDeps<S>): Promise<void> {
+  const { host, port, url } = endpoint;
+  const { logger } = deps;
+  const failures: unknown[] = [];
+  for (const other of others)
+    await bindIp(endpoint, { host: other, port }, deps).catch((error: unknown) => failures.push(error));
+  if (failures.length > 0) logger.info('could not bind every address of the host', { host, port, failures });
+  const ipv6 = ipv6AddressOf(endpoint);
+  if (ipv6 === undefined) return;
+  await bindIp(endpoint, ipv6, deps, host).then(
+    () => logger.info('listening on IPv4 and IPv6', { url }),
+    (error: unknown) => logger.info('listening on IPv4 only', { url, reason: messageOf(error) }),
+  );
+}
+
+/** Returns the bound port. `host` is reported to `onBound`. */
+async function bindIp<S extends Server>(
+  endpoint: EndpointUrl,
+  address: ListenAddress,
+  deps: BindDeps<S>,
+  host = address.host,
+): Promise<number> {
+  const server = deps.create(endpoint);
+  await once(server.listen(address), 'listening');
+  const { port } = server.address() as AddressInfo;
+  deps.onBound(server, endpoint, { host, port });
+  return port;
+}

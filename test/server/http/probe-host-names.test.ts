@@ -1,0 +1,31 @@
+import { isIP } from 'node:net';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ProbeServer } from '../../../server/http/probe-server.js';
+import { endpointUrl } from '../../../server/lib/endpoint-url.js';
+
+vi.mock('node:dns/promises', () => ({
+  lookup: async (host: string) => (isIP(host) ? [host] : ['127.0.0.1', '127.0.0.2']).map((address) => ({ address })),
+}));
+
+async function listen(hosts: readonly string[], port = 0): Promise<{ server: ProbeServer; port: number }> {
+  const server = new ProbeServer(() => 0);
+  onTestFinished(() => server.close());
+  await server.listen(hosts.map((host) => endpointUrl(host, port)));
+  return { server, port: Number(new URL(server.urls[0] ?? '').port) };
+}
+
+// macOS has only one IPv4 loopback address.
+describe.skipIf(process.platform === 'darwin')('ProbeServer with a host name that has two addresses', () => {
+  it('listens on both addresses with the same port', async () => {
+    const { port } = await listen(['localhost']);
+    expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
+    expect((await fetch(`http://127.0.0.2:${port}/livez`)).status).toBe(200);
+  });
+
+  it('accepts another URL that names the second address', async () => {
+    const { server: first, port } = await listen(['localhost']);
+    await first.close();
+    const { server } = await listen(['localhost', '127.0.0.2'], port);
+    expect(server.urls).toEqual([`http://localhost:${port}`, `http://127.0.0.2:${port}`]);
+  });
+});
