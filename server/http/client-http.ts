@@ -6,7 +6,6 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { InvariantError } from '../lib/assert.js';
 import { UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
@@ -17,7 +16,7 @@ import { ConsoleHttp, type ConsoleParts } from './console/console-http.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
 import { restApi, type RestApiParts } from './rest/rest-api.js';
-import { type Exchange, exchangeOf, reply, replyAndDiscardRequest } from './reply.js';
+import { type Exchange, exchangeOf, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
 import { pipelined } from './pipelining.js';
 import { exchangeOn, putBack } from './upgrades.js';
@@ -119,7 +118,7 @@ export class ClientHttp {
     for (const [name, value] of Object.entries(this.#parts.originCheck.corsHeaders(headers)))
       if (value !== undefined) response.setHeader(name, value);
     if (method === 'OPTIONS') reply(exchange, text(200, ''));
-    else void this.#route(exchange).catch((error: unknown) => this.#failed(exchange, error));
+    else void this.#route(exchange).catch((error: unknown) => replyInternalError(exchange, error, this.#parts.logger));
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
@@ -141,7 +140,7 @@ export class ClientHttp {
           text(404, 'WebSockets are supported only for the streaming methods under /v3\n'),
         );
       })
-      .catch((error: unknown) => this.#failed(exchangeOn(request, socket), error));
+      .catch((error: unknown) => replyInternalError(exchangeOn(request, socket), error, this.#parts.logger));
   }
 
   #refusalOf({ headers, socket, url = '' }: IncomingMessage): Answer | undefined {
@@ -170,13 +169,6 @@ export class ClientHttp {
       .then(({ Gateway }) => new Gateway(this.#parts, this.#closeLog))
       .finally(this.#onGatewayLoaded);
     return this.#gateway;
-  }
-
-  #failed(exchange: Exchange, error: unknown): void {
-    if (error instanceof InvariantError) throw error;
-    this.#parts.logger.error('request failed with an unexpected error', { method: exchange.request.url, error });
-    if (exchange.response.headersSent) exchange.response.destroy();
-    else reply(exchange, text(500, 'quorate: internal error\n'));
   }
 
   #refuse(exchange: Exchange, refusal: Answer): void {

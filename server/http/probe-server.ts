@@ -7,7 +7,7 @@ import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
-import { silentLogger } from '../lib/logger.js';
+import { type Logger, silentLogger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
 import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
 import { bindAll } from '../rpc/listener/bind-all.js';
@@ -15,7 +15,7 @@ import { nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import { type Certificates, useCertificates } from '../tls/certificates.js';
 import { logLimitCloses } from './limit-closes.js';
 import { addProbes } from './probes.js';
-import { reply } from './reply.js';
+import { reply, replyInternalError } from './reply.js';
 import { Routes, text } from './routes.js';
 
 /** Maximum connections per address. Further connections are closed at once. */
@@ -55,7 +55,7 @@ export class ProbeServer {
   async listen(urls: readonly EndpointUrl[], logger = silentLogger): Promise<void> {
     const bound = await bindAll(urls, {
       logger,
-      create: (endpoint) => this.#createServer(endpoint),
+      create: (endpoint) => this.#createServer(endpoint, logger),
       onBound: (server) => this.#servers.push(server),
     });
     for (const { url } of bound) this.#urls.push(url);
@@ -77,9 +77,14 @@ export class ProbeServer {
     await Promise.all(closed);
   }
 
-  #createServer(endpoint: EndpointUrl): Server {
+  #createServer(endpoint: EndpointUrl, logger: Logger): Server {
     const server = isSecure(endpoint) ? this.#createSecureServer() : createServer(serverOptions);
-    server.on('request', (request, response) => void this.#answer(request, response));
+    server.on('request', (request, response) => {
+      response.setHeader('connection', 'close');
+      this.#answer(request, response).catch((error: unknown) =>
+        replyInternalError({ request, response }, error, logger),
+      );
+    });
     server.maxConnections = CONNECTIONS_MAX;
     const { path } = endpoint;
     const event = isSecure(endpoint) ? 'secureConnection' : 'connection';
@@ -117,6 +122,6 @@ export class ProbeServer {
         ? ((await this.routes.respondTo(method, url)) ??
           text(404, `not found: the available paths are ${this.routes.paths.join(', ')}\n`))
         : text(403, `${refusal}\n`);
-    reply({ response }, answer, { connection: 'close' });
+    reply({ response }, answer);
   }
 }

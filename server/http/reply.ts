@@ -1,10 +1,12 @@
 /** Helpers for sending responses over both HTTP/1.1 and HTTP/2. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
+import { InvariantError } from '../lib/assert.js';
 import type { HeapAccount } from '../lib/heap-account.js';
+import type { Logger } from '../lib/logger.js';
 import { RequestMemory } from '../lib/request-memory.js';
 import { REFUSED_BODY_TIMEOUT } from './limit-closes.js';
-import type { Answer } from './routes.js';
+import { type Answer, text } from './routes.js';
 
 export interface Exchange {
   readonly request: IncomingMessage;
@@ -69,4 +71,16 @@ function readRest(request: IncomingMessage): void {
     request.socket.destroy(Object.assign(error, { code: REFUSED_BODY_TIMEOUT }));
   }, REST_MS);
   request.resume().on('close', () => clearTimeout(timer));
+}
+
+/** Logs an unexpected error, and responds with 500 or aborts a started response. Rethrows InvariantError, which is fatal. */
+export function replyInternalError(
+  exchange: Pick<Exchange, 'request' | 'response'>,
+  error: unknown,
+  logger: Logger,
+): void {
+  if (error instanceof InvariantError) throw error;
+  logger.error('request failed with an unexpected error', { method: exchange.request.url, error });
+  if (exchange.response.headersSent) exchange.response.destroy();
+  else reply(exchange, text(500, 'quorate: internal error\n'));
 }

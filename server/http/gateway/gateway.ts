@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { createDeferred } from '../../lib/deferred.js';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { tooLargeText } from '../../rpc/framing/message-frame.js';
@@ -84,14 +85,18 @@ export class Gateway {
     const { metadata, from } = callerOf(request, inProcess);
     if (message.length > messageBytesMax) throw new BadBody(413, tooLargeText(message.length, messageBytesMax));
     const timeoutMs = timeoutIn(request);
+    const { promise, resolve, reject } = createDeferred<void>();
     const over = inProcess.unary(method.path, message, { metadata, from, timeoutMs }, (status, answer) => {
-      if (answer === undefined) fail(exchange, status);
-      else void this.#sendJson(exchange, new JsonText(method.response, answer));
+      if (answer === undefined) resolve(fail(exchange, status));
+      else this.#sendJson(exchange, method, answer).then(resolve, reject);
     });
     void exchange.over.then(over);
+    // An `await` would keep the request's JSON text on the heap until a slow client has read the response.
+    return promise;
   }
 
-  async #sendJson({ response }: Exchange, json: JsonText): Promise<void> {
+  async #sendJson({ response }: Exchange, method: GatewayMethod, message: Uint8Array): Promise<void> {
+    const json = new JsonText(method.response, message);
     // Pieces wait for a slow client as Buffers, which are outside the heap.
     const nextPiece = (): Buffer | undefined => {
       const piece = json.next(PIECE);
