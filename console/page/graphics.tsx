@@ -81,8 +81,8 @@ export function DiagramView({ nodes, links }: Diagram): JSX.Element {
 
 export function TimelineView({ title, spans }: Timeline): JSX.Element {
   const lanes = [...new Set(spans.map(({ lane }) => lane).toReversed())].slice(0, LANES_MAX).toSorted();
-  const start = Math.min(...spans.map(({ from }) => from));
-  const end = Math.max(start + 1_000, ...spans.map(({ to }) => to));
+  const start = spans.reduce((min, { from }) => Math.min(min, from), Infinity);
+  const end = spans.reduce((max, { to }) => Math.max(max, to), start + 1_000);
   const share = (ms: number): string => `${(100 * ms) / (end - start)}%`;
   const label = (at: number): string =>
     end - start < 43_200_000 ? clockText(at) : new Date(at).toLocaleString('sv-SE');

@@ -22,6 +22,8 @@ interface Line {
 
 /** An error message quotes at most this many characters of a line. */
 const QUOTED_LINE_MAX = 200;
+/** The highest value of `--max-txn-ops` that a member accepts. */
+const PART_LINES_MAX = 65_536;
 
 /** Matches the outer white space that etcdctl (Go) trims from a line. `String.trim` differs in U+0085 and U+FEFF. */
 const OUTER_SPACE = /^\p{White_Space}+|(?<!\p{White_Space})\p{White_Space}+$/gu;
@@ -63,6 +65,8 @@ function splitLines(script: string): readonly Line[] {
 }
 
 function parseLines<Parsed>(lines: readonly Line[], parse: (text: string) => Parsed): readonly Parsed[] {
+  if (lines.length > PART_LINES_MAX)
+    throw usageError(`a part of the transaction has ${lines.length} lines, and the limit is ${PART_LINES_MAX}`);
   return lines.map((line) => {
     try {
       return parse(line.text);

@@ -70,7 +70,7 @@ export async function readGrants(
   let name = range.key;
   for (;;) {
     const page = await readGrantPage(admin, { name, rangeEnd: range.rangeEnd, serializable }, namespace);
-    queues.push(...page.queues);
+    for (const queue of page.queues) queues.push(queue);
     if (page.next === undefined) return { queues, member: page.member };
     name = page.next;
   }

@@ -12,14 +12,14 @@ const GAP = '  ';
 export function grid<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cellsOf = (row: Row): string[] => columns.map(({ of }) => oneLine(`${of(row) ?? ''}`));
   const lines = [columns.map(({ title }) => title), ...rows.map(cellsOf)];
-  const widths = columns.map((_, place) => Math.max(...lines.map((cells) => widthOf(cells[place] ?? ''))));
+  const widths = columns.map((_, place) => lines.reduce((max, cells) => Math.max(max, widthOf(cells[place] ?? '')), 0));
   return lines.map((cells) => lineOf(cells, widths)).join('\n');
 }
 
 /** Renders aligned `name: value` lines, omitting undefined values. */
 export function pairs(facts: readonly (readonly [name: string, value: string | undefined])[]): string {
   const known = facts.filter((fact): fact is readonly [string, string] => fact[1] !== undefined);
-  const width = Math.max(0, ...known.map(([name]) => name.length));
+  const width = known.reduce((max, [name]) => Math.max(max, name.length), 0);
   return known.map(([name, value]) => `${`${name}:`.padEnd(width + 1)} ${oneLine(value)}`).join('\n');
 }
 
@@ -32,7 +32,10 @@ const WIDE =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Emoji_Presentation}/u;
 const ZERO_WIDTH = /\p{Mn}|\p{Me}|\p{Cf}/u;
 
-/** Returns the width in terminal cells: two for ideographs and emoji, zero for combining marks. */
+/**
+ * Returns the width in terminal cells: two for ideographs and emoji, zero for combining marks. The package string-width
+ * is 20 times slower on non-ASCII text, and takes seconds for one value of 100 KB on Node.js 20.
+ */
 function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;

@@ -191,7 +191,7 @@ export class Core {
     this.transferee = NO_NODE;
     this.transferElapsed = 0;
     this.uncommittedBytes = 0;
-    this.droppedReads.push(...this.rounds.drop(this.id), ...this.forwardedReads);
+    for (const read of [...this.rounds.drop(this.id), ...this.forwardedReads]) this.droppedReads.push(read);
     this.forwardedReads.clear();
   }
 }

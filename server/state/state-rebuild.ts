@@ -64,7 +64,7 @@ export class StateRebuild {
 
   /** Adds alarms, which must be in their order on disk. */
   addAlarms(alarms: readonly Alarm[]): void {
-    this.#alarms.push(...alarms);
+    for (const alarm of alarms) this.#alarms.push(alarm);
   }
 
   /** Returns the rebuilt state machine. It resumes any physical compaction that was unfinished. */

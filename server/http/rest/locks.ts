@@ -152,7 +152,8 @@ export async function showLock(exchange: Exchange, target: Target, calls: Calls)
     age: Number(ageMs) / 1_000,
     about: metadata.toString(),
   }));
-  const body = `${JSON.stringify({ holders, waiting: Math.max(0, ...queues.map((queue) => queue.waitingCount)) })}\n`;
+  const waiting = queues.reduce((max, queue) => Math.max(max, queue.waitingCount), 0);
+  const body = `${JSON.stringify({ holders, waiting })}\n`;
   reply(exchange, { status: 200, type: JSON_TYPE, body });
 }
 

@@ -146,7 +146,7 @@ export class SaveQueue {
     }
     if (ready.entries.length > 0) pending.entries = overwrite(pending.entries, ready.entries);
     if (ready.mustSync) pending.mustSync = true;
-    pending.afterSave.push(...ready.afterSave);
+    for (const message of ready.afterSave) pending.afterSave.push(message);
   }
 
   /** Queues state writes. Call `addApplied` with their log position in the same iteration of the node's loop. */

@@ -32,7 +32,7 @@ export class RevisionWaits {
       }
     } finally {
       // If a read's callback threw, the node stops. Keep the reads not yet notified, so that the shutdown rejects them.
-      if (notified < reached.length) this.#waiting.push(...reached.slice(notified));
+      if (notified < reached.length) this.#waiting = this.#waiting.concat(reached.slice(notified));
     }
   }
 

@@ -171,7 +171,7 @@ export class SessionTable {
         break;
       }
       expired.push(session.id);
-      writes.push(...this.#delete(session));
+      for (const write of this.#delete(session)) writes.push(write);
     }
     return { expired, writes };
   }

@@ -28,7 +28,7 @@ export async function encodeInSlices(
 ): Promise<EncodedBatch> {
   const ops: EngineOp[] = [];
   const state = new StateOps(generation);
-  await inSlices(entries, bytesOfEntry, (slice) => ops.push(...slice.map((one) => entryOp(generation, one))), pause);
+  await inSlices(entries, bytesOfEntry, (slice) => slice.forEach((one) => ops.push(entryOp(generation, one))), pause);
   await inSlices(writes, bytesOfWrite, (slice) => state.add(slice), pause);
   state.end();
   return { entries: ops, state };

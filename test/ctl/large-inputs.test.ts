@@ -1,0 +1,26 @@
+import { describe, expect, it } from 'vitest';
+import { parseTxn } from '../../ctl/commands/txn-script.js';
+import { grid, pairs } from '../../ctl/output/grid.js';
+
+/** More than a function call can take as arguments. */
+const COUNT = 150_000;
+const numbers = Array.from({ length: COUNT }, (_, index) => `${index}`);
+
+describe('quoratectl tables', () => {
+  it('align 150,000 rows', () => {
+    const columns = ['A', 'B'].map((title) => ({ title, of: (row: string) => row }));
+    const lines = grid(columns, numbers).split('\n');
+    expect([lines.length, lines[1], lines.at(-1)]).toEqual([COUNT + 1, '0       0', '149999  149999']);
+  });
+
+  it('align 150,000 name-value pairs', () => {
+    const lines = pairs(numbers.map((name) => [name, 'x'])).split('\n');
+    expect([lines.length, lines[0], lines.at(-1)]).toEqual([COUNT, '0:      x', '149999: x']);
+  });
+});
+
+describe('parseTxn', () => {
+  it('rejects a part with more lines than any member accepts', () => {
+    expect(() => parseTxn(Buffer.from(`\n${'get a\n'.repeat(65_537)}`))).toThrow('65537 lines, and the limit is 65536');
+  });
+});
