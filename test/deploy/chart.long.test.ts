@@ -63,6 +63,19 @@ extraArgs: [--log-level=debug]
 extraEnv: [{ name: UV_THREADPOOL_SIZE, value: '32' }]
 `;
 
+describe.skipIf(tools === undefined)('chart value bootstrapSize', () => {
+  it.each(['bootstrapSize=5', 'foundingSize=5', 'bootstrapSize=5,foundingSize=5'])(
+    'bootstraps five members with %s',
+    async (values) => {
+      expect(JSON.stringify(await setOf(ownChart, '--set', values))).toContain('"--founding-size=5"');
+    },
+  );
+
+  it('is rejected if it contradicts foundingSize', async () => {
+    await expect(render(ownChart, '--set', 'bootstrapSize=3,foundingSize=5')).rejects.toThrow('set only one of them');
+  });
+});
+
 describe.skipIf(tools === undefined)('deploy/', () => {
   it('has a chart that helm finds in order', async () => {
     expect(await tools?.helm('lint', '--strict', ownChart)).toContain('0 chart(s) failed');
@@ -168,6 +181,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     'replicas=3',
     'replicaCount=three',
     'foundingSize=0',
+    'bootstrapSize=0',
     'image.digest=latest',
     'persistence.size=8GB',
     'persistence.accessMode=ReadWriteMany',
@@ -447,6 +461,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     ['replicaCount=1,foundingSize=1', true],
     ['replicaCount=1', false],
     ['replicaCount=2,foundingSize=4', false],
+    ['replicaCount=2,bootstrapSize=4', false],
     ['replicaCount=0,restore.waitForMajority=false', false],
   ])('with %s, waits for a majority: %s', async (values, waits) => {
     expect(

@@ -1,6 +1,8 @@
 # Number of members: 3 or 5 in production, 1 for testing.
 replicaCount: 3
 # Number of initial members (--bootstrap-size), at most replicaCount. Never change it after installation.
+# bootstrapSize: 3
+# The former name of bootstrapSize. It applies unless bootstrapSize is set.
 foundingSize: 3
 # Members leave the cluster automatically on scale-down. Gives the pods RBAC permission to read their StatefulSet.
 leaveOnScaleDown: true
@@ -72,7 +74,7 @@ restore:
   # Added to the backup's revision (--bump-revision). It must exceed the number of revisions created since the backup.
   # null continues at a revision derived from the clock.
   bumpRevision: null
-  # The restored member serves only once a majority of the foundingSize initial pods runs. Recommended, unless you run fewer replicas.
+  # The restored member serves only once a majority of the bootstrapSize initial pods runs. Recommended, unless you run fewer replicas.
   waitForMajority: false
 
 networkPolicy:

@@ -68,7 +68,7 @@ holds quorate.otherClaims as of the restore, and stays until the members start, 
 - name: QUORATE_PEER_SERVICE
   value: {{ include "quorate.fullname" . }}-headless
 - name: QUORATE_BOOTSTRAP_SIZE
-  value: {{ quote .Values.foundingSize }}
+  value: {{ quote (include "quorate.bootstrapSize" .) }}
 # Also right for members that use TLS.
 - name: QUORATE_LISTEN_PEER_URLS
   value: http://0.0.0.0:2380

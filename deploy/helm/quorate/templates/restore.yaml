@@ -5,7 +5,7 @@
 {{- $replicas := int .Values.replicaCount }}
 {{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
 {{- $isRestored := eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
-{{- $majority := div .Values.foundingSize 2 | add1 }}
+{{- $majority := div (include "quorate.bootstrapSize" .) 2 | add1 }}
 {{- $isMinority := and (gt $replicas 0) (lt $replicas $majority) }}
 {{- $waits := (.Values.restore).waitForMajority }}
 {{- if and (gt $replicas 0) (or (not $file) $isRestored) }}

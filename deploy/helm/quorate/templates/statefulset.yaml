@@ -73,7 +73,7 @@ spec:
           args:
             - --peer-service={{ include "quorate.fullname" . }}-headless
             # The former name of --bootstrap-size, which the 0.1.0 image also accepts.
-            - --founding-size={{ .Values.foundingSize }}
+            - --founding-size={{ include "quorate.bootstrapSize" . }}
             {{- if .Values.leaveOnScaleDown }}
             - --leave-on-scale-down
             {{- end }}
