@@ -1,4 +1,5 @@
 /** Reads connection settings by the rules of etcdctl, for the SDK, quoratectl and `quorate import-etcd`. */
+import { parseBoolean } from './flag-values.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 export type Prefix = 'QUORATE' | 'ETCDCTL';
@@ -32,12 +33,6 @@ export function readVariables(environment: Environment, prefix: Prefix): Connect
   const variables = Object.entries(prefix === 'ETCDCTL' ? VARIABLES : COMMON_VARIABLES);
   const values = variables.map(([name, variable]) => [name, environment[`${prefix}_${variable}`] ?? ''] as const);
   return Object.fromEntries(values.filter(([, value]) => value !== ''));
-}
-
-/** Parses a boolean with the spellings that etcdctl accepts. Returns undefined for any other text. */
-function parseBoolean(text = ''): boolean | undefined {
-  if (/^(1|t|T|true|True|TRUE)$/.test(text)) return true;
-  return /^(0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
 }
 
 export interface TlsChoice {

@@ -1,8 +1,9 @@
 /** Parses a command line into a command, its arguments and its options. Options may appear anywhere. */
 import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
+import { parseBoolean } from '#common/flag-values.js';
 import { usageError } from '../core/failure.js';
-import { booleanFrom, ParsedOptions, type Values } from '../core/options.js';
+import { ParsedOptions, type Values } from '../core/options.js';
 import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 
@@ -179,7 +180,7 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     else if (name === 'endpoints' && typeof earlier === 'string')
       values.set(name, [earlier, value].filter(Boolean).join(','));
     // As in etcdctl, a boolean flag may have a value, such as `--prefix=false`.
-    else values.set(name, isSwitch ? (booleanFrom(value) ?? value) : value);
+    else values.set(name, isSwitch ? (parseBoolean(value) ?? value) : value);
   }
   return values;
 }

@@ -1,9 +1,10 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
 import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
+import { parseBoolean } from '#common/flag-values.js';
 import { formatLeaseId, parseLeaseId } from '../inspect/leases.js';
 import { BOUNDLESS, keyAfter } from '../inspect/ranges.js';
 import { usageError } from '../core/failure.js';
-import { booleanFrom, ParsedOptions } from '../core/options.js';
+import { ParsedOptions } from '../core/options.js';
 import { splitWords, unquote } from './txn-strings.js';
 
 interface Request {
@@ -99,7 +100,7 @@ function separateFlags(words: readonly Buffer[]): {
 
 /** Parses a boolean flag. Scripts for Quorate 0.1.0 may spell true in ways that etcdctl rejects, such as `--prefix=yes`. */
 function switchFrom(text = 'true'): boolean | undefined {
-  return /^(y|yes|on)$/i.test(text) || booleanFrom(text);
+  return /^(y|yes|on)$/i.test(text) || parseBoolean(text);
 }
 
 function buildPut([key, value]: readonly Buffer[], opts: ParsedOptions): Op<unknown> {

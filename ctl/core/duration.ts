@@ -1,14 +1,3 @@
-/** Parses and formats durations such as `90s` and `1h30m`. */
-const units: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** Returns milliseconds, or undefined if the text is not a duration. */
-export function parseDuration(text: string): number | undefined {
-  if (!/^(\d+(\.\d+)?(ms|s|m|h|d))+$/.test(text)) return undefined;
-  let sum = 0;
-  for (const [, count, unit = ''] of text.matchAll(/([\d.]+)(ms|[smhd])/g)) sum += Number(count) * (units[unit] ?? 0);
-  return sum;
-}
-
 /** Formats with at most two units, dropping the second for large values: `850ms`, `12s`, `3m20s`, `15m`, `2d4h`. */
 export function formatDuration(ms: number): string {
   if (ms < 10 && !Number.isInteger(ms)) return `${ms.toFixed(1)}ms`;

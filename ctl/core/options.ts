@@ -1,5 +1,5 @@
 /** Typed access to a command's options. An invalid value throws a usage error that quotes it. */
-import { parseDuration } from './duration.js';
+import { parseDuration } from '#common/flag-values.js';
 import { usageError } from './failure.js';
 
 export type Values = ReadonlyMap<string, string | boolean>;
@@ -50,12 +50,6 @@ export class ParsedOptions {
   }
 }
 
-/** Parses the value of a boolean flag with the spellings that etcdctl accepts. Returns undefined for any other text. */
-export function booleanFrom(text: string): boolean | undefined {
-  if (/^(1|t|T|true|True|TRUE)$/.test(text)) return true;
-  return /^(0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
-}
-
 /** Parses an integer of at least `min`. `what` names the value in the error message. */
 export function wholeNumber(what: string, text: string, min = 0): number {
   const value = Number(text);
@@ -64,7 +58,7 @@ export function wholeNumber(what: string, text: string, min = 0): number {
 }
 
 export function durationOf(what: string, text: string, minMs = 1): number {
-  const ms = parseDuration(text);
+  const ms = parseDuration(text, { allowsDays: true });
   if (ms !== undefined && ms >= minMs) return ms;
   const least = minMs > 1 ? ` of at least ${minMs}ms` : '';
   throw usageError(`${what} must be a duration${least}, such as 500ms, 30s or 1h30m, not ${JSON.stringify(text)}`);

@@ -1,6 +1,7 @@
 /** The table of a member's options. Flags, QUORATE_* variables, config file keys and help all derive from it. */
 import { isIP } from 'node:net';
 import { z } from 'zod';
+import { parseBoolean, parseDuration } from '#common/flag-values.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { parseTokenKind } from './auth-token.js';
 import { parseClientUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
@@ -303,22 +304,8 @@ function wholeNumber(min: number, max: number, rule: string) {
   return z.union([z.number(), digits], rule).pipe(z.number().int(rule).min(min, rule).max(max, rule));
 }
 
-const unitsMs: Readonly<Record<string, number>> = {
-  ns: 1e-6,
-  us: 1e-3,
-  µs: 1e-3,
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-};
-
 function durationMs(value: unknown): number | undefined {
-  if (typeof value !== 'string' || !/^(\d+(\.\d+)?(ns|us|µs|ms|s|m|h))+$/.test(value)) return undefined;
-  const parts = value.matchAll(/([\d.]+)([a-zµ]+)/g);
-  const total = [...parts].reduce((sum, [, count, unit = '']) => sum + Number(count) * (unitsMs[unit] ?? 0), 0);
-  // Round away floating-point error, such as 1.0000000000000002.
-  return Number(total.toFixed(6));
+  return typeof value === 'string' ? parseDuration(value) : undefined;
 }
 
 /** A parsed `--auto-compaction-retention`. `count` is in hours or revisions, depending on `--auto-compaction-mode`. */
@@ -348,8 +335,9 @@ function tokenKind() {
 export const switchSchema = flag();
 
 function flag(byDefault = false) {
-  const words = z.enum(['true', 't', '1', 'false', 'f', '0']).transform((text) => ['true', 't', '1'].includes(text));
-  return z.preprocess(lowerCase, z.union([z.boolean(), words], 'must be true or false')).prefault(byDefault);
+  const parse = (value: unknown): unknown =>
+    typeof value === 'string' ? (parseBoolean(value.toLowerCase()) ?? value) : value;
+  return z.preprocess(parse, z.boolean('must be true or false')).prefault(byDefault);
 }
 
 /** One of `choices`, case-insensitive. `synonyms` maps further accepted words to a choice. */
