@@ -91,7 +91,7 @@ export const locks: View = async (request) => {
 
 function holdersCell([first, ...others]: readonly QueueEntry[]): Cell {
   if (first === undefined) return null;
-  if (first.isBar) return state('warning', 'lock-delay');
+  if (first.isInLockDelay) return state('warning', 'lock-delay');
   return code(others.length === 0 ? describeClient(first) : `${describeClient(first)} and ${others.length} more`);
 }
 
@@ -120,13 +120,13 @@ export const lock: View = async (request) => {
     empty: 'The lock is free.',
     columns: {
       Holder: (holder) => code(describeClient(holder)),
-      State: ({ isBar, isShared }) =>
-        isBar ? state('warning', 'lost, in lock-delay') : state('good', isShared ? 'shared' : 'exclusive'),
+      State: ({ isInLockDelay, isShared }) =>
+        isInLockDelay ? state('warning', 'lost, in lock-delay') : state('good', isShared ? 'shared' : 'exclusive'),
       Token: ({ token }) => token,
       'Held for': ageText,
       ...(queues[0]?.kind === 'election' && { Value: ({ value }: QueueEntry) => code(value) }),
       Lease: leaseOf,
-      Actions: (holder) => buttons(!holder.isBar && forceAction(fullName, holder)),
+      Actions: (holder) => buttons(!holder.isInLockDelay && forceAction(fullName, holder)),
     },
   });
   const waiters = table({
@@ -164,7 +164,7 @@ function historyOf(request: Request, fullName: Buffer, granted: Queue['granted']
       .toReversed()
       .map((one) => ({ ...one, lane: nameOf(one), tone: one.end === 'released' ? 'neutral' : 'warning' }) as const),
     ...granted
-      .filter(({ isBar }) => !isBar)
+      .filter(({ isInLockDelay }) => !isInLockDelay)
       .slice(0, PAGE_ROWS)
       .map((one) => {
         // Ages have a resolution of ten seconds. An exclusive holder began at the earliest when its predecessor ended.

@@ -62,7 +62,7 @@ export const ls: Command = async (call) => {
 
 function holdersText([first, ...others]: readonly QueueEntry[]): string {
   if (first === undefined) return '';
-  if (first.isBar) return 'none (lock-delay in progress)';
+  if (first.isInLockDelay) return 'none (lock-delay in progress)';
   return others.length === 0 ? describeClient(first) : `${describeClient(first)} and ${others.length} more`;
 }
 
@@ -107,7 +107,7 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
   const { kind, name, granted, waiting, waitingCount } = queue;
   const holders = granted.map((holder) =>
     pairs([
-      [holder.isBar ? 'lost by' : 'held by', describeClient(holder)],
+      [holder.isInLockDelay ? 'lost by' : 'held by', describeClient(holder)],
       ['token', `${holder.token}`],
       ['for', ageText(holder)],
       ['value', holder.value.length === 0 ? undefined : formatBytes(holder.value)],
@@ -200,6 +200,6 @@ function queueNow({ admin, namespace }: Cluster, queue: Queue): Promise<Queue | 
 /** Describes the lock's state when a forced release gave it no new holder. */
 function waitText({ granted, waitingCount }: Queue): string {
   if (waitingCount === 0) return 'There are no waiters.';
-  const isHeld = granted.some(({ isBar }) => !isBar);
+  const isHeld = granted.some(({ isInLockDelay }) => !isInLockDelay);
   return `${pluralize(waitingCount, 'waiter')}; ${isHeld ? 'other clients still hold the lock' : 'the lock has no new holder yet'}.`;
 }

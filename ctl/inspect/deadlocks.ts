@@ -37,7 +37,7 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
   let count = 0;
   for (const { kind, name, granted, waiting } of blocking) {
     // Only a holder that itself waits can be part of a cycle.
-    const holders = granted.filter((holder) => !holder.isBar && waiters.has(identityOf(holder)));
+    const holders = granted.filter((holder) => !holder.isInLockDelay && waiters.has(identityOf(holder)));
     const waitsFor = `${kind} ${name}`;
     for (const waiter of holders.length === 0 ? [] : waiting) {
       if (count >= LINKS_MAX) break;

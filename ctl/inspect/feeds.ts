@@ -35,7 +35,7 @@ export const feeds: Recipe<FeedInfo> = {
       readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
     ]);
     const [[entry], [lock]] = [entries, grants?.queues ?? []];
-    const holder = lock?.granted.find(({ isBar }) => !isBar);
+    const holder = lock?.granted.find(({ isInLockDelay }) => !isInLockDelay);
     if (entry === undefined && holder === undefined) return undefined;
     const record = entry && decodeCursor(entry.value.toString());
     const cursor = record?.synced === true ? record.revision : undefined;

@@ -34,7 +34,7 @@ export interface QueueEntry {
   readonly weight: number;
   readonly priority: number;
   /** True if the holder has lost the lock, and this entry only blocks others until its lock-delay ends. */
-  readonly isBar: boolean;
+  readonly isInLockDelay: boolean;
 }
 
 export interface Queue {
@@ -139,9 +139,10 @@ export function queueJson(queue: Queue): object {
 }
 
 export function attemptJson(attempt: QueueEntry): object {
-  const { metadata, value, ...facts } = attempt;
+  const { metadata, value, isInLockDelay, ...facts } = attempt;
   const since = new Date(Date.now() - attempt.ageMs).toISOString();
-  return { ...facts, since, metadata: jsonBytes(metadata), value: jsonBytes(value) };
+  // `isBar` is the released name in the JSON output.
+  return { ...facts, isBar: isInLockDelay, since, metadata: jsonBytes(metadata), value: jsonBytes(value) };
 }
 
 export interface FullName {
@@ -175,7 +176,7 @@ function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespa
 }
 
 function attemptFrom(entry: GrantEntry): QueueEntry {
-  const { attempt, owner, metadata, value, weight, priority, isBar, mode } = entry;
+  const { attempt, owner, metadata, value, weight, priority, mode } = entry;
   return {
     attempt,
     token: Number(entry.token),
@@ -187,7 +188,7 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
     isShared: mode === 1,
     weight,
     priority,
-    isBar,
+    isInLockDelay: entry.isBar,
   };
 }
 

@@ -374,7 +374,7 @@ export class EngineMemberStore implements MemberStore {
       },
     );
     pushAll(ops, encoded.ops);
-    this.hashes.add(encoded.terms, ends ?? [{ writes: writes.length, revision: applied.revision }], applied.index);
+    this.hashes.add(encoded.hashes, ends ?? [{ writes: writes.length, revision: applied.revision }], applied.index);
     this.#applied = applied;
     ops.push(this.#appliedOp());
     this.#saveLevel(ops, applied.level);

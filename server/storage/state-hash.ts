@@ -1,6 +1,6 @@
 /**
  * A rolling hash of the replicated state at each applied index. It is the 32-bit sum of one hash value per write (see
- * codec/write-term.ts).
+ * codec/write-hash.ts).
  *
  * Invariant: members that apply the same entries, and began hashing at the same point (`origin`), have the same hash at
  * every index. Batching, restarts, snapshots and the order of writes within an entry do not affect it. The deletes of a

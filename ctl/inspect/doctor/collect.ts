@@ -40,7 +40,7 @@ async function heldLeases(
   const renewals = await readRenewals(admin, ids, addresses);
   const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
     const [holder] = queue.granted;
-    if (holder === undefined || holder.isBar) return [];
+    if (holder === undefined || holder.isInLockDelay) return [];
     const request = { ID: parseLeaseId('a lease', holder.lease), keys: false };
     // If the leader cannot be dialed, another member forwards the query to it.
     const options = {

@@ -42,7 +42,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = 
     traits: MethodTraits<Request> = { workBytes: REPORT_BYTES },
   ) => calls.serve(DiagnosisDefinition, method, handler, { ...traits, isForLearners: () => true });
 
-  serve(look, async (_, { options }) => lookToWire(await diagnosis.report(options.caller ?? NOBODY)));
+  serve(look, async (_, { options }) => reportToWire(await diagnosis.report(options.caller ?? NOBODY)));
 
   serve(events, async ({ after, limit }, { options }) => {
     const items = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
@@ -90,7 +90,7 @@ async function ownReport(
   eventsLimit: number,
   caller: Caller,
 ): Promise<InspectReply & { look: LookResponse }> {
-  const look = lookToWire(await diagnosis.report(caller));
+  const look = reportToWire(await diagnosis.report(caller));
   return { look, events: newest(diagnosis.events(0, eventsLimit, caller), eventsLimit).map(eventToWire) };
 }
 
@@ -120,36 +120,36 @@ const ROLES: Readonly<Record<MemberReport['role'], MemberRole>> = {
   learner: MemberRole.LEARNER,
 };
 
-function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport): LookResponse {
+function reportToWire({ disk, header, usedBytes, warnings, ...report }: MemberReport): LookResponse {
   return {
-    ...look,
+    ...report,
     header: headerToWire(header),
-    upMs: wholeMs(look.upMs),
-    wallTimeMs: wholeMs(look.wallTimeMs),
-    role: ROLES[look.role],
-    leaderSilenceMs: wholeMs(look.leaderSilenceMs),
-    lastIndex: BigInt(look.lastIndex),
-    lastTerm: BigInt(look.lastTerm),
-    commitIndex: BigInt(look.commitIndex),
-    appliedIndex: BigInt(look.appliedIndex),
-    peers: look.peers.map(peerToWire),
-    syncs: timingsToWire(look.syncs),
-    loopDelays: timingsToWire(look.loopDelays),
-    slowRequests: look.slowRequests.map((request) => ({ ...request, wallTimeMs: wholeMs(request.wallTimeMs) })),
-    dataBytes: BigInt(look.dataBytes),
+    upMs: wholeMs(report.upMs),
+    wallTimeMs: wholeMs(report.wallTimeMs),
+    role: ROLES[report.role],
+    leaderSilenceMs: wholeMs(report.leaderSilenceMs),
+    lastIndex: BigInt(report.lastIndex),
+    lastTerm: BigInt(report.lastTerm),
+    commitIndex: BigInt(report.commitIndex),
+    appliedIndex: BigInt(report.appliedIndex),
+    peers: report.peers.map(peerToWire),
+    syncs: timingsToWire(report.syncs),
+    loopDelays: timingsToWire(report.loopDelays),
+    slowRequests: report.slowRequests.map((request) => ({ ...request, wallTimeMs: wholeMs(request.wallTimeMs) })),
+    dataBytes: BigInt(report.dataBytes),
     diskFreeBytes: BigInt(disk?.free ?? 0),
     diskBytes: BigInt(disk?.size ?? 0),
-    quotaBytes: BigInt(look.quotaBytes),
+    quotaBytes: BigInt(report.quotaBytes),
     quotaUsedBytes: BigInt(usedBytes),
-    certificateEndsMs: wholeMs(look.certificateEndsMs),
-    space: [...look.space],
-    historyMs: wholeMs(look.historyMs),
-    retentionMs: wholeMs(look.retentionMs),
-    pressureCompactions: BigInt(look.pressureCompactions),
+    certificateEndsMs: wholeMs(report.certificateEndsMs),
+    space: [...report.space],
+    historyMs: wholeMs(report.historyMs),
+    retentionMs: wholeMs(report.retentionMs),
+    pressureCompactions: BigInt(report.pressureCompactions),
     warnings: [...warnings],
-    compactRevision: BigInt(Math.max(0, look.compactRevision)),
-    requests: look.requests.map(totalsToWire),
-    folders: look.folders.map(folderToWire),
+    compactRevision: BigInt(Math.max(0, report.compactRevision)),
+    requests: report.requests.map(totalsToWire),
+    folders: report.folders.map(folderToWire),
   };
 }
 

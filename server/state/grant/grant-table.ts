@@ -356,5 +356,5 @@ function isSameRequest(entry: GrantEntry, request: AcquireRequest): boolean {
 }
 
 function conflictingRetry({ attempt }: GrantEntry): Refusal {
-  return refuse('INVALID_GRANT', `attempt ${attempt} is there already, with another wish`);
+  return refuse('INVALID_GRANT', `attempt ${attempt} already exists with different parameters`);
 }

@@ -56,39 +56,39 @@ export function decodeGrant(payload: Buffer): GrantEntry {
 /** Indexed by protobuf enum number. */
 const GRANT_MODES: readonly GrantMode[] = ['exclusive', 'shared'];
 
-export function acquireRequestToWire(wish: AcquireRequest): log.GrantWish {
-  const { attempt, owner, lease, weight, capacity, priority, lockDelayMs, tokens } = wish;
+export function acquireRequestToWire(request: AcquireRequest): log.GrantWish {
+  const { attempt, owner, lease, weight, capacity, priority, lockDelayMs, tokens } = request;
   return {
     attempt,
-    names: wish.names.map(bytesFrom),
+    names: request.names.map(bytesFrom),
     owner,
     lease,
-    mode: GRANT_MODES.indexOf(wish.mode) as log.GrantMode,
+    mode: GRANT_MODES.indexOf(request.mode) as log.GrantMode,
     weight,
     capacity,
     priority,
     lockDelayMs,
     tokens,
-    metadata: bytesFrom(wish.metadata),
-    value: bytesFrom(wish.value),
+    metadata: bytesFrom(request.metadata),
+    value: bytesFrom(request.value),
   };
 }
 
-export function acquireRequestFromWire(wish: log.GrantWish | undefined): AcquireRequest {
-  if (wish === undefined) throw new RangeError('the grant has no acquire request');
-  const { attempt, owner, lease, weight, capacity, priority, lockDelayMs } = wish;
+export function acquireRequestFromWire(request: log.GrantWish | undefined): AcquireRequest {
+  if (request === undefined) throw new RangeError('the grant has no acquire request');
+  const { attempt, owner, lease, weight, capacity, priority, lockDelayMs } = request;
   return {
     attempt,
-    names: wish.names.map(byteStringFrom),
+    names: request.names.map(byteStringFrom),
     owner,
     lease,
-    mode: enumValueAt(GRANT_MODES, wish.mode),
+    mode: enumValueAt(GRANT_MODES, request.mode),
     weight,
     capacity,
     priority,
     lockDelayMs,
-    tokens: Math.max(1, wish.tokens),
-    metadata: byteStringFrom(wish.metadata),
-    value: byteStringFrom(wish.value),
+    tokens: Math.max(1, request.tokens),
+    metadata: byteStringFrom(request.metadata),
+    value: byteStringFrom(request.value),
   };
 }

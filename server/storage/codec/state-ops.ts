@@ -3,7 +3,7 @@ import type { SessionReply, StateWrite } from '../../state/model/result.js';
 import type { EngineOp } from '../engine/engine.js';
 import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
-import { hashTermOfRecord, hashTermOfWrite } from './write-term.js';
+import { hashRecord, hashWrite } from './write-hash.js';
 
 /** In a batch with this many operations, further tombstones are packed. */
 const PACKED_FROM = 2_000;
@@ -18,7 +18,7 @@ export function encode(generation: number, writes: readonly StateWrite[]): State
 export class StateOps {
   readonly ops: EngineOp[] = [];
   /** The value that each write adds to the state hash, in the order of the writes. */
-  readonly terms: number[] = [];
+  readonly hashes: number[] = [];
   readonly #generation: number;
   /**
    * The last reply of a run: the stored replies to a session's consecutive puts without a previous value. Their results
@@ -49,8 +49,8 @@ export class StateOps {
   }
 
   #add(write: StateWrite): void {
-    const term = hashTermOfWrite(write);
-    if (term !== undefined) this.terms.push(term);
+    const hash = hashWrite(write);
+    if (hash !== undefined) this.hashes.push(hash);
     if (write.kind === 'grantClock') {
       this.#grantClock = write;
       return;
@@ -66,7 +66,7 @@ export class StateOps {
     const op = stateOp(this.#generation, write);
     const isPacked = this.ops.length >= PACKED_FROM && write.kind === 'putRevision' && write.tombstone;
     this.ops.push(isPacked ? PackedPut.of(op) : op);
-    if (term === undefined) this.terms.push(hashTermOfRecord(op));
+    if (hash === undefined) this.hashes.push(hashRecord(op));
   }
 
   #endRun(): void {

@@ -1,4 +1,4 @@
-/** An engine on a MemoryDisk, for tests and the simulator, with the real validation and write queue. */
+/** The engine of in-memory members (`quorate dev`, tests, the simulator), with the real validation and write queue. */
 import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.js';
 import type { EngineBinding } from './engine-binding.js';
 import { type EngineIterator, engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.js';

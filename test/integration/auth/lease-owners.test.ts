@@ -6,7 +6,7 @@ import { acquireFrom } from '../../../server/rpc/coordination/grant-request.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import type { AuthChange, TxnOp } from '../../../server/state/model/command.js';
-import { hashTermOfRecord, hashTermOfWrite } from '../../../server/storage/codec/write-term.js';
+import { hashRecord, hashWrite } from '../../../server/storage/codec/write-hash.js';
 import { decodeLease, encodeLease } from '../../../server/storage/codec/codec.js';
 import { stateOp } from '../../../server/storage/codec/record-ops.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
@@ -127,7 +127,5 @@ it('stores the owner, and computes the same state sum as a release that does not
   const lease = { id: LEASE, ttlMs: 9_000, remainingMs: 0, grantedIndex: 4 };
   const owned = { ...lease, owner: 12 };
   expect(decodeLease(Buffer.from(encodeLease(owned)))).toEqual(owned);
-  expect(hashTermOfWrite({ kind: 'putLease', lease: owned })).toBe(
-    hashTermOfRecord(stateOp(3, { kind: 'putLease', lease })),
-  );
+  expect(hashWrite({ kind: 'putLease', lease: owned })).toBe(hashRecord(stateOp(3, { kind: 'putLease', lease })));
 });

@@ -24,11 +24,11 @@ export const HASH_MUTANTS: readonly Mutant[] = [
     hazard: 'Members with different leases have the same hash, so the divergence goes undetected.',
     replacements: [
       {
-        file: 'storage/codec/write-term.ts',
-        find: "  return write.kind === 'putReply' ? termOfReply(write.reply) : undefined;",
+        file: 'storage/codec/write-hash.ts',
+        find: "  return write.kind === 'putReply' ? hashReply(write.reply) : undefined;",
         replace:
           "  if (write.kind === 'putLease') return 0;\n" +
-          "  return write.kind === 'putReply' ? termOfReply(write.reply) : undefined;",
+          "  return write.kind === 'putReply' ? hashReply(write.reply) : undefined;",
       },
     ],
   },

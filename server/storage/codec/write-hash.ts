@@ -1,6 +1,6 @@
 /**
- * Computes the hash term of a write: the value that it adds to the state hash (state-hash.ts). Most terms derive from
- * the record's existing checksum, so large values cost nothing extra. A term must not depend on batching, or on message
+ * Computes the hash of a write: the value that it adds to the state hash (state-hash.ts). Most hashes derive from
+ * the record's existing checksum, so large values cost nothing extra. A hash must not depend on batching, or on message
  * texts that a later release may reword. Otherwise members would appear to diverge during a rolling upgrade.
  */
 import { crc32 } from 'node:zlib';
@@ -22,7 +22,7 @@ const MEMBER = 6;
  * Returns the value that a write adds to the state hash, for writes whose stored bytes may differ between members.
  * Returns undefined for all other writes, whose stored record is hashed instead.
  */
-export function hashTermOfWrite(write: StateWrite): number | undefined {
+export function hashWrite(write: StateWrite): number | undefined {
   // Hash the values of the lock counters instead of their record's checksum. A disk batch stores only its last write of
   // the counters, so the earlier writes have no record.
   if (write.kind === 'grantClock') {
@@ -32,13 +32,13 @@ export function hashTermOfWrite(write: StateWrite): number | undefined {
   // Hash a lease without its owner, so that the hash matches that of older releases, which do not store owners. The
   // first argument of `stateOp` (which stored copy of the state to write) does not affect the hash, so 0 will do.
   if (write.kind === 'putLease' && write.lease.owner !== undefined) {
-    return hashTermOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
+    return hashRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
-  if (write.kind === 'member') return termOfMember(write.member);
-  return write.kind === 'putReply' ? termOfReply(write.reply) : undefined;
+  if (write.kind === 'member') return hashMember(write.member);
+  return write.kind === 'putReply' ? hashReply(write.reply) : undefined;
 }
 
-export function hashTermOfRecord(op: EngineOp): number {
+export function hashRecord(op: EngineOp): number {
   if (op.type === 'put') return mixed(RECORD, op.value.readUInt32BE(0)) >>> 0;
   return mixed(DELETED, crc32(stateSubkey(op.key))) >>> 0;
 }
@@ -47,7 +47,7 @@ export function hashTermOfRecord(op: EngineOp): number {
  * Hashes a member without its name and with its peer URLs sorted: initial members take both from their own flags, which
  * may differ. For a removed member, only the ID is hashed.
  */
-function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberRecord): number {
+function hashMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberRecord): number {
   const fields = isRemoved === true ? [] : [[...peerUrls].sort(), clientUrls, willVote === true];
   return mixed(MEMBER, crc32(JSON.stringify([`${id}`, ...fields]))) >>> 0;
 }
@@ -58,7 +58,7 @@ function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberR
  * members: each member may merge consecutive put replies into one disk record, and releases may word errors
  * differently.
  */
-function termOfReply(reply: SessionReply): number | undefined {
+function hashReply(reply: SessionReply): number | undefined {
   const { session, sequence, settled, contactMs, revision, outcome } = reply;
   if (outcome.ok && !isPlain(reply)) return undefined;
   const seed = outcome.ok ? PLAIN_REPLY : mixed(REFUSAL, crc32(outcome.code));
