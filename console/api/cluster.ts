@@ -208,7 +208,8 @@ export const removeMember: Act = async (request) => {
 
 export const events: View = async (request) => {
   const { members: all } = await collectedMembers(request.cluster);
-  const [search, member] = [request.text('search').toLowerCase(), request.text('member')];
+  const search = request.text('search').toLowerCase();
+  const member = request.text('member');
   const found = all
     .filter(({ name }) => member === '' || name === member)
     .flatMap(({ name, events: own }) => own.map((event) => ({ ...event, member: name })))

@@ -261,7 +261,8 @@ export const deleteKey: Act = (request) => write(request, undefined);
 
 /** Writes `value`, or deletes the key without one, if the key is at the request's `revision`. 0 means that it is absent. */
 async function write(request: Request, value: Buffer | undefined): ReturnType<Act> {
-  const [name, revision] = [bytesOfId(request.required('key')), request.number('revision')];
+  const name = bytesOfId(request.required('key'));
+  const revision = request.number('revision');
   const op: Op<unknown> = value === undefined ? del(name) : put(name, value, revision === 0 ? {} : { keepLease: true });
   const unchanged = revision === 0 ? cmp(name).absent() : cmp(name).modRevision.equals(revisionOf(revision));
   const result = await request.client.txn().if(unchanged).then(op).commit();

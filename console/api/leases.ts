@@ -44,7 +44,8 @@ async function readLeases({ access, cluster }: Request, ids: readonly bigint[]):
     Promise.all(known.map(({ ID }) => secondsLeft(ID))),
   ]);
   return known.map(({ ID, ...lease }, place) => {
-    const [renewal, left] = [renewals.find((one) => one.lease === ID), times[place]];
+    const renewal = renewals.find((one) => one.lease === ID);
+    const left = times[place];
     return {
       ...lease,
       id: formatLeaseId(ID),

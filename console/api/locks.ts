@@ -202,7 +202,8 @@ function forceAction(fullName: Buffer, holder: QueueEntry): Action {
 }
 
 export const forceRelease: Act = async (request) => {
-  const [name, token] = [bytesOfId(request.required('name')), request.number('token')];
+  const name = bytesOfId(request.required('name'));
+  const token = request.number('token');
   if (token === 0) throw usageError('token must be at least 1');
   const reason = `web console, ${request.access.user ?? 'no login'}`;
   await request.cluster.admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token), reason });

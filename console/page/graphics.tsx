@@ -7,6 +7,11 @@ const NAME_LENGTH_MAX = 14;
 const NODE = { width: 124, height: 60 } as const;
 const LANES_MAX = 8;
 
+/** Returns the start and the length of the view box along one axis, for nodes of `size` around `centers`. */
+function span(centers: readonly number[], size: number): readonly [number, number] {
+  return [Math.min(...centers) - size / 2 - 4, Math.max(...centers) - Math.min(...centers) + size + 8];
+}
+
 export function DiagramView({ nodes, links }: Diagram): JSX.Element {
   // The members lie on an ellipse that grows with their number.
   const [radiusX, radiusY] =
@@ -15,10 +20,6 @@ export function DiagramView({ nodes, links }: Diagram): JSX.Element {
     const angle = (2 * Math.PI * (place + (nodes.length % 2 === 0 ? 0.5 : 0))) / nodes.length;
     return { x: radiusX * Math.sin(angle), y: -radiusY * Math.cos(angle) };
   });
-  const span = (values: readonly number[], size: number): readonly [number, number] => [
-    Math.min(...values) - size / 2 - 4,
-    Math.max(...values) - Math.min(...values) + size + 8,
-  ];
   const [left, width] = span(
     centers.map(({ x }) => x),
     NODE.width,
@@ -34,7 +35,8 @@ export function DiagramView({ nodes, links }: Diagram): JSX.Element {
     <figure class="card diagram">
       <svg viewBox={`${left} ${top} ${width} ${height}`} width={width} aria-hidden="true">
         {links.map(({ from, to, isBroken }) => {
-          const [a = { x: 0, y: 0 }, b = a] = [centers[from], centers[to]];
+          const a = centers[from] ?? { x: 0, y: 0 };
+          const b = centers[to] ?? a;
           return (
             <g key={`${from} ${to}`} class={isBroken ? 'link broken' : 'link'}>
               <line x1={a.x} y1={a.y} x2={b.x} y2={b.y} />

@@ -75,7 +75,8 @@ function valueView(entry: Entry, isKeyAlone: boolean): View {
 }
 
 function entriesView({ entries, more, count, revision }: Found, opts: ParsedOptions, note: string | undefined): View {
-  const [keysOnly, valuesOnly] = [opts.has('keys-only'), opts.has('print-value-only')];
+  const keysOnly = opts.has('keys-only');
+  const valuesOnly = opts.has('print-value-only');
   const keys = { title: 'KEY', of: ({ key }: Entry) => formatBytes(key) };
   const values = { title: 'VALUE', of: ({ value }: Entry) => formatBytes(value) };
   const columns = keysOnly ? [keys] : valuesOnly ? [values] : [keys, values];
@@ -95,7 +96,8 @@ export const put: Command = async (call) => {
   const [key = '', text] = args;
   const value = text ?? (await host.readInput());
   const options = { ...leaseFrom(opts, opts.has('keep-lease')), prevKv: opts.has('prev-kv') };
-  const [revision, isAbsent] = [opts.number('if-rev', 1), opts.has('if-absent')];
+  const revision = opts.number('if-rev', 1);
+  const isAbsent = opts.has('if-absent');
   if (revision !== undefined && isAbsent) throw usageError('--if-rev and --if-absent are mutually exclusive');
   const client = await (await call.cluster()).client();
   if (revision === undefined && !isAbsent) return writtenView(await client.kv.put(key, value, options));
@@ -152,7 +154,8 @@ async function commitIf<Result>(client: Client, key: string, condition: Conditio
 }
 
 function leaseFrom(opts: ParsedOptions, keepLease: boolean): LeaseOptions {
-  const [lease, ttl] = [opts.text('lease'), opts.duration('ttl')];
+  const lease = opts.text('lease');
+  const ttl = opts.duration('ttl');
   if (keepLease && lease !== undefined) throw usageError('--lease and --keep-lease are mutually exclusive');
   if (ttl !== undefined && (keepLease || lease !== undefined))
     throw usageError('--ttl cannot be combined with a lease');

@@ -89,7 +89,8 @@ export const grant: Command = async ({ args, cluster }) => {
   const seconds = wholeNumber('SECONDS', args[0] ?? '', 1);
   const request = { TTL: BigInt(seconds), ID: 0n };
   const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
-  const [lease, ttl] = [formatLeaseId(response.ID), Number(response.TTL)];
+  const lease = formatLeaseId(response.ID);
+  const ttl = Number(response.TTL);
   const text = `lease ${lease}, expires in ${ttlText(ttl)} unless it is renewed`;
   return doneView(text, { lease, ttl }, lease);
 };

@@ -15,7 +15,8 @@ export const run: Command = async (call) => {
   const { args, rest, opts, output, cluster } = call;
   const [name = ''] = args;
   const [command = '', ...commandArgs] = rest;
-  const [rule, timezone] = [opts.text('rule'), opts.text('timezone')];
+  const rule = opts.text('rule');
+  const timezone = opts.text('timezone');
   if (rule === undefined || timezone === undefined) {
     throw usageError('a schedule needs --rule and --timezone', "such as --rule '0 3 * * *' --timezone Europe/Berlin");
   }

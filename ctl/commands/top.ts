@@ -174,7 +174,8 @@ function busyPrefixes(members: readonly MemberView[]): readonly BusyPrefix[] {
     const seconds = Math.max(1, Math.min(report?.upMs ?? 0, MINUTE_MS) / 1_000);
     for (const load of report?.folders ?? []) {
       const folder = formatBytes(load.folder);
-      const [reads, writes] = [load.reads / seconds, load.writes / seconds];
+      const reads = load.reads / seconds;
+      const writes = load.writes / seconds;
       const known = folders.get(folder) ?? { folder, reads: 0, writes: 0, by: [] };
       folders.set(folder, {
         folder,

@@ -22,7 +22,8 @@ const DESCRIPTOR_PATH = /^\/dev\/(stderr|fd\/\d+)$|^\/proc\/[^/]+\/fd\/\d+$/;
 /** Whether `path` is `-`, or another name of stdin (0) or stdout (1), such as /dev/stdout. */
 export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
   if (path === '-') return true;
-  const [named, opened] = [statOf(path), fstatSync(descriptor)];
+  const named = statOf(path);
+  const opened = fstatSync(descriptor);
   return named !== undefined && named.ino !== 0 && named.ino === opened.ino && named.dev === opened.dev;
 }
 

@@ -41,7 +41,8 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
     const waitsFor = `${kind} ${name}`;
     for (const waiter of holders.length === 0 ? [] : waiting) {
       if (count >= LINKS_MAX) break;
-      const [from, who] = [identityOf(waiter), describeClient(waiter)];
+      const from = identityOf(waiter);
+      const who = describeClient(waiter);
       const own = links.get(from) ?? [];
       links.set(from, own);
       for (const holder of holders) {

@@ -34,7 +34,8 @@ export const feeds: Recipe<FeedInfo> = {
       readRange(admin, key, { namespace }),
       readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
     ]);
-    const [[entry], [lock]] = [entries, grants?.queues ?? []];
+    const [entry] = entries;
+    const [lock] = grants?.queues ?? [];
     const holder = lock?.granted.find(({ isInLockDelay }) => !isInLockDelay);
     if (entry === undefined && holder === undefined) return undefined;
     const record = entry && decodeCursor(entry.value.toString());

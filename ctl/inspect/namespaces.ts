@@ -25,7 +25,9 @@ export async function scanNamespaces(
     const { entries, more } = await readRange(admin, range, { keysOnly: true, limit: pageKeys });
     const matches = entries.map(({ key }) => pattern.exec(textOf(key) ?? ''));
     for (const match of matches) if (match?.[2]) found.add(match[2]);
-    const [first, last, named] = [entries[0], entries.at(-1), matches.at(-1)?.[1]];
+    const first = entries[0];
+    const last = entries.at(-1);
+    const named = matches.at(-1)?.[1];
     if (!more || !first || !last) continue;
     // Skip the other keys of the same name, such as the jobs of a queue.
     const key = named === undefined ? keyAfter(last.key) : endOfPrefix(Buffer.from(named));

@@ -12,7 +12,8 @@ export function singleKey(key: Buffer): WireRange {
 
 /** Parses `KEY [RANGE_END]` with `--prefix` or `--from-key`, as etcdctl does. */
 export function rangeFrom([key = '', end]: readonly string[], opts: ParsedOptions): WireRange {
-  const [isPrefix, isFrom] = [opts.has('prefix'), opts.has('from-key')];
+  const isPrefix = opts.has('prefix');
+  const isFrom = opts.has('from-key');
   if (isPrefix && isFrom) throw usageError('--prefix and --from-key are mutually exclusive');
   if (end !== undefined && (isPrefix || isFrom)) {
     throw usageError(`--${isPrefix ? 'prefix' : 'from-key'} cannot be combined with a range end`);

@@ -25,7 +25,8 @@ export async function applyLoad(
   const count = Math.ceil((perSecond * ms) / 1_000);
   const startedAt = performance.now();
   const took: number[] = [];
-  let [next, failed] = [0, 0];
+  let next = 0;
+  let failed = 0;
   const writeAll = async (): Promise<void> => {
     while (next < count && performance.now() < startedAt + ms) {
       const number = next;

@@ -22,7 +22,10 @@ import { REQUEST_WRITES_MAX } from '../state/model/write-limits.js';
 
 const MIB = 1024 * 1024;
 /** The numbers in a slot of the table: the key's hash, its number of versions, and its heap if it exists now. */
-const [HASH, VERSIONS, LIVE_BYTES, SLOT] = [0, 1, 2, 3];
+const HASH = 0;
+const VERSIONS = 1;
+const LIVE_BYTES = 2;
+const SLOT = 3;
 
 export class HeapEstimate {
   /** A hash table with linear probing. Keys with equal hashes count as one: about 0.1 % of ten million keys. */
@@ -43,7 +46,8 @@ export class HeapEstimate {
   /** Returns the lines for the summary of a restore that runs with a heap limit of `limitBytes`. */
   describe(limitBytes: number): readonly string[] {
     const neededBytes = heapLimitFor(this.#liveBytes, this.#historyBytes, Math.min(this.#liveKeys, REQUEST_WRITES_MAX));
-    const [needed, limit] = [Math.ceil(neededBytes / MIB), Math.floor(limitBytes / MIB)];
+    const needed = Math.ceil(neededBytes / MIB);
+    const limit = Math.floor(limitBytes / MIB);
     const line = `every member needs a heap of at least ${needed} MiB for this data, and more to grow`;
     if (needed <= limit) return [line];
     const remedy = `start the members with NODE_OPTIONS=--max-old-space-size=${needed} or more, or give their containers twice that memory`;
@@ -52,9 +56,11 @@ export class HeapEstimate {
 
   #addVersion({ kv, tombstone }: PutRevision): void {
     if (2 * SLOT * this.#keys >= this.#table.length) this.#grow();
-    const [table, hash] = [this.#table, crc32(kv.key)];
+    const table = this.#table;
+    const hash = crc32(kv.key);
     const at = this.#slotOf(hash);
-    const [versions = 0, before = 0] = [table[at + VERSIONS], table[at + LIVE_BYTES]];
+    const versions = table[at + VERSIONS] ?? 0;
+    const before = table[at + LIVE_BYTES] ?? 0;
     const keyBytes = KEY_BYTES + stringBytes(kv.key.length);
     const ownBytes = LIVE_KEY_BYTES + stringBytes(kv.value.length) + (kv.lease === 0n ? 0 : LEASED_KEY_BYTES);
     const after = tombstone ? 0 : keyBytes + ownBytes;

@@ -53,7 +53,8 @@ export async function replaceData<T>(
   const { engine } = chooseEngine(storageEngine, undefined, thisHost());
   const phase = await phaseOf(dataDir);
   const path = await realpath(dataDir);
-  const [staging, former] = [`${path}.restoring`, `${path}.before-restore`];
+  const staging = `${path}.restoring`;
+  const former = `${path}.before-restore`;
   const holdsData = phase === 'ready' || phase === 'corrupt';
   await whileLocked(path, async () => (holdsData ? undefined : markUnfinished(path, engine)));
   await createStaging(path, staging);

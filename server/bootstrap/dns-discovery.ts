@@ -37,7 +37,8 @@ export async function withDiscovered<T>(
   for (;;) {
     const urls = await discover(config, parts);
     logger.info('members found in DNS', { peerUrls: urls.all.map(({ url }) => url) });
-    const [changed, over] = [new AbortController(), new AbortController()];
+    const changed = new AbortController();
+    const over = new AbortController();
     const stopping = signal === undefined ? changed.signal : AbortSignal.any([changed.signal, signal]);
     void untilChanged(config, urls, resolveSrv, over.signal).then(
       () => changed.abort(),
@@ -104,7 +105,8 @@ async function untilChanged(
 async function resolveMembers(config: ServerConfig, resolveSrv: ResolveSrv): Promise<Discovered | Missing> {
   const service = (kind: string): string =>
     `_${[kind, config.discoverySrvName].filter((part) => part !== '').join('-')}._tcp.${config.discoverySrv}`;
-  const [plain, secure] = [service('etcd-server'), service('etcd-server-ssl')];
+  const plain = service('etcd-server');
+  const secure = service('etcd-server-ssl');
   const reasons: string[] = [];
   const records = async (name: string, scheme: Scheme): Promise<readonly EndpointUrl[]> => {
     try {

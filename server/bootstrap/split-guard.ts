@@ -177,7 +177,8 @@ export class SplitGuard {
 
   #errorOf({ origin }: ClusterGuard, { clusterId, peerUrls }: ClusterConflict): FatalError {
     const { config, identity } = this.#parts;
-    const [own, other] = [hexId(identity.clusterId), hexId(clusterId)];
+    const own = hexId(identity.clusterId);
+    const other = hexId(clusterId);
     const cause = origin === 'restore' ? 'was restored from a backup' : 'was bootstrapped on an empty disk';
     const rejoin = config.joinsByItself
       ? ''

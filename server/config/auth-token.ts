@@ -42,7 +42,8 @@ export function parseTokenKind(text: string, durationMs: (text: string) => numbe
   if (unknown !== undefined) throw new Error(`unknown jwt option "${unknown}": use ${[...OPTIONS].join(', ')}`);
   const algorithm = JWT_ALGORITHMS.find((name) => name === options.get('sign-method'));
   if (algorithm === undefined) throw new Error(`sign-method must be one of ${JWT_ALGORITHMS.join(', ')}`);
-  const [publicKey, privateKey] = [options.get('pub-key'), options.get('priv-key')];
+  const publicKey = options.get('pub-key');
+  const privateKey = options.get('priv-key');
   if (publicKey === undefined && privateKey === undefined) throw new Error('jwt needs pub-key, priv-key or both');
   const ttl = options.get('ttl');
   const ttlMs = ttl === undefined ? TTL_MS : durationMs(ttl);

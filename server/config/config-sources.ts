@@ -160,7 +160,8 @@ function readEtcdEnvironment(environment: Environment, ownConfigFile: string): S
   const flagOf = new Map([...serverFlags.keys()].map((name) => [environmentName(name, 'ETCD'), name]));
   let path = '';
   for (const variable of Object.keys(environment).filter((name) => name.startsWith('ETCD_'))) {
-    const [name, value] = [flagOf.get(variable), unquote(environment[variable] ?? '')];
+    const name = flagOf.get(variable);
+    const value = unquote(environment[variable] ?? '');
     if (value === '' || PASSWORD_VARIABLES.includes(variable)) continue;
     if (name === 'config-file') path = value;
     else if (name !== undefined) etcd.take(name, value, variable);

@@ -146,7 +146,8 @@ function checkOverriddenDirectory(
   overridden: GivenValue | undefined,
   purpose: Purpose,
 ): Pick<Settings, 'problems' | 'warnings'> {
-  const [used, unused] = [pathOf(chosen), pathOf(overridden)];
+  const used = pathOf(chosen);
+  const unused = pathOf(overridden);
   if (used === undefined || unused === undefined || realPath(used) === realPath(unused))
     return { problems: [], warnings: [] };
   const conflict = `${chosen?.source} (${used}) overrides ${overridden?.source} (${unused})`;

@@ -72,7 +72,8 @@ export function roomFor(use: HeapUse, { limitBytes, retainedBytes, deletingBytes
  * has overfilled the heap, as after a restart with a smaller one. Otherwise no client could connect to free space.
  */
 export function guaranteedRoomFor(use: HeapUse, load: HeapLoad, ownBytes: number): number {
-  const [room, guaranteedBytes] = [roomFor(use, load), load.limitBytes * HEAP_GUARANTEED];
+  const room = roomFor(use, load);
+  const guaranteedBytes = load.limitBytes * HEAP_GUARANTEED;
   return Math.max(room, Math.min(guaranteedBytes - ownBytes, room + 3 * guaranteedBytes));
 }
 

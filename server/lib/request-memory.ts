@@ -52,7 +52,8 @@ export class RequestMemory {
    */
   reserve(bytes: number): void {
     if (this.tryAdmit(bytes)) return;
-    const [needed, max] = [this.#bytes + bytes, this.#heap.requestBytesAloneMax];
+    const needed = this.#bytes + bytes;
+    const max = this.#heap.requestBytesAloneMax;
     if (needed <= max || needed <= SMALL_BYTES_MAX) throw this.#busy(bytes);
     const detail = `the response needs at least ${needed} bytes of the heap, at most ${max}: use a limit`;
     throw new QuorateError('RESPONSE_TOO_LARGE', detail);

@@ -107,7 +107,8 @@ export class RangeReader {
    */
   async #supply(cursor: RangeCursor, machine: StateMachine, memory: RequestMemory, count: (bytes: number) => void) {
     await this.#node.written();
-    const [revisions, sizes] = [cursor.missing(), cursor.missingBytes()];
+    const revisions = cursor.missing();
+    const sizes = cursor.missingBytes();
     const records: (StoredRevision | undefined)[] = [];
     while (records.length < revisions.length) {
       const { length, bytes } = nextPart(sizes, records.length);
@@ -146,7 +147,8 @@ function checkKeys(selected: number): void {
 
 /** Returns how many versions the next disk read loads, starting at `from`, and the heap that they need. */
 function nextPart(sizes: readonly number[], from: number): { readonly length: number; readonly bytes: number } {
-  let [length, bytes] = [0, 0];
+  let length = 0;
+  let bytes = 0;
   for (const size of sizes.slice(from, from + LIMITS.fetchedVersions)) {
     if (bytes >= FETCHED_PART_BYTES) break;
     length += 1;

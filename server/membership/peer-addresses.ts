@@ -45,7 +45,8 @@ export class PeerAddresses {
     const text = await readFile(loaded.#path, 'utf8').catch(() => '');
     const checks = [...text.matchAll(LINE)].map(async ([, id = '', ip = '', directory = '']) => {
       if (isIP(ip) === 0) return;
-      const [peer, directoryId] = [BigInt(`0x${id}`), BigInt(`0x${directory}`)];
+      const peer = BigInt(`0x${id}`);
+      const directoryId = BigInt(`0x${directory}`);
       if (await isPod(ip, own.host)) loaded.#addresses.set(peer, { ip, directoryId });
       else logger.info('ignoring a stored peer address that reverse DNS does not confirm', { peer, ip });
     });

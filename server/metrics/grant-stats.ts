@@ -122,7 +122,8 @@ export class GrantStats {
     return this.#former
       .filter(({ held }) => held.entry.names.includes(name))
       .map(({ held: { entry, since }, until, end }) => {
-        const [from, to] = [wallTimeOf(since, this.#clock), wallTimeOf(until, this.#clock)];
+        const from = wallTimeOf(since, this.#clock);
+        const to = wallTimeOf(until, this.#clock);
         return { metadata: entry.metadata, token: entry.token, from, to, end };
       })
       .sort((a, b) => a.token - b.token);

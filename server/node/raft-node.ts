@@ -178,7 +178,9 @@ export class RaftNode implements PeerReceiver {
   }
   /** Returns the lengths of the node's queues. All of them drain to zero when the load ends. */
   queues(): Readonly<Record<'proposals' | 'reads' | 'leases' | 'writes', number>> {
-    const [proposals, reads, leases] = [this.#proposals.size, this.#reads.size, this.#leases.size];
+    const proposals = this.#proposals.size;
+    const reads = this.#reads.size;
+    const leases = this.#leases.size;
     return { proposals, reads, leases, writes: this.#saveQueue.pendingWrites };
   }
   /** Subscribes to watch events. `reloaded` is called when a snapshot replaces the state and so skips events. */

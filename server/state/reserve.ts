@@ -24,7 +24,8 @@ export function reserveUseOf(action: { readonly kind: string; readonly reserve?:
 
 /** Returns NO_SPACE if the part of the reserve for `use` is exhausted. The write that exhausts it is still accepted. */
 export function checkReserve(use: ReserveUse, state: ReserveState, liveBytes: number): Refusal | undefined {
-  const [liveMax, writtenMax] = [RESERVE_LIVE_BYTES * SHARES[use], RESERVE_WRITTEN_BYTES * SHARES[use]];
+  const liveMax = RESERVE_LIVE_BYTES * SHARES[use];
+  const writtenMax = RESERVE_WRITTEN_BYTES * SHARES[use];
   const grownBytes = liveBytes - state.liveBytes;
   if (grownBytes >= liveMax)
     return refuse(

@@ -172,7 +172,8 @@ export class Certificates {
     const now = clock.wallTime();
     // If the member's own certificate is expired or not yet valid, report it rather than a CA: the operator can fix it.
     const named = dateProblem(certificate, now) === undefined ? firstToExpire : certificate;
-    const [problem, leftMs] = [dateProblem(named, now), expiryOf(named) - now];
+    const problem = dateProblem(named, now);
+    const leftMs = expiryOf(named) - now;
     if (problem === undefined && leftMs > EXPIRY_WARNING_MS) return;
     const state = problem === undefined ? 'expires soon' : leftMs > 0 ? 'is not valid yet' : 'has expired';
     const text = `${named === certificate ? 'the' : 'a CA of the'} certificate of this member ${state}`;

@@ -49,7 +49,8 @@ async function heldLeases(
     };
     const { response: answer } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', request, options);
     if (answer.TTL < 0n) return [];
-    const [remainingMs, grantedMs] = [Number(answer.TTL) * 1_000, Number(answer.grantedTTL) * 1_000];
+    const remainingMs = Number(answer.TTL) * 1_000;
+    const grantedMs = Number(answer.grantedTTL) * 1_000;
     return [
       { queue, who: describeClient(holder), remainingMs, grantedMs, caller: renewals.get(holder.lease)?.caller ?? '' },
     ];

@@ -45,7 +45,8 @@ function certificate({ name, report }: MemberView, collectedAt: number): Finding
 function clocks(members: readonly MemberView[]): Finding | undefined {
   const known = members.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
   const sorted = known.toSorted((a, b) => a.aheadMs - b.aheadMs);
-  const [first, last] = [sorted[0], sorted.at(-1)];
+  const first = sorted[0];
+  const last = sorted.at(-1);
   if (first === undefined || last === undefined) return undefined;
   const apartMs = last.aheadMs - first.aheadMs - last.errorMs - first.errorMs;
   if (apartMs < CLOCKS_MS) return undefined;

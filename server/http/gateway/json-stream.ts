@@ -74,7 +74,8 @@ export function openJsonStream(method: GatewayMethod, caller: Caller, listener: 
 }
 
 function* piecesOf(method: GatewayMethod, bytes: Uint8Array, suffix: string): Generator<Piece, undefined> {
-  const [head, tail] = ['{"result":', `}${suffix}`];
+  const head = '{"result":';
+  const tail = `}${suffix}`;
   const text = new JsonText(method.response, bytes);
   const totalBytes = (): number => head.length + sizeOf(new JsonText(method.response, bytes)) + tail.length;
   // The strings stay inside this function, because a paused generator would keep them on the heap.

@@ -177,7 +177,8 @@ export class Elections {
     const { events, nameOf } = this.#parts;
     const named = (wanted: string): string =>
       [...votes].flatMap(([id, vote]) => (vote === wanted ? nameOf(id) : [])).join(' and ');
-    const [silent, refusing] = [named('none'), named('refused')];
+    const silent = named('none');
+    const refusing = named('refused');
     const causes = [silent && `${silent} did not respond`, refusing && `${refusing} refused`].filter(
       (one) => one !== '',
     );

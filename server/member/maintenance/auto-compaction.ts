@@ -64,7 +64,8 @@ export class AutoCompaction extends PeriodicTask {
 
   async #compact(): Promise<void> {
     const { node, member, clock, logger } = this.#parts;
-    const [wanted, forced] = [this.#target(1), this.#target(HOLD_FACTOR)];
+    const wanted = this.#target(1);
+    const forced = this.#target(HOLD_FACTOR);
     // Without compaction under pressure, nothing else would end an alarm that a feed's cursor causes.
     const isFull = !this.#parts.hasPressureCompaction && node.machine.alarms.hasNoSpace;
     const held = isFull ? Infinity : await this.#cursors.lowest(node, clock, forced);

@@ -51,7 +51,8 @@ export class RevisionTimes extends PeriodicTask {
   constructor(parts: RevisionTimesParts) {
     super(parts.clock, () => SAMPLE_MS);
     const { node, clock, saved } = parts;
-    const [now, wallTime] = [clock.now(), clock.wallTime()];
+    const now = clock.now();
+    const wallTime = clock.wallTime();
     this.#parts = parts;
     this.#samples = (saved?.loaded ?? [])
       .filter(({ revision }) => revision <= node.machine.revision)
@@ -94,7 +95,8 @@ export class RevisionTimes extends PeriodicTask {
     const { compactedRevision } = this.#parts.node.machine;
     const kept: Sample[] = [];
     for (const [place, sample] of this.#samples.entries()) {
-      const [before, next] = [kept.at(-1), this.#samples[place + 1]];
+      const before = kept.at(-1);
+      const next = this.#samples[place + 1];
       const isDense =
         before !== undefined && next !== undefined && next.at - before.at <= (now - next.at) * GAP_PER_AGE;
       if (!isDense && sample.revision >= compactedRevision) kept.push(sample);

@@ -78,7 +78,9 @@ export class WatchHistory {
     const { from } = audience;
     const records: StoredRevision[] = [];
     const withPrevKv = new Set<StoredRevision>();
-    let [last, readBytes, heapBytes] = [from.main, 0, 0];
+    let last = from.main;
+    let readBytes = 0;
+    let heapBytes = 0;
     const scan = await this.#store.scanRevisions(upTo, from.main, from.sub);
     try {
       // A small slice starts with a short read, because it would discard most records of a full one.

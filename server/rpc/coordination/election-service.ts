@@ -41,7 +41,8 @@ export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: 
     campaign,
     async (request, context) => {
       assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
-      const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
+      const name = byteStringFrom(request.name);
+      const value = byteStringFrom(request.value);
       const won = await context.waiting((options) =>
         withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
       );

@@ -46,7 +46,8 @@ export class HistoryProfile {
   /** Returns the revisions at which a compaction frees more than at the previous one, in ascending order. */
   gains(): readonly Gain[] {
     const gains: Gain[] = [];
-    let [bytes, heapBytes] = [0, 0];
+    let bytes = 0;
+    let heapBytes = 0;
     for (const [span, spanBytes] of this.#bytes.entries()) {
       if (spanBytes === 0) continue;
       bytes += spanBytes;

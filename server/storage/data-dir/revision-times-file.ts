@@ -28,7 +28,8 @@ export class RevisionTimesFile {
   ) {}
 
   static async open(dataDir: string, clusterId: bigint, logger: Logger): Promise<RevisionTimesFile> {
-    const [path, heading] = [join(dataDir, FILE_NAME), `cluster ${clusterId.toString(16)}\n`];
+    const path = join(dataDir, FILE_NAME);
+    const heading = `cluster ${clusterId.toString(16)}\n`;
     const text = await readFile(path, 'utf8').catch(() => '');
     const samples = [...text.matchAll(LINE)].map(([, ms, revision]) => ({
       wallTimeMs: Number(ms),

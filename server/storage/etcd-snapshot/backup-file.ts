@@ -79,7 +79,8 @@ async function checkHash(file: FileHandle, head: Buffer): Promise<void> {
     hash.update(slice);
   }
   await next;
-  const [found, wanted] = [hash.digest('hex'), (await filled(file, end, Buffer.alloc(HASH_BYTES))).toString('hex')];
+  const found = hash.digest('hex');
+  const wanted = (await filled(file, end, Buffer.alloc(HASH_BYTES))).toString('hex');
   if (found === wanted) return;
   throw new BackupError('BAD_CHECKSUM', `it is damaged: its SHA-256 is ${found}, but its stored checksum is ${wanted}`);
 }

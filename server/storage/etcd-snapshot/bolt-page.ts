@@ -124,7 +124,9 @@ export type Page =
 
 /** Parses a leaf or branch. `page` includes its overflow pages. Throws RangeError if it is malformed. */
 export function openPage(id: number, page: Buffer): Page {
-  const [found, kind, count] = [page.readBigUInt64LE(), page.readUInt16LE(8), page.readUInt16LE(10)];
+  const found = page.readBigUInt64LE();
+  const kind = page.readUInt16LE(8);
+  const count = page.readUInt16LE(10);
   if (found !== BigInt(id)) throw new RangeError(`its header has the page ID ${found}`);
   if (HEADER_BYTES + count * ELEMENT_BYTES > page.length) throw new RangeError(`it has no room for ${count} elements`);
   const places = Array.from({ length: count }, (_, place) => HEADER_BYTES + place * ELEMENT_BYTES);

@@ -86,7 +86,8 @@ export class BoltReader {
     const count = header.readUInt32LE(12) + 1;
     if (id + count > pages) throw corruptBackup(`${what}: page ${id} extends beyond the last page`);
     for (let part = id; part < id + count; part += 1) {
-      const [byte, bit] = [part >> 3, 1 << (part & 7)];
+      const byte = part >> 3;
+      const bit = 1 << (part & 7);
       if (((seen[byte] ?? 0) & bit) !== 0) throw corruptBackup(`${what}: page ${part} is referenced twice`);
       seen[byte] = (seen[byte] ?? 0) | bit;
     }

@@ -63,7 +63,8 @@ export class BoltTree {
   }
 
   #endLeaf(): void {
-    const [leaf, bytes] = [this.#leaf, this.#leafBytes];
+    const leaf = this.#leaf;
+    const bytes = this.#leafBytes;
     this.#leaf = [];
     this.#leafBytes = HEADER_BYTES;
     const id = this.#take(bytes, (page) => writeLeaf(page, this.#nextPage, leaf));

@@ -61,12 +61,11 @@ export function packedElement(packed: PackedRevision, isSizingPass: boolean): Le
   const reader = new WireReader(payload);
   const bytes = (tag: number): Uint8Array => (reader.has(tag) ? reader.bytes() : NOTHING);
   const number = (tag: number): number => (reader.has(tag) ? reader.varint() : 0);
-  const [key, value] = [bytes(stored.key), bytes(stored.value)];
-  const [created, modified, version] = [
-    number(stored.createRevision),
-    number(stored.modRevision),
-    number(stored.version),
-  ];
+  const key = bytes(stored.key);
+  const value = bytes(stored.value);
+  const created = number(stored.createRevision);
+  const modified = number(stored.modRevision);
+  const version = number(stored.version);
   const lease = reader.has(stored.lease) ? reader.varint64() : 0n;
   if (!reader.isAt(payload.length)) return revisionElement(unpacked(packed));
   if (isSizingPass) return { key: revisionKey(revision), value: payload };

@@ -316,7 +316,8 @@ async function restoreUsers(
   }
   for (const elements of backup.entries('authUsers')) {
     const writes = elements.map((element): StateWrite => {
-      const [id, login] = [lastId + 1, lastId + 2];
+      const id = lastId + 1;
+      const login = lastId + 2;
       lastId = login;
       return { kind: 'putUser', user: readAs('authUsers', element, () => userFrom(element, id, login)) };
     });

@@ -38,7 +38,12 @@ export async function readWalEntries(logs: readonly string[], range: KeyRange): 
 
 /** The numbers kept per entry: index of its write batch, start and end of key and value, and sequence number. */
 const FIELDS = 6;
-const [WRITE, KEY, KEY_END, VALUE, VALUE_END, OPERATION] = [0, 1, 2, 3, 4, 5];
+const WRITE = 0;
+const KEY = 1;
+const KEY_END = 2;
+const VALUE = 3;
+const VALUE_END = 4;
+const OPERATION = 5;
 /** Stored in place of the value's byte offset when a WAL entry is a delete. */
 const DELETED = -1;
 
@@ -90,7 +95,8 @@ export class WalIndex {
   }
 
   #compareKeys(a: number, b: number): number {
-    const [start, end] = [this.#field(b, KEY), this.#field(b, KEY_END)];
+    const start = this.#field(b, KEY);
+    const end = this.#field(b, KEY_END);
     return this.#writeOf(a).compare(this.#writeOf(b), start, end, this.#field(a, KEY), this.#field(a, KEY_END));
   }
 
