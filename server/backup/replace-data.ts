@@ -31,7 +31,7 @@ const UNFINISHED: Omit<StoredIdentity, 'engine'> = {
   clusterId: 0n,
   memberId: 0n,
   phase: 'restoring',
-  founders: new Map(),
+  bootstrapDisks: new Map(),
   isAlone: false,
 };
 

@@ -64,8 +64,8 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
     if (!isLocked(error)) await clear();
     throw error;
   }
-  const founders = new Map([[identity.memberId, pendingRestore.restoreId]]);
-  await finishRestore(options, { ...begun, founders, phase: 'ready', pendingRestore });
+  const bootstrapDisks = new Map([[identity.memberId, pendingRestore.restoreId]]);
+  await finishRestore(options, { ...begun, bootstrapDisks, phase: 'ready', pendingRestore });
   return restored;
 }
 
@@ -86,7 +86,13 @@ async function beginRestore({
   }
   const engine = newEngine();
   await assertFree(engine);
-  const begun = { ...identity, engine: engine.name, founders: new Map(), isAlone: false, phase: 'restoring' } as const;
+  const begun = {
+    ...identity,
+    engine: engine.name,
+    bootstrapDisks: new Map(),
+    isAlone: false,
+    phase: 'restoring',
+  } as const;
   await writeIdentity(identityFile, begun);
   await clear();
   return begun;

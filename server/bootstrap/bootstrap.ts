@@ -57,15 +57,17 @@ async function begin(
   const isSingle = config.initialCluster.length === 1 && config.dataDir !== ':memory:';
   if (stored !== undefined && hasBootstrapped(stored, config)) {
     const { clusterId } = isSingle && stored.memberId === config.memberId ? stored : config;
-    return initialStateOf({ ...config, clusterId }, stored.founders);
+    return initialStateOf({ ...config, clusterId }, stored.bootstrapDisks);
   }
   for (;;) {
     let callers: readonly string[] = [];
     if (config.initialClusterState === 'new') {
       const agreed = await agreeOnBootstrap({ ...parts, config, engine, identityFile });
       if (agreed.kind === 'bootstrapped') {
-        const { founders } = agreed;
-        return isSingle ? bootstrapAlone(config, engine, identityFile, founders) : initialStateOf(config, founders);
+        const { bootstrapDisks } = agreed;
+        return isSingle
+          ? bootstrapAlone(config, engine, identityFile, bootstrapDisks)
+          : initialStateOf(config, bootstrapDisks);
       }
       logLostData(config, parts.logger);
       ({ callers } = agreed);
@@ -85,12 +87,12 @@ async function bootstrapAlone(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
-  founders: BootstrapDisks,
+  bootstrapDisks: BootstrapDisks,
 ): Promise<InitialState> {
   const identity = { clusterId: randomId(), memberId: config.memberId };
   const guard = { origin: 'bootstrap', members: [] } as const;
-  await writeIdentity(identityFile, foundingIdentity(identity, engine, founders, guard));
-  return initialStateOf({ ...config, ...identity }, founders);
+  await writeIdentity(identityFile, foundingIdentity(identity, engine, bootstrapDisks, guard));
+  return initialStateOf({ ...config, ...identity }, bootstrapDisks);
 }
 
 /** A joining member starts with an empty configuration; the leader sends it the log and the real one. */
@@ -102,8 +104,8 @@ function joinedState({ identity, members }: Joined): InitialState {
  * Returns whether an earlier start completed enough of the bootstrap that this start can skip contacting the peers.
  * False for a member that crashed while joining a cluster, before it stored any state: it must join again.
  */
-function hasBootstrapped({ phase, founders, memberId }: StoredIdentity, config: ServerConfig): boolean {
-  if (phase === 'creating') return founders.size > 0 || memberId === config.memberId;
+function hasBootstrapped({ phase, bootstrapDisks, memberId }: StoredIdentity, config: ServerConfig): boolean {
+  if (phase === 'creating') return bootstrapDisks.size > 0 || memberId === config.memberId;
   return phase === 'ready';
 }
 
@@ -116,12 +118,17 @@ function logLostData({ joinsByItself }: ServerConfig, logger: Logger): void {
     );
 }
 
-function initialStateOf(config: ServerConfig, founders: BootstrapDisks): InitialState {
+function initialStateOf(config: ServerConfig, bootstrapDisks: BootstrapDisks): InitialState {
   const { initialCluster } = config;
   const conf = { voters: initialCluster.map(({ id }) => id), learners: [] };
   const members = initialCluster.map(({ id, name, peerUrls }) => ({ id, name, peerUrls, clientUrls: [] }));
   return {
     identity: config,
-    bootstrap: { conf, members, firstNumber: firstNumberOf(founders), firstRevision: firstRevisionOf(founders) },
+    bootstrap: {
+      conf,
+      members,
+      firstNumber: firstNumberOf(bootstrapDisks),
+      firstRevision: firstRevisionOf(bootstrapDisks),
+    },
   };
 }

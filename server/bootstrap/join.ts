@@ -30,7 +30,7 @@ export async function joinCluster(
   // has data. So it must serve that query while it waits to be added.
   const isLaterPod = joinsByItself && initialClusterState === 'existing';
   const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls, beforePoll);
-  const nothing = { clusterId, members: [], founders: new Map() };
+  const nothing = { clusterId, members: [], bootstrapDisks: new Map() };
   // Only a restored peer always gets a description. A cluster's only initial member that has lost its
   // disk would conclude from it that no cluster exists, and bootstrap a second one. Older releases do so too.
   return withDescriptionServer(

@@ -34,7 +34,7 @@ export async function listenForPeers(
   await withDescriptionServer(
     listenPeerUrls,
     parts,
-    () => ({ clusterId, members: [], founders: new Map() }),
+    () => ({ clusterId, members: [], bootstrapDisks: new Map() }),
     wait,
     (hello) => {
       if (hello.clusterId !== clusterId && hello.to !== memberId) return probes.onCaller(hello.peerUrls);

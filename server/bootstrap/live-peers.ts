@@ -24,10 +24,10 @@ const RETRY_MS = 200;
  */
 export async function findLivePeer(parts: LivePeerParts): Promise<string | undefined> {
   const { config, identity, members, signal } = parts;
-  const { clusterId, memberId, founders } = identity;
+  const { clusterId, memberId, bootstrapDisks } = identity;
   const others = members.filter(({ id, isRemoved }) => id !== memberId && isRemoved !== true);
   if (others.length === 0) return undefined;
-  const describe = (): Description => ({ clusterId, members, founders });
+  const describe = (): Description => ({ clusterId, members, bootstrapDisks });
   return withDescriptionServer(config.listenPeerUrls, parts, describe, async () => {
     const wait = new StartupWait(RETRY_MS, signal);
     for (const endMs = performance.now() + CHECK_MS; performance.now() < endMs; await wait.pause()) {

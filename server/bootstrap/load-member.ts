@@ -18,7 +18,7 @@ import type { StartContext } from './start-context.js';
 export interface MemberState {
   readonly loaded: LoadedMember;
   readonly machine: StateMachine;
-  readonly founders: BootstrapDisks;
+  readonly bootstrapDisks: BootstrapDisks;
   readonly guard: SplitGuard;
 }
 
@@ -57,17 +57,17 @@ export async function loadMember(
     findLivePeer: () => findLivePeer({ ...peerParts, config, identity, members: machine.memberRecords() }),
     logger,
   });
-  const { founders } = identity;
-  if (found.divergedIndex === undefined) return { loaded: forced, machine, founders, guard };
+  const { bootstrapDisks } = identity;
+  if (found.divergedIndex === undefined) return { loaded: forced, machine, bootstrapDisks, guard };
   if (forced !== found) {
     // With --force-new-cluster the operator accepts this member's state, so clear the record that it has diverged.
     await store.markDiverged(0);
-    return { loaded: forced, machine, founders, guard };
+    return { loaded: forced, machine, bootstrapDisks, guard };
   }
   const { initialCluster } = config;
   machine.discardData();
   const loaded = await resyncState({ ...peerParts, store, loaded: found, members: machine.members(), initialCluster });
-  return { loaded, machine: await loadState(store, heap), founders, guard };
+  return { loaded, machine: await loadState(store, heap), bootstrapDisks, guard };
 }
 
 /** Builds the state machine from the store. Rejects with HeapError if it does not fit into the heap. */

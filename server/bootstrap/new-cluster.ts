@@ -28,7 +28,7 @@ export interface BootstrapParts extends PeerParts {
  * URLs of peers that connected to this member but are not in its configuration.
  */
 export type Agreement =
-  | { readonly kind: 'bootstrapped'; readonly founders: BootstrapDisks }
+  | { readonly kind: 'bootstrapped'; readonly bootstrapDisks: BootstrapDisks }
   | { readonly kind: 'lost'; readonly callers: readonly string[] };
 
 const LOST: Agreement = { kind: 'lost', callers: [] };
@@ -40,23 +40,23 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   const others = initialCluster.filter(({ id }) => id !== memberId);
   const stored = await readIdentity(identityFile);
   // An earlier start agreed with all initial members to bootstrap, but stopped before it created the store.
-  if (stored !== undefined && initialCluster.every(({ id }) => stored.founders.has(id)))
-    return { kind: 'bootstrapped', founders: stored.founders };
+  if (stored !== undefined && initialCluster.every(({ id }) => stored.bootstrapDisks.has(id)))
+    return { kind: 'bootstrapped', bootstrapDisks: stored.bootstrapDisks };
   if (others.length === 0) {
     const callers = await listenForPeers(parts);
     if (callers !== undefined) return { kind: 'lost', callers };
-    if (!joinsByItself) return { kind: 'bootstrapped', founders: new Map() };
+    if (!joinsByItself) return { kind: 'bootstrapped', bootstrapDisks: new Map() };
   }
-  const disk = stored?.founders.get(memberId) ?? newDiskId(config);
-  const note = (founders: BootstrapDisks): Promise<void> =>
-    writeIdentity(identityFile, foundingIdentity(config, engine, founders));
+  const disk = stored?.bootstrapDisks.get(memberId) ?? newDiskId(config);
+  const note = (bootstrapDisks: BootstrapDisks): Promise<void> =>
+    writeIdentity(identityFile, foundingIdentity(config, engine, bootstrapDisks));
   let reported: BootstrapDisks = new Map([[memberId, disk]]);
   // Persist the disk ID before peers can fetch it: they may at once bootstrap a cluster that records the ID.
   await note(reported);
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
   const question: Question = { clusterId, memberId, name, peerUrls, disk, others, joinsByItself };
   const later = new LaterMembers(config.laterPeerUrls, certificates);
-  const describe = (): Description => ({ clusterId, members: [], founders: reported });
+  const describe = (): Description => ({ clusterId, members: [], bootstrapDisks: reported });
   return withDescriptionServer(config.listenPeerUrls, parts, describe, async () => {
     const wait = new StartupWait(RETRY_MS, signal);
     for (;;) {
@@ -66,8 +66,8 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
       const { descriptions, reasons } = verdict.kind === 'ready' ? await later.poll() : NOT_POLLED;
       if (descriptions.some((answer) => answer.members.length > 0 && knows(answer, question))) return LOST;
       if (verdict.kind !== 'wait' && reasons.length === 0) {
-        await note(verdict.founders);
-        return { kind: 'bootstrapped', founders: verdict.founders };
+        await note(verdict.bootstrapDisks);
+        return { kind: 'bootstrapped', bootstrapDisks: verdict.bootstrapDisks };
       }
       const missing = verdict.kind === 'wait' ? verdict.reasons : reasons;
       const facts = { reasons: missing, ...joinAdvice(missing), ...podAdvice(joinsByItself, missing) };

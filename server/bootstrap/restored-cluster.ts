@@ -139,10 +139,16 @@ export function withMembersOfFlags(restore: PendingRestore, config: ServerConfig
 }
 
 /** Returns what a restored member reports to its peers until its Raft node runs. */
-export function descriptionOf({ clusterId, memberId, phase, founders, pendingRestore }: StoredIdentity): Description {
+export function descriptionOf({
+  clusterId,
+  memberId,
+  phase,
+  bootstrapDisks,
+  pendingRestore,
+}: StoredIdentity): Description {
   if (pendingRestore === undefined || phase === 'joining')
-    return { clusterId, members: [], founders: new Map([[memberId, FOUNDED]]) };
-  return { clusterId, members: [], founders, vote: pendingRestore.vote?.clusterId ?? 0n };
+    return { clusterId, members: [], bootstrapDisks: new Map([[memberId, FOUNDED]]) };
+  return { clusterId, members: [], bootstrapDisks, vote: pendingRestore.vote?.clusterId ?? 0n };
 }
 
 /** Returns a function that polls the peer once, and tracks for how long the peer has been absent in the same way. */

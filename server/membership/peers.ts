@@ -21,7 +21,7 @@ import type { Certificates } from '../tls/certificates.js';
 
 export interface PeersParts {
   readonly identity: MemberIdentity;
-  readonly founders: BootstrapDisks;
+  readonly bootstrapDisks: BootstrapDisks;
   /** The guard against a second cluster. */
   readonly guard: { readonly awaitedMembers: readonly NamedPeer[]; onCaller(peerUrls: readonly string[]): void };
   readonly machine: StateMachine;
@@ -44,7 +44,7 @@ export class Peers {
   #leads: () => boolean = () => false;
 
   constructor(parts: PeersParts) {
-    const { identity, founders, guard, machine, config, certificates, clock, logger, stats } = parts;
+    const { identity, bootstrapDisks, guard, machine, config, certificates, clock, logger, stats } = parts;
     const { clusterId, memberId } = identity;
     // Only `--peer-service` implies that all members run in one namespace.
     const namespace = config.joinsByItself ? process.env['POD_NAMESPACE'] : undefined;
@@ -61,7 +61,7 @@ export class Peers {
         encodeDescription({
           clusterId,
           members: this.#machine().memberRecords(),
-          founders,
+          bootstrapDisks,
           hasLeader: this.#hasLeader(),
           awaitedMembers: guard.awaitedMembers,
         }),

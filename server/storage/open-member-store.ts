@@ -58,7 +58,7 @@ export interface MemberBootstrap {
 }
 
 /** The fields of the identity file that the first boot keeps. */
-type Origin = Pick<StoredIdentity, 'founders' | 'guard'>;
+type Origin = Pick<StoredIdentity, 'bootstrapDisks' | 'guard'>;
 
 /** Opens the engine and returns the store. Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
 export async function openMemberStore(options: OpenMemberStoreOptions): Promise<MemberStore> {
@@ -67,7 +67,7 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
   if (stored !== undefined) checkEngine(stored, engine);
   await engine.open();
   try {
-    const origin: Origin = { founders: stored?.founders ?? new Map(), guard: stored?.guard };
+    const origin: Origin = { bootstrapDisks: stored?.bootstrapDisks ?? new Map(), guard: stored?.guard };
     if (await isFirstBoot(engine, stored)) await firstBoot(options, origin, stored?.phase === 'joining');
     const opened = await nextBoot(options, stored);
     if (stored?.phase !== 'ready') {

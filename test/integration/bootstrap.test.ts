@@ -26,12 +26,12 @@ const question = { ...member(1n), clusterId: CLUSTER, memberId: 1n, disk: 'd1', 
 const about = (id: bigint, disk = `d${id}`, clusterId = CLUSTER): Description => ({
   clusterId,
   members: [],
-  founders: new Map([[id, disk]]),
+  bootstrapDisks: new Map([[id, disk]]),
 });
-const bootstrapped = (founders: readonly (readonly [bigint, string])[], clusterId = CLUSTER): Description => ({
+const bootstrapped = (bootstrapDisks: readonly (readonly [bigint, string])[], clusterId = CLUSTER): Description => ({
   clusterId,
   members: [member(1n), member(2n)],
-  founders: new Map(founders),
+  bootstrapDisks: new Map(bootstrapDisks),
 });
 const all = [
   [1n, 'd1'],
@@ -75,9 +75,9 @@ describe('the bootstrap decision, given the responses of two peers', () => {
 it.each([
   ['is waiting to join a cluster', new Map<bigint, string>()],
   ['was restored from a backup', new Map([[8n, 'restore-1']])],
-])('the reason to wait names a peer that %s', (reason, founders) => {
+])('the reason to wait names a peer that %s', (reason, bootstrapDisks) => {
   const answers: Responses = new Map([
-    ['m2', { clusterId: 5n, members: [], founders }],
+    ['m2', { clusterId: 5n, members: [], bootstrapDisks }],
     ['m3', about(3n)],
   ]);
   expect(verdictOf(question, answers)).toEqual({ kind: 'wait', reasons: [expect.stringContaining(reason)] });
@@ -248,7 +248,13 @@ it('a member that crashed while joining tries to join again, and does not bootst
     'initial-cluster-state': 'existing',
   });
   const file = new MemoryIdentityFile();
-  const joined = { clusterId: CLUSTER, memberId: 7n, engine: 'memory', founders: new Map(), isAlone: false } as const;
+  const joined = {
+    clusterId: CLUSTER,
+    memberId: 7n,
+    engine: 'memory',
+    bootstrapDisks: new Map(),
+    isAlone: false,
+  } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
   const starting = bootstrapOrJoin(config, 'memory', file, {
     peerPort: new StartupPeerPort(),

@@ -33,7 +33,7 @@ it('logs the peer URL of the added member if it differs from its own', async () 
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const awaited = { id: 5n, name: '', peerUrls: ['http://10.0.0.4:2380'], clientUrls: [] };
   const methods = new MethodRegistry();
-  serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: [awaited], founders: new Map() }));
+  serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: [awaited], bootstrapDisks: new Map() }));
   await listen(methods, otherPort);
   const config = createConfig({
     name: 'b',
@@ -57,7 +57,7 @@ it('reads the member list of a possibly stale peer only after the admission requ
   // This peer is stale: it does not know that member 5 has already started and then lost its disk.
   let known = [recordOf(5n)];
   const methods = new MethodRegistry();
-  serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: known, founders: new Map() }));
+  serveDescription(methods, () => encodeDescription({ clusterId: 1n, members: known, bootstrapDisks: new Map() }));
   serveAdmission(methods, async () => void (known = [recordOf(6n)]));
   await listen(methods, otherPort);
   const config = createConfig({

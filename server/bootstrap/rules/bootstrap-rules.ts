@@ -17,7 +17,7 @@ import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identit
  * - `lost`: a running cluster (possibly a restored one) knows this member, but not with this disk.
  */
 export type Verdict =
-  | { readonly kind: 'bootstrapped' | 'ready'; readonly founders: BootstrapDisks }
+  | { readonly kind: 'bootstrapped' | 'ready'; readonly bootstrapDisks: BootstrapDisks }
   | { readonly kind: 'lost' }
   | { readonly kind: 'wait'; readonly reasons: readonly string[] };
 
@@ -55,7 +55,7 @@ export type BootstrapDecision = Verdict & { readonly reported: BootstrapDisks };
 export function decideBootstrap({ question, reported: before, responses }: EmptyDisk): BootstrapDecision {
   const verdict = verdictOf(question, responses);
   if (verdict.kind !== 'ready') return { ...verdict, reported: new Map([[question.memberId, question.disk]]) };
-  const reported = verdict.founders;
+  const reported = verdict.bootstrapDisks;
   if (!areSameDisks(before, reported)) return { kind: 'wait', reasons: [], reported };
   const apart = disagreeingPeers(question, reported, responses);
   if (apart.length === 0) return { ...verdict, reported };
@@ -63,26 +63,26 @@ export function decideBootstrap({ question, reported: before, responses }: Empty
 }
 
 /**
- * Returns the peers that have a timestamped disk id and have not reported the same set of disk ids as `founders`. The
+ * Returns the peers that have a timestamped disk id and have not reported the same set of disk ids as `bootstrapDisks`. The
  * cluster's first revision derives from those timestamps, so all initial members must use the same set. A peer that
  * has agreed cannot bootstrap with another set later, because that would need this member's agreement.
  */
 function disagreeingPeers(
   { others }: Question,
-  founders: BootstrapDisks,
+  bootstrapDisks: BootstrapDisks,
   answers: Responses,
 ): readonly InitialMember[] {
   return others.filter(({ id, name }) => {
     const answer = answers.get(name);
-    const isAgreed = typeof answer === 'object' && areSameDisks(answer.founders, founders);
-    return isDated(founders.get(id) ?? '') && !isAgreed;
+    const isAgreed = typeof answer === 'object' && areSameDisks(answer.bootstrapDisks, bootstrapDisks);
+    return isDated(bootstrapDisks.get(id) ?? '') && !isAgreed;
   });
 }
 
 /** Evaluates the responses of a single round. */
 export function verdictOf(question: Question, answers: Responses): Verdict {
   const { clusterId, memberId, disk, others } = question;
-  const founders = new Map([[memberId, disk]]);
+  const bootstrapDisks = new Map([[memberId, disk]]);
   const reasons: string[] = [];
   let bootstrapped: BootstrapDisks | undefined;
   for (const other of others) {
@@ -91,9 +91,10 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
       reasons.push(`${other.name}: ${answer}`);
       continue;
     }
-    const theirs = answer.founders.get(other.id);
+    const theirs = answer.bootstrapDisks.get(other.id);
     if (answer.members.length > 0) {
-      if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
+      if (answer.clusterId === clusterId && answer.bootstrapDisks.get(memberId) === disk)
+        bootstrapped = answer.bootstrapDisks;
       // The peer knows this member under another disk ID, so this member has lost its data, whatever other peers
       // report.
       else if (knows(answer, question) || isOfSameSet(answer, other, question)) return { kind: 'lost' };
@@ -101,17 +102,17 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
       reasons.push(`${other.name}: ${whyNotBootstrapping(answer)}`);
     } else {
-      founders.set(other.id, theirs);
+      bootstrapDisks.set(other.id, theirs);
     }
   }
-  if (bootstrapped !== undefined) return { kind: 'bootstrapped', founders: bootstrapped };
-  return reasons.length > 0 ? { kind: 'wait', reasons } : { kind: 'ready', founders };
+  if (bootstrapped !== undefined) return { kind: 'bootstrapped', bootstrapDisks: bootstrapped };
+  return reasons.length > 0 ? { kind: 'wait', reasons } : { kind: 'ready', bootstrapDisks };
 }
 
 /** Returns why a peer that has no members takes no part in this member's bootstrap. */
-function whyNotBootstrapping({ founders }: Description): string {
-  if (founders.size === 0) return 'is waiting to join a cluster, or is its only initial member';
-  if ([...founders.values()].some(isRestoreId))
+function whyNotBootstrapping({ bootstrapDisks }: Description): string {
+  if (bootstrapDisks.size === 0) return 'is waiting to join a cluster, or is its only initial member';
+  if ([...bootstrapDisks.values()].some(isRestoreId))
     return 'was restored from a backup, and has not started its cluster yet';
   return 'is about to bootstrap another cluster, with other members or another token';
 }

@@ -144,8 +144,8 @@ function countsAsStopped({ name, connection }: AbsentPeer, restore: PendingResto
   return connection === 'refused' || (connection === 'silent' && name > restore.name);
 }
 
-function restoreIdOf({ founders }: Description): string | undefined {
-  return [...founders.values()].find(isRestoreId);
+function restoreIdOf({ bootstrapDisks }: Description): string | undefined {
+  return [...bootstrapDisks.values()].find(isRestoreId);
 }
 
 function isEmpty(description: Description): boolean {

@@ -9,7 +9,7 @@ export interface Description {
   readonly clusterId: bigint;
   /** Includes removed members. Empty if the responding member has not bootstrapped the cluster yet. */
   readonly members: readonly MemberRecord[];
-  readonly founders: BootstrapDisks;
+  readonly bootstrapDisks: BootstrapDisks;
   /** Undefined if the member is still starting, or has an older release. */
   readonly hasLeader?: boolean | undefined;
   /** During a pending restore, the cluster ID of the founder that the member has chosen, or 0. Older releases omit it. */
@@ -19,12 +19,12 @@ export interface Description {
 }
 
 export function encodeDescription(description: Description): Buffer {
-  const { clusterId, members, founders, hasLeader, vote } = description;
+  const { clusterId, members, bootstrapDisks, hasLeader, vote } = description;
   const awaitedMembers = (description.awaitedMembers ?? []).map(({ name, peerUrls }) => ({
     name,
     peerUrls: [...peerUrls],
   }));
-  const disks = [...founders].map(([member, disk]) => ({ member, disk }));
+  const disks = [...bootstrapDisks].map(([member, disk]) => ({ member, disk }));
   const message = { clusterId, members: members.map(memberMessage), founders: disks, hasLeader, vote, awaitedMembers };
   return Buffer.from(DescribeReply.encode(message).finish());
 }
@@ -32,5 +32,5 @@ export function encodeDescription(description: Description): Buffer {
 export function decodeDescription(bytes: Buffer): Description {
   const { members, founders, ...others } = DescribeReply.decode(bytes);
   const disks = new Map(founders.map(({ member, disk }) => [member, disk]));
-  return { ...others, members: members.map(memberFrom), founders: disks };
+  return { ...others, members: members.map(memberFrom), bootstrapDisks: disks };
 }

@@ -57,22 +57,22 @@ export function isDated(disk: string): boolean {
  * Returns a new cluster's first fencing token, derived from the creation times in the initial members' disk IDs.
  * All members that know the same IDs compute the same number.
  */
-export function firstNumberOf(founders: BootstrapDisks): number {
-  const made = [...founders.values()].map(createdMsOf);
+export function firstNumberOf(bootstrapDisks: BootstrapDisks): number {
+  const made = [...bootstrapDisks.values()].map(createdMsOf);
   const newest = Math.max(...made.map((ms) => ms ?? Infinity));
   if (!Number.isFinite(newest)) return FIRST_NUMBER;
   return numberAt(newest);
 }
 
 /** Returns whether all initial members requested small revisions, which also proves that their releases support them. */
-export function hasSmallRevisions(founders: BootstrapDisks): boolean {
-  return founders.size > 0 && [...founders.values()].every((disk) => disk.includes(`${SMALL_MARK}@`));
+export function hasSmallRevisions(bootstrapDisks: BootstrapDisks): boolean {
+  return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.includes(`${SMALL_MARK}@`));
 }
 
 /** Returns a new cluster's first revision. Like `firstNumberOf`, it depends only on the disk IDs. */
-export function firstRevisionOf(founders: BootstrapDisks): number {
-  const number = firstNumberOf(founders);
-  return hasSmallRevisions(founders) ? smallRevisionOf(number) : number;
+export function firstRevisionOf(bootstrapDisks: BootstrapDisks): number {
+  const number = firstNumberOf(bootstrapDisks);
+  return hasSmallRevisions(bootstrapDisks) ? smallRevisionOf(number) : number;
 }
 
 /** Scales a result of `numberAt` down to at most 14 digits. */

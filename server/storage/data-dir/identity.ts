@@ -88,7 +88,7 @@ export interface StoredIdentity extends MemberIdentity {
    * joined later, or was created by a release without disk IDs. After a restore, every
    * restored member keeps the restore ID here, so that the remaining ones can join through any of them.
    */
-  readonly founders: BootstrapDisks;
+  readonly bootstrapDisks: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;
 }
@@ -97,10 +97,10 @@ export interface StoredIdentity extends MemberIdentity {
 export function foundingIdentity(
   { clusterId, memberId }: MemberIdentity,
   engine: EngineName,
-  founders: BootstrapDisks,
+  bootstrapDisks: BootstrapDisks,
   guard?: ClusterGuard,
 ): StoredIdentity {
-  return { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false, guard };
+  return { clusterId, memberId, engine, phase: 'founding', bootstrapDisks, isAlone: false, guard };
 }
 
 /** The storage of identity.json: a real file, or memory. */
@@ -133,7 +133,7 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
-  const { clusterId, memberId, engine, phase, founders, isAlone, pendingRestore, guard } = identity;
+  const { clusterId, memberId, engine, phase, bootstrapDisks, isAlone, pendingRestore, guard } = identity;
   const content = {
     formatVersion: formatOf(identity),
     clusterId,
@@ -143,17 +143,19 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
     pendingRestore,
     guard,
     ...(isAlone && { isAlone }),
-    ...(founders.size > 0 && {
-      [foundersField(founders)]: Object.fromEntries([...founders].map(([id, disk]) => [hexId(id), disk])),
+    ...(bootstrapDisks.size > 0 && {
+      [bootstrapDisksField(bootstrapDisks)]: Object.fromEntries(
+        [...bootstrapDisks].map(([id, disk]) => [hexId(id), disk]),
+      ),
     }),
   };
   const withHexIds = (_: string, value: unknown): unknown => (typeof value === 'bigint' ? hexId(value) : value);
   await file.write(`${JSON.stringify(content, withHexIds, 2)}\n`);
 }
 
-function formatOf({ phase, pendingRestore, guard, founders }: StoredIdentity): number {
+function formatOf({ phase, pendingRestore, guard, bootstrapDisks }: StoredIdentity): number {
   // An older release would finish this bootstrap at another revision than its peers.
-  if (phase !== 'ready' && hasSmallRevisions(founders)) return HELD_FORMAT;
+  if (phase !== 'ready' && hasSmallRevisions(bootstrapDisks)) return HELD_FORMAT;
   if (pendingRestore?.waitsFor === 'majority' || guard?.conflict !== undefined) return HELD_FORMAT;
   return pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT;
 }
@@ -164,8 +166,8 @@ function formatOf({ phase, pendingRestore, guard, founders }: StoredIdentity): n
  * that those releases ignore. An older release then generates a new ID, which its peers notice, instead of silently
  * bootstrapping at revision 1.
  */
-function foundersField(founders: BootstrapDisks): 'founders' | 'datedFounders' {
-  return [...founders.values()].every(isDated) ? 'datedFounders' : 'founders';
+function bootstrapDisksField(bootstrapDisks: BootstrapDisks): 'founders' | 'datedFounders' {
+  return [...bootstrapDisks.values()].every(isDated) ? 'datedFounders' : 'founders';
 }
 
 /** Formats a member or cluster ID in hexadecimal, as etcdctl does. */
@@ -192,7 +194,7 @@ export function parseIdentity(text: string): StoredIdentity {
     ...((phase === 'joining' || pending !== undefined) && { pendingRestore: parsePendingRestore(pending) }),
     ...(fields['guard'] !== undefined && { guard: parseGuard(Object(fields['guard'])) }),
     isAlone: fields['isAlone'] === true,
-    founders: parseFounders(fields['datedFounders'] ?? fields['founders'] ?? {}),
+    bootstrapDisks: parseBootstrapDisks(fields['datedFounders'] ?? fields['founders'] ?? {}),
   };
 }
 
@@ -213,7 +215,7 @@ function parseId(fields: Readonly<Record<string, unknown>>, name: string): bigin
   return BigInt(`0x${value}`);
 }
 
-function parseFounders(value: unknown): BootstrapDisks {
+function parseBootstrapDisks(value: unknown): BootstrapDisks {
   if (typeof value !== 'object' || value === null) throw unreadable('founders is not an object');
   const disks = Object.entries(value).map(([id, disk]) => {
     const isDisk = /^[0-9a-f]{1,16}$/.test(id) && typeof disk === 'string';

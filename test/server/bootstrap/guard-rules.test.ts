@@ -20,7 +20,7 @@ it.each([
   ['a stale member of an older release', 'a', 'abc', undefined, false, 'serve'],
   ['a member that has not applied its log yet', 'a', 'b', false, false, 'serve'],
 ])('a restore of a, b and c decides on %s', (_, own, listedByB, hasLeader, isConfirmed, kind) => {
-  const description = { clusterId: 2n, members: members(listedByB), founders: new Map(), hasLeader };
+  const description = { clusterId: 2n, members: members(listedByB), bootstrapDisks: new Map(), hasLeader };
   const decision = decide({
     kind: 'guarded',
     guard: { origin: 'restore', members: members('abc') },

@@ -46,7 +46,7 @@ it.each([
   onTestFinished(() => peer.close());
   const members = [{ id: OTHER_ID, name: 'a', peerUrls: [listed], clientUrls: [] }];
   const { listenPeerUrls } = createConfig({ 'listen-peer-urls': peerUrl });
-  await peer.open(listenPeerUrls, parts, () => ({ clusterId: OTHER_ID, members, founders: new Map() }));
+  await peer.open(listenPeerUrls, parts, () => ({ clusterId: OTHER_ID, members, bootstrapDisks: new Map() }));
   expect(await listen(OTHER_ID, OTHER_ID, [[peerUrl]])).toEqual(expected);
 });
 

@@ -10,16 +10,17 @@ import {
 } from '../../../../server/storage/data-dir/bootstrap-disks.js';
 import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
 
-const founders = (...disks: readonly string[]): BootstrapDisks =>
+const bootstrapDisks = (...disks: readonly string[]): BootstrapDisks =>
   new Map(disks.map((disk, place) => [BigInt(place), disk]));
-const madeAt = (...times: readonly number[]): BootstrapDisks => founders(...times.map((ms) => datedDisk('d', ms)));
+const madeAt = (...times: readonly number[]): BootstrapDisks =>
+  bootstrapDisks(...times.map((ms) => datedDisk('d', ms)));
 const NOW = Date.UTC(2026, 11, 24);
 
 describe('the first number', () => {
   it('follows from the newest disk, and is 1 as soon as one does not tell its time', () => {
     expect(firstNumberOf(madeAt(NOW, NOW - 5, 0))).toBe(firstNumberOf(madeAt(NOW)));
-    expect(firstNumberOf(founders(datedDisk('d', NOW), '0123456789abcdef'))).toBe(1);
-    expect(firstNumberOf(founders())).toBe(1);
+    expect(firstNumberOf(bootstrapDisks(datedDisk('d', NOW), '0123456789abcdef'))).toBe(1);
+    expect(firstNumberOf(bootstrapDisks())).toBe(1);
   });
 
   it('grows faster than a cluster that grants as many tokens as it can', () => {
@@ -55,17 +56,19 @@ describe('a small first revision', () => {
   it.each([0, NOW, Date.UTC(2060, 0), 8.64e15])(
     'has at most 14 digits at time %i, and leaves the tokens unchanged',
     (ms) => {
-      expect(String(firstRevisionOf(founders(small(ms))))).toMatch(/^[1-9]\d{0,13}$/);
-      expect(firstNumberOf(founders(small(ms)))).toBe(firstNumberOf(madeAt(ms)));
+      expect(String(firstRevisionOf(bootstrapDisks(small(ms))))).toMatch(/^[1-9]\d{0,13}$/);
+      expect(firstNumberOf(bootstrapDisks(small(ms)))).toBe(firstNumberOf(madeAt(ms)));
     },
   );
 
   it('grows by 100,000 per second', () => {
-    expect(firstRevisionOf(founders(small(NOW + 1_000))) - firstRevisionOf(founders(small(NOW)))).toBe(100_000);
+    expect(firstRevisionOf(bootstrapDisks(small(NOW + 1_000))) - firstRevisionOf(bootstrapDisks(small(NOW)))).toBe(
+      100_000,
+    );
   });
 
   it.each([datedDisk('d', NOW), 'undated'])("gives way to the older releases' revision beside the disk %s", (other) => {
-    const disks = founders(small(NOW + 1), other);
+    const disks = bootstrapDisks(small(NOW + 1), other);
     expect(firstRevisionOf(disks)).toBe(firstNumberOf(disks));
   });
 });
@@ -73,9 +76,9 @@ describe('a small first revision', () => {
 it('a release that does not know dated disks finds none in the identity file', async () => {
   const file = new MemoryIdentityFile();
   const identity = { clusterId: 1n, memberId: 0n, engine: 'memory', phase: 'founding', isAlone: false } as const;
-  for (const disks of [madeAt(NOW, NOW), founders('d1', datedDisk('d2', NOW))]) {
-    await writeIdentity(file, { ...identity, founders: disks });
-    expect((await readIdentity(file))?.founders).toEqual(disks);
+  for (const disks of [madeAt(NOW, NOW), bootstrapDisks('d1', datedDisk('d2', NOW))]) {
+    await writeIdentity(file, { ...identity, bootstrapDisks: disks });
+    expect((await readIdentity(file))?.bootstrapDisks).toEqual(disks);
     const isKnown = Object.hasOwn(JSON.parse((await file.read()) ?? ''), 'founders');
     expect(isKnown).toBe(firstNumberOf(disks) === 1);
   }

@@ -27,7 +27,7 @@ const IDENTITY = {
   engine: 'rocksdb',
   phase: 'ready',
   isAlone: false,
-  founders: new Map([[1n, 'd1']]),
+  bootstrapDisks: new Map([[1n, 'd1']]),
 } as const;
 
 test('a missing directory is made with its parents, closed to group and others', async () => {
@@ -129,7 +129,7 @@ describe('the identity file', () => {
     for (const [fields, formatVersion] of [
       [{ pendingRestore }, 3],
       [{ guard: stopped }, 3],
-      [{ phase: 'founding', founders: new Map([[1n, 'd+small@1']]) }, 3],
+      [{ phase: 'founding', bootstrapDisks: new Map([[1n, 'd+small@1']]) }, 3],
       [{ guard }, 1],
     ] as const) {
       const file = new MemoryIdentityFile();

@@ -183,7 +183,7 @@ it('a second restore into the same directory is refused while the first one is a
 
 it('of two restores that begin in the same moment the first one does not end well', async () => {
   const identityFile = new MemoryIdentityFile();
-  const other = { clusterId: 8n, memberId: 9n, engine: 'memory', founders: new Map(), isAlone: false } as const;
+  const other = { clusterId: 8n, memberId: 9n, engine: 'memory', bootstrapDisks: new Map(), isAlone: false } as const;
   const disk = new MemoryDisk({ beforeWrite: () => writeIdentity(identityFile, { ...other, phase: 'restoring' }) });
   const restoring = restoredFrom(await backupOf({ key: [put(2, 'a')] }), { disk, identityFile });
   await expect(restoring).rejects.toMatchObject({ code: 'IN_USE' });

@@ -32,7 +32,7 @@ export const RULE_MUTANTS: readonly RuleMutant[] = [
   {
     bug: 'an initial member with a new disk resumes its bootstrap',
     file: 'bootstrap-rules.ts',
-    find: ' && answer.founders.get(memberId) === disk',
+    find: ' && answer.bootstrapDisks.get(memberId) === disk',
     replace: '',
     scenario: MAJORITY,
     violation: LOST,

@@ -21,12 +21,12 @@ const own = ({ memberId, disk }: Question): BootstrapDisks => new Map([[memberId
 function disagreeing(question: Question): Rounds {
   let before: BootstrapDisks = new Map();
   return {
-    founders: own(question),
+    bootstrapDisks: own(question),
     evaluate(answers) {
       const verdict = verdictOf(question, answers);
-      const founders = verdict.kind === 'ready' ? verdict.founders : new Map();
-      const isConfirmed = areSameDisks(before, founders);
-      before = founders;
+      const bootstrapDisks = verdict.kind === 'ready' ? verdict.bootstrapDisks : new Map();
+      const isConfirmed = areSameDisks(before, bootstrapDisks);
+      before = bootstrapDisks;
       return verdict.kind === 'ready' && !isConfirmed ? { kind: 'wait', reasons: [] } : verdict;
     },
   };
@@ -50,7 +50,7 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
       'silence is taken for an empty disk',
       'may have seen it vote',
       (question) => ({
-        founders: own(question),
+        bootstrapDisks: own(question),
         evaluate: (answers) => {
           const others = question.others.filter(({ name }) => typeof answers.get(name) !== 'string');
           return verdictOf({ ...question, others }, answers);
@@ -62,14 +62,14 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
       'may have seen it vote',
       (question) => {
         const rounds = realRounds(question);
-        const founders = own(question);
+        const bootstrapDisks = own(question);
         return {
-          get founders() {
-            return rounds.founders;
+          get bootstrapDisks() {
+            return rounds.bootstrapDisks;
           },
           evaluate: (answers) => {
             const verdict = rounds.evaluate(answers);
-            return verdict.kind === 'lost' ? { kind: 'bootstrapped', founders } : verdict;
+            return verdict.kind === 'lost' ? { kind: 'bootstrapped', bootstrapDisks } : verdict;
           },
         };
       },
@@ -78,7 +78,7 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
     [
       'one round of answers is enough',
       'may have seen it vote',
-      (question) => ({ founders: own(question), evaluate: (answers) => verdictOf(question, answers) }),
+      (question) => ({ bootstrapDisks: own(question), evaluate: (answers) => verdictOf(question, answers) }),
       25_000,
     ],
     ['members need not agree on the disks', 'begins at', disagreeing],

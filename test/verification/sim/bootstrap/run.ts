@@ -19,14 +19,14 @@ import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
 /** The bootstrap decision logic of one member. Tests substitute broken versions. */
 export interface Rounds {
   /** The initial members' disks that this member reports to its peers. */
-  readonly founders: BootstrapDisks;
+  readonly bootstrapDisks: BootstrapDisks;
   evaluate(answers: Responses): Verdict;
 }
 
 export function realRounds(question: Question): Rounds {
   let reported: BootstrapDisks = new Map([[question.memberId, question.disk]]);
   return {
-    get founders() {
+    get bootstrapDisks() {
       return reported;
     },
     evaluate(responses) {
@@ -170,7 +170,7 @@ class BootstrapRun {
     if (verdict.kind === 'wait') return;
     this.#trace(`m${member.id} concludes: ${verdict.kind}`);
     if (verdict.kind === 'lost') incarnation.isLost = true;
-    else disk.decided = verdict.founders;
+    else disk.decided = verdict.bootstrapDisks;
   }
 
   #start(member: SimMember): void {
@@ -259,8 +259,8 @@ function describe(member: SimMember): Description | string {
   if (member.incarnation === undefined) return 'no answer';
   const { name, decided, votesFrom } = diskOf(member);
   const info = { id: member.id, name: `m${member.id}`, peerUrls: [], clientUrls: [] };
-  if (votesFrom !== undefined) return { clusterId: CLUSTER_ID, members: [info], founders: decided ?? new Map() };
+  if (votesFrom !== undefined) return { clusterId: CLUSTER_ID, members: [info], bootstrapDisks: decided ?? new Map() };
   if (decided !== undefined || member.incarnation.isLost) return 'no answer';
-  const founders = member.isOldRelease ? new Map([[member.id, name]]) : member.incarnation.rounds.founders;
-  return { clusterId: CLUSTER_ID, members: [], founders };
+  const bootstrapDisks = member.isOldRelease ? new Map([[member.id, name]]) : member.incarnation.rounds.bootstrapDisks;
+  return { clusterId: CLUSTER_ID, members: [], bootstrapDisks };
 }

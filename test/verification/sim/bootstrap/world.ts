@@ -102,8 +102,9 @@ function removed({ id }: MemberRecord): MemberRecord {
 
 function storedOf(disk: Disk, at: number): StoredIdentity {
   const base = { clusterId: ORIGINAL, memberId: item(INITIAL, at).id, engine: 'memory', isAlone: false } as const;
-  if (disk === 'intact') return { ...base, phase: 'ready', founders: new Map(INITIAL.map(({ id }) => [id, 'old'])) };
-  if (!(disk in RESTORES)) return { ...base, phase: 'founding', founders: new Map([[base.memberId, 'new']]) };
+  if (disk === 'intact')
+    return { ...base, phase: 'ready', bootstrapDisks: new Map(INITIAL.map(({ id }) => [id, 'old'])) };
+  if (!(disk in RESTORES)) return { ...base, phase: 'founding', bootstrapDisks: new Map([[base.memberId, 'new']]) };
   const pendingRestore: PendingRestore = {
     ...item(PEERS, at),
     restoreId: 'restore-backup',
@@ -113,8 +114,8 @@ function storedOf(disk: Disk, at: number): StoredIdentity {
     ...RESTORES[disk as keyof typeof RESTORES],
   };
   const id = BigInt(10 + at);
-  const founders = new Map([[id, pendingRestore.restoreId]]);
-  return { ...base, clusterId: id, memberId: id, phase: 'ready', founders, pendingRestore };
+  const bootstrapDisks = new Map([[id, pendingRestore.restoreId]]);
+  return { ...base, clusterId: id, memberId: id, phase: 'ready', bootstrapDisks, pendingRestore };
 }
 
 export function servingClusters({ members, clusters }: World): readonly string[] {
@@ -205,21 +206,21 @@ export class MemberSteps {
 
   /** Returns the description with which `peer` responds to this member. */
   #describe({ process, stored, reported }: Member): Description | undefined {
-    const { clusterId, founders, guard } = stored;
+    const { clusterId, bootstrapDisks, guard } = stored;
     if (process === 'restoring') return descriptionOf(stored);
-    if (process === 'bootstrapping') return { clusterId, members: [], founders: reported ?? founders };
+    if (process === 'bootstrapping') return { clusterId, members: [], bootstrapDisks: reported ?? bootstrapDisks };
     if (process === 'joining' && this.#member.process === 'restoring')
-      return { clusterId, members: [], founders: new Map() };
+      return { clusterId, members: [], bootstrapDisks: new Map() };
     if (process !== 'running') return undefined;
     const members = this.world.clusters[`${clusterId}`] ?? [];
     const hasLeader = this.#serving.includes(`${clusterId}`);
-    return { clusterId, members, founders, hasLeader, awaitedMembers: guard?.members ?? [] };
+    return { clusterId, members, bootstrapDisks, hasLeader, awaitedMembers: guard?.members ?? [] };
   }
 
   #poll(silent: readonly string[]): Step | undefined {
     const decided = this.#decision(silent);
     const label = silent.length === 0 ? 'polls' : `polls without a response from ${silent.join()}`;
-    const { process, stored, reported = stored.founders } = this.#member;
+    const { process, stored, reported = stored.bootstrapDisks } = this.#member;
     if (decided.kind === 'serve' && process === 'running') return undefined;
     if (DELAYED.includes(decided.kind)) return [label, this.#with({ ...this.#member, decided })];
     if (decided.kind !== 'wait') return [`${label} and carries out "${decided.kind}"`, this.#act(decided)];
@@ -228,7 +229,7 @@ export class MemberSteps {
   }
 
   #decision(silent: readonly string[]): Decision {
-    const { process, stored, reported = stored.founders } = this.#member;
+    const { process, stored, reported = stored.bootstrapDisks } = this.#member;
     const { clusterId, memberId, pendingRestore, guard } = stored;
     const { initialCluster } = this.#config;
     const { name, peerUrls } = this.#own;
@@ -307,7 +308,7 @@ export class MemberSteps {
       case 'ready':
       case 'bootstrapped': {
         if (this.#config.initialCluster.length > 1)
-          return next('loading', { phase: 'ready', founders: decided.founders });
+          return next('loading', { phase: 'ready', bootstrapDisks: decided.bootstrapDisks });
         const [clusterId, guard] = [BigInt(10 + this.at), { origin: 'bootstrap', members: [] } as const];
         return next('loading', { phase: 'ready', clusterId, guard }, { [`${clusterId}`]: [founder] });
       }
@@ -320,7 +321,7 @@ export class MemberSteps {
           ...decided.joined.identity,
           guard: decided.joined.guard,
           phase: 'ready',
-          founders: new Map(),
+          bootstrapDisks: new Map(),
         });
       case 'vote':
         return next(process, {
