@@ -44,13 +44,16 @@ async function liveNames(
   const opts = parsedOptions(line);
   const settings = settingsFrom({ opts, environment, contexts });
   const ending = new AbortController();
-  const [{ Cluster }, { namesOf }] = await Promise.all([import('./inspect/cluster.js'), import('./inspect/names.js')]);
+  const [{ Cluster }, { fetchCompletions }] = await Promise.all([
+    import('./inspect/cluster.js'),
+    import('./inspect/names.js'),
+  ]);
   const namespace = line.command?.isNamespaced === true ? opts.text('namespace') : undefined;
   // Completion must never prompt for a password.
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);
   const timer = setTimeout(() => ending.abort(new Error('late')), NAMES_MS);
   try {
-    return await namesOf(cluster, what, typed);
+    return await fetchCompletions(cluster, what, typed);
   } finally {
     clearTimeout(timer);
     await cluster.close();

@@ -13,7 +13,7 @@ import type { Call, Command } from './commands/command.js';
 import { complete } from './completion.js';
 import type { Cluster } from './inspect/cluster.js';
 import { type Exit, exitCodes } from './core/exit.js';
-import { Failure, failureOf, usageError } from './core/failure.js';
+import { Failure, toFailure, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { type Format, formats, Output } from './output/output.js';
 import { jsonText } from './output/text.js';
@@ -32,8 +32,8 @@ export async function run(host: Host): Promise<number> {
     const exit = await perform(host, line);
     return typeof exit === 'number' ? exit : exitCodes[exit];
   } catch (error) {
-    const failure = failureOf(error);
-    host.printError(isJsonOutput(host, line) ? jsonOf(failure) : textOf(failure));
+    const failure = toFailure(error);
+    host.printError(isJsonOutput(host, line) ? jsonOf(failure) : formatFailure(failure));
     return exitCodes[failure.exit];
   }
 }
@@ -114,7 +114,7 @@ async function repeated(command: Command, call: Call): Promise<Exit | number> {
   for (;;) {
     await output.clear();
     await runOnce(command, call).catch((error: unknown) => {
-      const failure = failureOf(error);
+      const failure = toFailure(error);
       if (failure.exit === 'usage' || signal.aborted) throw error;
       output.note(failure.message);
     });
@@ -135,7 +135,7 @@ function isJsonOutput({ environment }: Host, { values }: CommandLine): boolean {
   return format === 'json' || format === 'jsonl';
 }
 
-function textOf({ message, hint }: Failure): string {
+function formatFailure({ message, hint }: Failure): string {
   return `quoratectl: ${message}${hint === undefined ? '' : `\n  ${hint}`}\n`;
 }
 

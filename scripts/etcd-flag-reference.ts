@@ -1,6 +1,6 @@
 /** Renders docs/reference/etcd-flags.md, which classifies every flag of etcd, from the server's option tables. */
 import { type OptionName, optionNames } from '../server/config/config-options.js';
-import { discoveryOptions, flagsOf, renamedOptions } from '../server/config/etcd-options.js';
+import { discoveryOptions, listFlags, renamedOptions } from '../server/config/etcd-options.js';
 import { consequentialOptions, harmlessOptions, type IgnoredOptions } from '../server/config/ignored-options.js';
 import { markdownTable } from './markdown-table.js';
 
@@ -55,7 +55,7 @@ export function etcdFlagReference(): string {
   const honored = [...optionNames.filter((name) => !QUORATE_ONLY.includes(name)), 'config-file', 'version'];
   const renamed = Object.entries(renamedOptions).filter(([name]) => !/\.|^experimental-/.test(name));
   const ignored = (groups: readonly IgnoredOptions[], verdict: string) =>
-    groups.flatMap((group) => flagsOf(group).map(([name]) => row(name, verdict, group.behavior)));
+    groups.flatMap((group) => listFlags(group).map(([name]) => row(name, verdict, group.behavior)));
   const rows = [
     ...honored.map((name) => row(name, 'Honored', DIFFERENCES[name])),
     ...renamed.map(([name, option]) => row(name, 'Honored', `Same as --${option.name}`)),

@@ -8,7 +8,7 @@ import { parseImportArgs } from './backup/import-args.js';
 import { chooseMembers } from './backup/import-members.js';
 import { type RestoreArgs, restoreConfig } from './backup/restore-args.js';
 import { restoreBackup } from './backup/restore-backup.js';
-import { failureOf } from './backup/restore-failure.js';
+import { describeRestoreError } from './backup/restore-failure.js';
 import { refuseRunningPeers } from './backup/running-peers.js';
 import { ConfigError, type ServerConfig } from './config/config.js';
 import type { ExitReason } from './host/exit-codes.js';
@@ -73,7 +73,7 @@ export async function importEtcd(host: RestoreHost): Promise<ExitReason> {
     host.printOut(`${[...(await runImport(config, args, source, host)), ...NEXT_STEPS].join('\n')}\n`);
     return 'stopped';
   } catch (error: unknown) {
-    const [reason, message] = failureOf(error, origin);
+    const [reason, message] = describeRestoreError(error, origin);
     host.printError(`quorate: ${message}\n`);
     return reason;
   }

@@ -2,7 +2,7 @@
 import { openBackupInput } from './backup/backup-input.js';
 import { parseRestoreArgs, restoreConfig } from './backup/restore-args.js';
 import { restoreBackup } from './backup/restore-backup.js';
-import { failureOf } from './backup/restore-failure.js';
+import { describeRestoreError } from './backup/restore-failure.js';
 import { ConfigError } from './config/config.js';
 import type { ExitReason } from './host/exit-codes.js';
 import type { HostProcess } from './run.js';
@@ -47,7 +47,7 @@ export async function restore(host: RestoreHost): Promise<ExitReason> {
     host.printOut(`${summary.join('\n')}\n`);
     return 'stopped';
   } catch (error: unknown) {
-    const [reason, message] = failureOf(error, file);
+    const [reason, message] = describeRestoreError(error, file);
     host.printError(`quorate: ${message}\n`);
     return reason;
   }

@@ -81,8 +81,8 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
   const ended = createDeferred<ExitReason>();
   const stopping = new AbortController();
   const fail = (error: unknown): void => {
-    if (reasonOf(error) !== 'stopped') logger.error('fatal', { error });
-    ended.resolve(reasonOf(error));
+    if (exitReasonForError(error) !== 'stopped') logger.error('fatal', { error });
+    ended.resolve(exitReasonForError(error));
   };
   host.onUncaught(fail);
   const started = start(config, { logger, signal: stopping.signal });
@@ -116,7 +116,7 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
   return ended.promise;
 }
 
-function reasonOf(error: unknown): ExitReason {
+function exitReasonForError(error: unknown): ExitReason {
   if (error instanceof FatalError) return error.reason;
   return error instanceof InvariantError ? 'invariantBroken' : 'unexpected';
 }

@@ -4,9 +4,9 @@ import {
   clusterFindings,
   collectClusterView,
   collectedMembers,
-  conclusionOf,
+  formatConclusion,
   type Finding,
-  findingsOf,
+  runChecks,
   findMember,
   formatSize,
   isReachable,
@@ -37,14 +37,14 @@ const EVENT_TONES: Readonly<Record<string, Tone>> = {
 
 export const overview: View = async ({ cluster, access }) => {
   const view = await collectClusterView(cluster, collectedMembers);
-  const findings = findingsOf(view);
+  const findings = runChecks(view);
   const level = findings[0]?.level ?? 'hint';
   const own = view.members.find(({ status }) => status !== undefined)?.report;
   const omitted = findings.length - FINDINGS_MAX;
   return {
     title: 'Overview',
     blocks: [
-      notice(level === 'hint' ? 'good' : level, conclusionOf(view, findings)),
+      notice(level === 'hint' ? 'good' : level, formatConclusion(view, findings)),
       ...findingNotices(findings.slice(0, FINDINGS_MAX)),
       ...(omitted > 0 ? [notice('neutral', `\`quoratectl doctor\` lists ${pluralize(omitted, 'more finding')}.`)] : []),
       sampleOf(view.members, access.lockWaiters()),

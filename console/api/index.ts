@@ -1,6 +1,6 @@
 /** The API of the web console. A member loads it on the first request, and passes each request with the user's access. */
 import { type ErrorCode, QuorateError } from '../../client/index.js';
-import { type Exit, Failure, failureOf, formatBytes, jsonText } from '../../ctl/inspect/index.js';
+import { type Exit, Failure, toFailure, formatBytes, jsonText } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.js';
 import type { ActionReply, Text, ViewReply } from '../protocol.js';
 import { code, printable } from './blocks.js';
@@ -8,7 +8,7 @@ import { events, members, overview, removeMember, transferLeadership } from './c
 import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
 import { clients, lease, leases, revokeLease } from './leases.js';
 import { forceRelease, lock, locks } from './locks.js';
-import { type Act, idOf, type Params, paramsOf, Request, type View } from './request.js';
+import { type Act, encodeName, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
 import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';
 
@@ -56,12 +56,12 @@ export const view: ConsoleApi['view'] = async (name, params, access) => {
   const { member, user, isRoot, hasLeader, refusal } = access;
   const session = () => ({ member, user, isRoot, hasLeader, refusal, now: Date.now() });
   try {
-    const screen = await perform(VIEWS.get(name), 'view', name, paramsOf(params), access);
-    return replyOf(200, { session: session(), screen });
+    const screen = await perform(VIEWS.get(name), 'view', name, parseParams(params), access);
+    return jsonReply(200, { session: session(), screen });
   } catch (error) {
     const { exit, message } = consoleFailure(error);
     const suggestions = exit === 'denied' ? suggestionsFor(name, access) : [];
-    return replyOf(STATUSES[exit] ?? REJECTED, { session: session(), error: message, suggestions });
+    return jsonReply(STATUSES[exit] ?? REJECTED, { session: session(), error: message, suggestions });
   }
 };
 
@@ -74,15 +74,15 @@ export const act: ConsoleApi['act'] = async (name, body, access) => {
     access.audit(name, jsonText(target), printable(outcome));
   };
   try {
-    params = paramsOf(body);
+    params = parseParams(body);
     if (access.refusal !== undefined) throw new Failure('denied', access.refusal);
     const result = await perform(ACTIONS.get(name), 'action', name, params, access);
     audit('done');
-    return replyOf(200, result);
+    return jsonReply(200, result);
   } catch (error) {
     const { exit, message } = consoleFailure(error);
     audit(message);
-    return replyOf(STATUSES[exit] ?? REJECTED, { error: message });
+    return jsonReply(STATUSES[exit] ?? REJECTED, { error: message });
   }
 };
 
@@ -102,22 +102,22 @@ async function perform<Result>(
   }
 }
 
-function replyOf(status: number, body: ViewReply | ActionReply): ConsoleReply {
+function jsonReply(status: number, body: ViewReply | ActionReply): ConsoleReply {
   return { status, body: printable(body) };
 }
 
 /** The member's own errors have the same codes as the SDK's, but no outcome. */
 function consoleFailure(error: unknown): Failure {
-  if (!(error instanceof Error) || error.name !== 'QuorateError' || 'outcome' in error) return failureOf(error);
+  if (!(error instanceof Error) || error.name !== 'QuorateError' || 'outcome' in error) return toFailure(error);
   const { code: errorCode, detail } = error as Error & { readonly code: ErrorCode; readonly detail: string };
-  return failureOf(new QuorateError(errorCode, { detail }));
+  return toFailure(new QuorateError(errorCode, { detail }));
 }
 
 /** Links to the prefixes that the user may read, for a screen that was denied because it covers more. */
 function suggestionsFor(screen: string, { readable }: ConsoleAccess): readonly Text[] {
   return readable.flatMap((first) => {
     const bytes = Buffer.from(first, 'latin1');
-    if (screen === 'keys') return [code(bytes, { screen, search: idOf(bytes) })];
+    if (screen === 'keys') return [code(bytes, { screen, search: encodeName(bytes) })];
     return NAMESPACED.includes(screen) ? [code(bytes, { screen, namespace: formatBytes(bytes) })] : [];
   });
 }

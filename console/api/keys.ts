@@ -11,12 +11,12 @@ import {
   readHistory,
   readRange,
   singleKey,
-  textOf,
+  tryDecodeUtf8,
   usageError,
 } from '../../ctl/inspect/index.js';
 import type { Action, Block, Screen, Text } from '../protocol.js';
 import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.js';
-import { type Act, bytesOfId, idOf, type Request, TIMEOUT_MS, type View } from './request.js';
+import { type Act, bytesOfId, encodeName, type Request, TIMEOUT_MS, type View } from './request.js';
 
 /** The part of a value that the console shows. A larger value cannot be edited. */
 const VALUE_BYTES_MAX = 64 * 1024;
@@ -32,19 +32,22 @@ export const keys: View = async (request) => {
   const dir = prefix.subarray(0, prefix.lastIndexOf('/') + 1);
   const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS };
   const { children, next } = await listDir({ ...request.cluster, namespace: '' }, dir, true, page);
-  const history = { text: 'Show the history of this key', to: { screen: 'key', key: idOf(prefix), tab: 'history' } };
+  const history = {
+    text: 'Show the history of this key',
+    to: { screen: 'key', key: encodeName(prefix), tab: 'history' },
+  };
   const rows = table({
     title: 'Folders and keys',
     rows: children,
-    id: ({ path }) => idOf(path),
-    pages: pageLinks(request, next && idOf(next)),
+    id: ({ path }) => encodeName(path),
+    pages: pageLinks(request, next && encodeName(next)),
     empty: prefix.length === 0 ? 'The store has no keys.' : 'No key starts with this prefix.',
     example: 'quoratectl put greeting hello',
     columns: {
       Name: ({ path, keys: count }) =>
         code(
           path.subarray(dir.length),
-          count === undefined ? { screen: 'key', key: idOf(path) } : { screen: 'keys', search: idOf(path) },
+          count === undefined ? { screen: 'key', key: encodeName(path) } : { screen: 'keys', search: encodeName(path) },
         ),
       Type: ({ keys: count }) => (count === undefined ? 'key' : 'folder'),
       Keys: ({ keys: count }) => count,
@@ -70,7 +73,9 @@ function parentsOf(key: Buffer): readonly Text[] {
     slash !== -1 && parents.length < PARENTS_MAX;
     slash = key.indexOf('/', start + 1)
   ) {
-    parents.push(code(key.subarray(start, slash + 1), { screen: 'keys', search: idOf(key.subarray(0, slash + 1)) }));
+    parents.push(
+      code(key.subarray(start, slash + 1), { screen: 'keys', search: encodeName(key.subarray(0, slash + 1)) }),
+    );
     start = slash + 1;
   }
   return parents;
@@ -109,8 +114,8 @@ export const key: View = async (request) => {
 function valueBlocks(request: Request, entry: Entry | undefined): readonly Block[] {
   if (entry === undefined) return [];
   const { value } = entry;
-  const json = value.length > VALUE_BYTES_MAX ? undefined : indentedJson(textOf(value));
-  const format = request.oneOf('format', [textOf(value) === undefined ? 'hex' : 'text', 'text', 'json', 'hex']);
+  const json = value.length > VALUE_BYTES_MAX ? undefined : indentedJson(tryDecodeUtf8(value));
+  const format = request.oneOf('format', [tryDecodeUtf8(value) === undefined ? 'hex' : 'text', 'text', 'json', 'hex']);
   const content = format === 'json' && json !== undefined ? escapeMultiline(json) : shown(value, format === 'hex');
   return [
     tabs(request, 'format', format, { text: 'Text', ...(json !== undefined && { json: 'JSON' }), hex: 'Hex' }),
@@ -142,11 +147,11 @@ function indentedJson(text: string | undefined): string | undefined {
   }
 }
 
-function shown(value: Buffer, isHex = textOf(value) === undefined): string {
+function shown(value: Buffer, isHex = tryDecodeUtf8(value) === undefined): string {
   const part = value.subarray(0, VALUE_BYTES_MAX);
   if (isHex)
     return part.toString('hex').replace(/(..)(?!$)/g, (byte, _, at: number) => byte + (at % 32 === 30 ? '\n' : ' '));
-  return escapeMultiline(textOf(value) === undefined ? formatBytes(part) : part.toString());
+  return escapeMultiline(tryDecodeUtf8(value) === undefined ? formatBytes(part) : part.toString());
 }
 
 async function historyScreen(
@@ -197,12 +202,12 @@ async function historyScreen(
 
 function editAction({ key: name, value, modRevision }: Entry): Action {
   // A text field would silently change carriage returns, and hide other control characters.
-  const text = textOf(value);
+  const text = tryDecodeUtf8(value);
   const isText = text !== undefined && escapeMultiline(text) === text && !text.includes('\r');
   return {
     name: 'edit-key',
     label: isText ? 'Edit' : 'Edit as hex',
-    args: { key: idOf(name), revision: String(modRevision), encoding: isText ? 'text' : 'hex' },
+    args: { key: encodeName(name), revision: String(modRevision), encoding: isText ? 'text' : 'hex' },
     question: `Change the value of ${formatBytes(name)}?`,
     consequence: `The value is saved only if the key is still at revision ${modRevision}. It keeps its lease.`,
     content: shown(value, !isText),
@@ -213,7 +218,7 @@ function deleteAction({ key: name, modRevision }: Entry): Action {
   return {
     name: 'delete-key',
     label: 'Delete',
-    args: { key: idOf(name), revision: String(modRevision) },
+    args: { key: encodeName(name), revision: String(modRevision) },
     question: `Delete the key ${formatBytes(name)}?`,
     consequence: `The key is deleted only if it is still at revision ${modRevision}. You can restore it until its history is compacted.`,
   };
@@ -230,7 +235,7 @@ function restoreAction(
     label: 'Restore',
     // The oldest value of a compacted history can be read only at the revision of the compaction.
     args: {
-      key: idOf(name),
+      key: encodeName(name),
       revision: String(current?.modRevision ?? 0),
       source: String(Math.max(revision, compactedRevision)),
     },

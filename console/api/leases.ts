@@ -16,7 +16,7 @@ import {
   state,
   table,
 } from './blocks.js';
-import { type Act, idOf, type Request, type View } from './request.js';
+import { type Act, encodeName, type Request, type View } from './request.js';
 
 /** How long to wait for the leader, which alone knows the time left. Without a response, the rest is still shown. */
 const LEADER_MS = 1_000;
@@ -100,7 +100,7 @@ export const lease: View = async (request) => {
       columns: {
         Name: (name) => {
           const bytes = Buffer.from(name, 'latin1');
-          return code(bytes, { screen, [screen === 'key' ? 'key' : 'name']: idOf(bytes) });
+          return code(bytes, { screen, [screen === 'key' ? 'key' : 'name']: encodeName(bytes) });
         },
       },
     });

@@ -30,7 +30,7 @@ import {
   state,
   table,
 } from './blocks.js';
-import { type Act, bytesOfId, idOf, type Request, type View } from './request.js';
+import { type Act, bytesOfId, encodeName, type Request, type View } from './request.js';
 
 const ORDERS = { name: GrantOrder.NAME, waiters: GrantOrder.MOST_AWAITED, oldest: GrantOrder.OLDEST } as const;
 const DEADLOCKS_MAX = 10;
@@ -54,15 +54,15 @@ export const locks: View = async (request) => {
   const rows = table({
     title: 'Locks and elections',
     rows: queues.filter(isInUse),
-    id: ({ fullName }) => idOf(fullName),
-    pages: pageLinks(request, next && idOf(next)),
+    id: ({ fullName }) => encodeName(fullName),
+    pages: pageLinks(request, next && encodeName(next)),
     empty:
       order === 'waiters'
         ? 'No matching lock has waiters.'
         : 'No matching lock is held. A lock or election appears here while it has a holder or a waiter.',
     example: 'quoratectl locks run demo -- sleep 60',
     columns: {
-      Name: ({ name, fullName }) => code(name, request.to('lock', { name: idOf(fullName) })),
+      Name: ({ name, fullName }) => code(name, request.to('lock', { name: encodeName(fullName) })),
       Kind: ({ kind }) => kind,
       Holder: ({ granted }) => holdersCell(granted),
       Token: ({ granted }) => granted[0]?.token,
@@ -193,7 +193,7 @@ function forceAction(fullName: Buffer, holder: QueueEntry): Action {
   return {
     name: 'force-release',
     label: 'Force release',
-    args: { name: idOf(fullName), token: String(holder.token) },
+    args: { name: encodeName(fullName), token: String(holder.token) },
     question: `Take the lock from ${describeClient(holder)}?`,
     consequence: `The holder may keep running until it is notified. The cluster rejects writes that are fenced with its token ${holder.token}.`,
     typed: formatBytes(fullName),

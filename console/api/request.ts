@@ -4,7 +4,7 @@ import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quo
 import { createSessionlessClient } from '../../client/connect.js';
 import type { Client, InProcessMember } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import { type ClusterAccess, Failure, textOf, usageError, wholeNumber } from '../../ctl/inspect/index.js';
+import { type ClusterAccess, Failure, tryDecodeUtf8, usageError, wholeNumber } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess } from '../../server/http/console/console-port.js';
 import type { Route, Screen } from '../protocol.js';
 
@@ -23,7 +23,7 @@ const PARAM_LENGTH_MAX = 8_192;
 export type Params = Readonly<Record<string, string>>;
 
 /** Validates the body of a request. */
-export function paramsOf(body: unknown): Params {
+export function parseParams(body: unknown): Params {
   const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
   const entries = isObject ? Object.entries(body) : undefined;
   if (entries === undefined || entries.length > PARAMS_MAX || entries.some(([, value]) => typeof value !== 'string'))
@@ -121,10 +121,10 @@ export class Request {
 }
 
 /** Encodes a key or lock name as a parameter. Text stays readable; `%` and the bytes of other names become `%XX`. */
-export function idOf(bytes: Uint8Array): string {
+export function encodeName(bytes: Uint8Array): string {
   const escaped = (byte: string): string => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
   return (
-    textOf(bytes)?.replaceAll('%', escaped) ??
+    tryDecodeUtf8(bytes)?.replaceAll('%', escaped) ??
     Buffer.from(bytes)
       .toString('latin1')
       .replace(/[^ -$&-~]/g, escaped)

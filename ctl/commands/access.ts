@@ -3,7 +3,7 @@ import type { Access, Permission } from '@quorate/client';
 import { splitLogin } from '#common/connection-settings.js';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../inspect/ranges.js';
-import { failureOf, ignore, usageError } from '../core/failure.js';
+import { toFailure, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
@@ -15,7 +15,7 @@ const ACCESS: readonly Access[] = ['read', 'write', 'readwrite'];
 export const authEnable: Command = async ({ output, cluster }) => {
   const { admin } = await cluster();
   await admin.auth.enable().catch(async (error: unknown) => {
-    if (failureOf(error).code !== 'ROOT_ROLE_NOT_GRANTED') throw error;
+    if (toFailure(error).code !== 'ROOT_ROLE_NOT_GRANTED') throw error;
     // Like etcdctl, create the root role and grant it to the root user.
     await admin.roles.add('root').catch(ignore('ROLE_EXISTS'));
     await admin.users.grantRole('root', 'root');

@@ -44,10 +44,10 @@ function viewsOf(batch: WatchBatch): readonly View[] {
   if (batch.kind === 'initial') {
     return batch.entries.map((kv) => eventView({ kind: 'initial', kv }, 'is', kv.keyBytes, kv.value));
   }
-  return batch.kind === 'events' ? batch.events.map(viewOf) : [];
+  return batch.kind === 'events' ? batch.events.map(watchEventView) : [];
 }
 
-function viewOf(event: WatchEvent): View {
+function watchEventView(event: WatchEvent): View {
   if (event.kind === 'put') return eventView(event, 'put', event.kv.keyBytes, event.kv.value, event.prev?.value);
   return eventView(event, changeText('delete', event.cause), event.keyBytes, undefined, event.prev?.value);
 }

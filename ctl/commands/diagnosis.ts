@@ -8,7 +8,7 @@ import {
   roleOf,
   termOf,
 } from '../inspect/doctor/cluster-view.js';
-import { conclusionOf, findingsOf } from '../inspect/doctor/conclusion.js';
+import { formatConclusion, runChecks } from '../inspect/doctor/conclusion.js';
 import type { Finding, Level } from '../inspect/doctor/finding.js';
 import { collectClusterView } from '../inspect/doctor/collect.js';
 import { UNDIALABLE } from '../inspect/doctor/quorum.js';
@@ -45,8 +45,8 @@ export const status: Command = async (call) => {
 
 async function diagnose({ output, cluster }: Call) {
   const view = await collectClusterView(await cluster());
-  const findings = findingsOf(view);
-  const conclusion = conclusionOf(view, findings);
+  const findings = runChecks(view);
+  const conclusion = formatConclusion(view, findings);
   const isCritical = findings.some(({ level }) => level === 'critical');
   const headline = output.paint(isCritical ? 'red' : 'bold', oneLine(conclusion));
   return { view, findings, conclusion, headline, exit: isCritical ? 'failed' : 'done' } as const;

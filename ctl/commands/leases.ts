@@ -5,7 +5,7 @@ import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } f
 import { readGrants, describeClient } from '../inspect/grants.js';
 import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
-import { Failure, failureOf, ignoreUnimplemented } from '../core/failure.js';
+import { Failure, toFailure, ignoreUnimplemented } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { pairs } from '../output/grid.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
@@ -124,7 +124,7 @@ async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveU
       }
     } catch (error) {
       signal.throwIfAborted();
-      const failure = failureOf(error);
+      const failure = toFailure(error);
       if (failure.exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
       if (failures === 0) output.note(failure.message);
     }

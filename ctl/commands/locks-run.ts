@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Grant, Lease } from '@quorate/client';
-import { failureOf } from '../core/failure.js';
+import { toFailure } from '../core/failure.js';
 import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
 import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
@@ -62,7 +62,7 @@ export const run: Command = async (call) => {
     return exitCodeOf(end, command, output);
   } catch (error) {
     if (giveUp.signal.aborted) return signalCode(giveUp.signal.reason as NodeJS.Signals);
-    const failure = failureOf(error);
+    const failure = toFailure(error);
     if (failure.exit === 'usage') throw error;
     output.note(`quoratectl: ${failure.message}`);
     return runExitCodes.ownFailure;
@@ -97,7 +97,7 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
       // The failed request may still hold or await the lock under this lease, which would block a retry.
       lease?.revoke().catch(() => undefined);
       // Retry transient errors. Each attempt gets a new lease, because an outage may have expired the previous one.
-      if (isLast || !RETRYABLE_CODES.includes(failureOf(error).code)) throw error;
+      if (isLast || !RETRYABLE_CODES.includes(toFailure(error).code)) throw error;
     }
     if (performance.now() < giveUpAt) await delay(RETRY_MS, undefined, { signal });
   }

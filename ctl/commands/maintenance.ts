@@ -3,7 +3,7 @@ import type { Alarm } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { allAddresses } from '../inspect/members.js';
 import { wholeNumber } from '../core/options.js';
-import { failureOf } from '../core/failure.js';
+import { toFailure } from '../core/failure.js';
 import { formatDuration } from '../core/duration.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
@@ -20,7 +20,7 @@ export const health: Command = async ({ opts, cluster }) => {
       const error = await admin.rpc.read(KVDefinition, 'range', { key: HEALTH_KEY }, { endpoint: member }).then(
         () => undefined,
         // As in etcdctl, a permission error counts as healthy, because the member did respond.
-        (reason: unknown) => (failureOf(reason).exit === 'denied' ? undefined : failureOf(reason).message),
+        (reason: unknown) => (toFailure(reason).exit === 'denied' ? undefined : toFailure(reason).message),
       );
       return { member, healthy: error === undefined, tookMs: Math.round(performance.now() - startedAt), error };
     }),

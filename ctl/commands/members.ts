@@ -1,7 +1,7 @@
 /** The `members` commands. */
 import { isQuorateError, type Member } from '@quorate/client';
 import { addressesOf, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
-import { Failure, failureOf, usageError } from '../core/failure.js';
+import { Failure, toFailure, usageError } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
@@ -80,7 +80,7 @@ export const replace: Command = async ({ args, cluster }) => {
   await admin.members.remove(former.id);
   const remaining = (await cluster()).adminFor(others);
   const result = await remaining.members.add(peerUrls, { learner: former.isLearner }).catch((error: unknown) => {
-    const { exit, message } = failureOf(error);
+    const { exit, message } = toFailure(error);
     throw new Failure(exit, `member ${former.id} was removed, but adding its replacement failed: ${message}`, {
       hint: `continue with \`quoratectl members add ${peerUrls.join(',')}\``,
       cause: error,

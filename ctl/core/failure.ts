@@ -97,17 +97,17 @@ const selfExplanatory: readonly ErrorCode[] = [
 ];
 
 /** Builds the message. A member's detail often holds only names and numbers, so the error's meaning comes first. */
-function textOf({ code, detail, message }: ClientError): string {
+function formatClientError({ code, detail, message }: ClientError): string {
   if (detail === '') return message.slice(code.length + 2);
   const prefix = messagePrefixes[code] ?? code.toLowerCase().replaceAll('_', ' ');
   return selfExplanatory.includes(code) ? detail : `${prefix}: ${detail}`;
 }
 
-export function failureOf(error: unknown): Failure {
+export function toFailure(error: unknown): Failure {
   if (error instanceof Failure) return error;
   if (!isClientError(error)) return new Failure('failed', messageOf(error));
   const { code, outcome } = error;
-  const message = textOf(error);
+  const message = formatClientError(error);
   const isInDoubt = outcome === 'unknown' && code !== 'CANCELED';
   return new Failure(
     isInDoubt ? 'unknownOutcome' : (exits[code] ?? 'failed'),
@@ -119,7 +119,7 @@ export function failureOf(error: unknown): Failure {
 /** Returns a `catch` handler that turns an error with this code into undefined, and rethrows every other error. */
 export function ignore(code: ErrorCode): (error: unknown) => undefined {
   return (error) => {
-    if (failureOf(error).code !== code) throw error;
+    if (toFailure(error).code !== code) throw error;
   };
 }
 

@@ -32,7 +32,7 @@ export class ParsedOptions {
   /** Returns the option's value in milliseconds. */
   duration(name: string, minMs = 1): number | undefined {
     const text = this.text(name);
-    return text === undefined ? undefined : durationOf(`--${name}`, text, minMs);
+    return text === undefined ? undefined : parseDurationOption(`--${name}`, text, minMs);
   }
 
   oneOf<Word extends string>(name: string, words: readonly Word[]): Word | undefined {
@@ -57,7 +57,7 @@ export function wholeNumber(what: string, text: string, min = 0): number {
   throw usageError(`${what} must be a whole number from ${min}, not ${JSON.stringify(text)}`);
 }
 
-export function durationOf(what: string, text: string, minMs = 1): number {
+export function parseDurationOption(what: string, text: string, minMs = 1): number {
   const ms = parseDuration(text, { allowsDays: true });
   if (ms !== undefined && ms >= minMs) return ms;
   const least = minMs > 1 ? ` of at least ${minMs}ms` : '';

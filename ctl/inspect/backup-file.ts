@@ -22,7 +22,7 @@ const DESCRIPTOR_PATH = /^\/dev\/(stderr|fd\/\d+)$|^\/proc\/[^/]+\/fd\/\d+$/;
 /** Whether `path` is `-`, or another name of stdin (0) or stdout (1), such as /dev/stdout. */
 export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
   if (path === '-') return true;
-  const named = statOf(path);
+  const named = tryStat(path);
   const opened = fstatSync(descriptor);
   return named !== undefined && named.ino !== 0 && named.ino === opened.ino && named.dev === opened.dev;
 }
@@ -56,7 +56,7 @@ async function openStream(path: string, host: Host, signal: AbortSignal): Promis
     if (host.isTerminal) throw usageError('a backup is binary data, and stdout is a terminal', 'redirect or pipe it');
     return sinkOf((chunk) => printChunk(host, chunk));
   }
-  const stats = statOf(path);
+  const stats = tryStat(path);
   if (stats === undefined || (stats.isFile() && !DESCRIPTOR_PATH.test(path))) return undefined;
   if (stats.isBlockDevice()) throw new Failure('failed', `cannot write the backup: ${path} is a block device`);
   if (!stats.isFIFO()) return createWriteStream(path);
@@ -120,7 +120,7 @@ function sinkOf(write: (chunk: Buffer) => Promise<void>): Writable {
   return new Writable({ write: (chunk: Buffer, _encoding, done) => void write(chunk).then(() => done(), done) });
 }
 
-function statOf(path: string): Stats | undefined {
+function tryStat(path: string): Stats | undefined {
   try {
     return statSync(path);
   } catch {

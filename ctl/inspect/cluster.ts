@@ -1,10 +1,10 @@
 /** A command's access to the cluster: an admin client, which connects even without a leader, and full SDK clients. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
-import { failureOf } from '../core/failure.js';
+import { toFailure } from '../core/failure.js';
 import type { Host } from '../core/host.js';
 import type { Settings } from '../settings/settings.js';
-import { type Target, targetOf } from './target.js';
+import { type Target, resolveTarget } from './target.js';
 
 /** How long an exiting command waits for the cluster to acknowledge that its clients have closed. */
 const CLOSE_MS = 2_000;
@@ -46,7 +46,7 @@ export class Cluster {
   }
 
   static async open(settings: Settings, host: Host, signal: AbortSignal, namespace = ''): Promise<Cluster> {
-    return new Cluster(await targetOf(settings, host), host, signal, namespace);
+    return new Cluster(await resolveTarget(settings, host), host, signal, namespace);
   }
 
   /** Returns an admin client for the given addresses. It is closed when the command ends or is interrupted. */
@@ -96,7 +96,7 @@ export class Cluster {
       try {
         return await this.client({ signal });
       } catch (error) {
-        const { exit, message } = failureOf(error);
+        const { exit, message } = toFailure(error);
         if (signal.aborted || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
         if (failures === 0) this.#host.printError(`quoratectl: waiting for the cluster: ${message}\n`);
       }

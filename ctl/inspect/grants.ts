@@ -8,7 +8,7 @@ import {
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { formatDuration } from '../core/duration.js';
-import { jsonBytes, formatBytes, textOf } from '../output/text.js';
+import { jsonBytes, formatBytes, tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { formatLeaseId } from './leases.js';
 import { type Entry, readRange } from './keys.js';
@@ -163,7 +163,7 @@ export function splitFullName(text: string, kinds: readonly QueueKind[]): FullNa
 
 function queueFrom({ name, granted, waiting, waitingCount }: GrantQueue, namespace: string): Queue {
   const relative = name.subarray(Buffer.byteLength(namespace));
-  const text = textOf(relative) ?? relative.toString('latin1');
+  const text = tryDecodeUtf8(relative) ?? relative.toString('latin1');
   const parts = splitFullName(text, [...lockKinds, 'election']);
   return {
     kind: parts?.kind ?? 'other',

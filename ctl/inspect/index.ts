@@ -1,15 +1,23 @@
 /** The part of quoratectl that the web console uses: views of a cluster, with their errors and text formats. */
 export { formatDuration } from '../core/duration.js';
 export type { Exit } from '../core/exit.js';
-export { Failure, failureOf, ignore, usageError } from '../core/failure.js';
+export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
 export { wholeNumber } from '../core/options.js';
-export { escapeMultiline, formatBytes, formatSize, jsonText, oneLine, pluralize, textOf } from '../output/text.js';
+export {
+  escapeMultiline,
+  formatBytes,
+  formatSize,
+  jsonText,
+  oneLine,
+  pluralize,
+  tryDecodeUtf8,
+} from '../output/text.js';
 export type { ClusterAccess } from './cluster.js';
 export { type Deadlock, deadlockText, findDeadlocks } from './deadlocks.js';
 export { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from './doctor/cluster-view.js';
 export { clusterFindings } from './doctor/clusters.js';
 export { collectClusterView } from './doctor/collect.js';
-export { conclusionOf, findingsOf } from './doctor/conclusion.js';
+export { formatConclusion, runChecks } from './doctor/conclusion.js';
 export type { Finding } from './doctor/finding.js';
 export { collectedMembers, SILENCE_MS } from './doctor/relay.js';
 export { type FeedInfo, feeds } from './feeds.js';

@@ -56,7 +56,7 @@ export async function readHistory(
   const first = await watchChanges(admin, now.member, key, 1, goal, timeoutMs);
   if (typeof first !== 'number') return { changes: first, compactedRevision: 0, revision: now.revision };
   const begin = await readRange(admin, single, { revision: BigInt(first) });
-  const before = begin.entries.map((entry) => putOf(entry));
+  const before = begin.entries.map((entry) => changeFromEntry(entry));
   const after = first < now.revision ? await watchChanges(admin, now.member, key, first + 1, goal, timeoutMs) : [];
   if (typeof after === 'number') {
     throw new Failure('failed', 'the history was compacted while it was read', { hint: 'try again' });
@@ -102,7 +102,7 @@ async function watchChanges(
     for await (const message of admin.rpc.stream(WatchDefinition, 'watch', start, { endpoint: member })) {
       if (isOver) break;
       if (message.canceled) return compactionOrThrow(message);
-      for (const change of message.events.map(changeOf)) {
+      for (const change of message.events.map(changeFromEvent)) {
         if (change.revision >= before) return changes;
         if (changes.push(change) > limit) changes.shift();
       }
@@ -125,14 +125,14 @@ function compactionOrThrow({ compactRevision, cancelReason }: WatchResponse): nu
   throw new Failure(isDenied ? 'denied' : 'failed', `the member canceled the watch: ${cancelReason}`);
 }
 
-function changeOf({ type, kv, deleteCause }: Event): Change {
+function changeFromEvent({ type, kv, deleteCause }: Event): Change {
   if (kv === undefined) throw new Failure('failed', 'the member sent an event without a key');
   const entry = new Entry(kv);
-  if (type === Event_EventType.PUT) return putOf(entry);
+  if (type === Event_EventType.PUT) return changeFromEntry(entry);
   return { kind: 'delete', revision: entry.modRevision, entry: undefined, cause: causes[deleteCause] };
 }
 
-function putOf(entry: Entry): Change {
+function changeFromEntry(entry: Entry): Change {
   return { kind: 'put', revision: entry.modRevision, entry, cause: undefined };
 }
 

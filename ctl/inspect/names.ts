@@ -12,7 +12,7 @@ export interface Candidate {
 const TIMEOUT_MS = 300;
 
 /** Returns shell completions for the argument placeholder `what`, such as LOCK. `typed` is the partial word. */
-export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Candidate[]> {
+export async function fetchCompletions(cluster: Cluster, what: string, typed: string): Promise<readonly Candidate[]> {
   const { admin } = cluster;
   switch (what) {
     case 'LOCK':

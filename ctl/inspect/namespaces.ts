@@ -1,7 +1,7 @@
 /** Finds the client namespaces that use a recipe. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
 import type { Admin } from '@quorate/client';
 import type { KeyLayout } from '@quorate/client/internal/records';
-import { textOf } from '../output/text.js';
+import { tryDecodeUtf8 } from '../output/text.js';
 import { readRange } from './keys.js';
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.js';
 
@@ -23,7 +23,7 @@ export async function scanNamespaces(
     const range = pending.shift();
     if (range === undefined) break;
     const { entries, more } = await readRange(admin, range, { keysOnly: true, limit: pageKeys });
-    const matches = entries.map(({ key }) => pattern.exec(textOf(key) ?? ''));
+    const matches = entries.map(({ key }) => pattern.exec(tryDecodeUtf8(key) ?? ''));
     for (const match of matches) if (match?.[2]) found.add(match[2]);
     const first = entries[0];
     const last = entries.at(-1);

@@ -2,7 +2,7 @@
 import type { Admin, Client } from '@quorate/client';
 import { isName, type KeyLayout } from '@quorate/client/internal/records';
 import { Failure, ignore, usageError } from '../core/failure.js';
-import { textOf } from '../output/text.js';
+import { tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { childrenOf } from './key-tree.js';
 import { type Found, type ReadOptions, readRange } from './keys.js';
@@ -101,7 +101,9 @@ async function namesIn(
     const keys = entries.map(({ key }) => key);
     const children = childrenOf(keys, directory.length);
     const directories = children.filter((child) => child.keys !== undefined);
-    names.push(...directories.map(({ path }) => textOf(path.subarray(directory.length, -1)) ?? '').filter(isName));
+    names.push(
+      ...directories.map(({ path }) => tryDecodeUtf8(path.subarray(directory.length, -1)) ?? '').filter(isName),
+    );
     const last = children.at(-1);
     if (!more || last === undefined) return { names: names.slice(0, NAMES_MAX), isComplete: names.length <= NAMES_MAX };
     range = { ...range, key: last.keys === undefined ? keyAfter(last.path) : endOfPrefix(last.path) };

@@ -13,7 +13,7 @@ import {
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
-import { type Settings, timeoutOf } from '../settings/settings.js';
+import { type Settings, requestTimeoutMs } from '../settings/settings.js';
 
 export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;
@@ -25,7 +25,7 @@ export interface Target extends Pick<Endpoints, 'addresses'> {
 
 const MEMBER_TIMEOUT_MS = 2_000;
 
-export async function targetOf(settings: Settings, host: Host): Promise<Target> {
+export async function resolveTarget(settings: Settings, host: Host): Promise<Target> {
   // Checked first, because the errors of parseEndpoints quote the endpoint with its password.
   const endpoints = settings.get('endpoints')?.value.split(',') ?? [];
   if (endpoints.some((text) => text.includes('@') && !/^\s*unixs?:\//i.test(text))) {
@@ -42,8 +42,8 @@ export async function targetOf(settings: Settings, host: Host): Promise<Target> 
     addresses,
     tls,
     auth: await credentialsFrom(settings, values, host),
-    timeoutMs: timeoutOf(settings),
-    memberTimeoutMs: settings.get('timeout')?.from === 'default' ? MEMBER_TIMEOUT_MS : timeoutOf(settings),
+    timeoutMs: requestTimeoutMs(settings),
+    memberTimeoutMs: settings.get('timeout')?.from === 'default' ? MEMBER_TIMEOUT_MS : requestTimeoutMs(settings),
   };
 }
 

@@ -13,7 +13,7 @@ export function grid<Row>(columns: readonly Column<Row>[], rows: readonly Row[])
   const cellsOf = (row: Row): string[] => columns.map(({ of }) => oneLine(`${of(row) ?? ''}`));
   const lines = [columns.map(({ title }) => title), ...rows.map(cellsOf)];
   const widths = columns.map((_, place) => lines.reduce((max, cells) => Math.max(max, widthOf(cells[place] ?? '')), 0));
-  return lines.map((cells) => lineOf(cells, widths)).join('\n');
+  return lines.map((cells) => formatRow(cells, widths)).join('\n');
 }
 
 /** Renders aligned `name: value` lines, omitting undefined values. */
@@ -23,7 +23,7 @@ export function pairs(facts: readonly (readonly [name: string, value: string | u
   return known.map(([name, value]) => `${`${name}:`.padEnd(width + 1)} ${oneLine(value)}`).join('\n');
 }
 
-function lineOf(cells: readonly string[], widths: readonly number[]): string {
+function formatRow(cells: readonly string[], widths: readonly number[]): string {
   const padded = cells.map((cell, place) => cell + ' '.repeat((widths[place] ?? 0) - widthOf(cell)));
   return padded.join(GAP).trimEnd();
 }

@@ -40,7 +40,7 @@ export function shellWord(text: string): string {
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Decodes UTF-8. Returns undefined for invalid input. */
-export function textOf(bytes: Uint8Array): string | undefined {
+export function tryDecodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return decoder.decode(bytes);
   } catch {
@@ -51,7 +51,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
 /** Formats bytes as text. If they are not valid UTF-8, all but printable ASCII is escaped as `\xNN`. */
 export function formatBytes(bytes: Uint8Array): string {
   return (
-    textOf(bytes) ??
+    tryDecodeUtf8(bytes) ??
     Buffer.from(bytes)
       .toString('latin1')
       .replace(/[^ -~]/g, escaped)
@@ -60,7 +60,7 @@ export function formatBytes(bytes: Uint8Array): string {
 
 /** Converts bytes for JSON as the SDK does: a string for valid UTF-8, otherwise `{ base64 }`. */
 export function jsonBytes(bytes: Uint8Array): string | { readonly base64: string } {
-  return textOf(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
+  return tryDecodeUtf8(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };
 }
 
 const sizes = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];

@@ -1,7 +1,7 @@
 /** Measures the latency of synced writes, imitating a member's write-ahead log. */
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Times, timesOf } from './times.js';
+import { type Times, summarizeLatencies } from './times.js';
 
 /** Roughly the size of one batch of log entries. */
 const BLOCK = Buffer.alloc(4_096, 'quorate');
@@ -30,7 +30,7 @@ export async function probeDisk(directory: string, ms: number, signal: AbortSign
       await file.datasync();
       took.push(performance.now() - startedAt);
     }
-    return { syncs: took.length, ...timesOf(took) };
+    return { syncs: took.length, ...summarizeLatencies(took) };
   } finally {
     await file.close();
     await rm(path, { force: true });

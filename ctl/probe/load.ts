@@ -1,6 +1,6 @@
 /** Generates writes at a fixed rate for `check load`. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Times, timesOf } from './times.js';
+import { type Times, summarizeLatencies } from './times.js';
 
 export interface Load {
   readonly perSecond: number;
@@ -45,5 +45,5 @@ export async function applyLoad(
   };
   await Promise.all(Array.from({ length: writers }, writeAll));
   const seconds = Math.max(ms, performance.now() - startedAt) / 1_000;
-  return { written: took.length, failed, perSecond: took.length / seconds, ...timesOf(took) };
+  return { written: took.length, failed, perSecond: took.length / seconds, ...summarizeLatencies(took) };
 }

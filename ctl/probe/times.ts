@@ -7,7 +7,7 @@ export interface Times {
   readonly maxMs: number;
 }
 
-export function timesOf(took: readonly number[]): Times {
+export function summarizeLatencies(took: readonly number[]): Times {
   const sorted = Float64Array.from(took).sort();
   const at = (share: number): number => sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;
   return { p50Ms: at(0.5), p99Ms: at(0.99), maxMs: at(1) };

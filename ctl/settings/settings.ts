@@ -4,7 +4,7 @@
  * explicitly.
  */
 import { type ConnectionSettings, DEFAULT_ENDPOINT, readVariables, VARIABLES } from '#common/connection-settings.js';
-import { durationOf, type ParsedOptions } from '../core/options.js';
+import { parseDurationOption, type ParsedOptions } from '../core/options.js';
 import { Failure } from '../core/failure.js';
 import type { Environment } from '../core/host.js';
 import { type ContextField, type Contexts, contextFields } from './contexts.js';
@@ -101,7 +101,7 @@ function isSet(value: string | undefined): string | undefined {
 }
 
 /** Returns the request timeout in milliseconds. */
-export function timeoutOf(settings: Settings): number {
+export function requestTimeoutMs(settings: Settings): number {
   const { value = '5s', from = '' } = settings.get('timeout') ?? {};
-  return durationOf(from === '--timeout' ? from : `the timeout (${from})`, value);
+  return parseDurationOption(from === '--timeout' ? from : `the timeout (${from})`, value);
 }

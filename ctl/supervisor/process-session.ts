@@ -41,13 +41,13 @@ export function isAlive(id: number): boolean {
 /** Returns the sessions of all processes whose environment contains `variable` (NAME=value). Empty without /proc. */
 export function sessionsWith(variable: string): readonly number[] {
   const started = (allProcesses() ?? []).filter((pid) => environmentOf(pid).includes(variable));
-  return [...new Set(started.map((pid) => Number(statOf(pid)[3])).filter((session) => session > 0))];
+  return [...new Set(started.map((pid) => Number(readProcessStat(pid)[3])).filter((session) => session > 0))];
 }
 
 /** Returns the processes of a POSIX session, excluding zombies. Returns undefined without /proc. */
 function processesOf(session: number): readonly Found[] | undefined {
   return allProcesses()?.flatMap((name) => {
-    const [state = '', , group, own] = statOf(name);
+    const [state = '', , group, own] = readProcessStat(name);
     const isOwn = Number(own) === session && !/^[ZX]/.test(state);
     return isOwn ? [{ pid: Number(name), group: Number(group) }] : [];
   });
@@ -75,7 +75,7 @@ function environmentOf(pid: string): readonly string[] {
 }
 
 /** Returns a process's state, parent, group and session. They follow its name, which may itself contain parentheses. */
-function statOf(pid: string): readonly string[] {
+function readProcessStat(pid: string): readonly string[] {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
     return text.slice(text.lastIndexOf(')') + 2).split(' ', 4);

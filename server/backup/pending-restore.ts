@@ -28,7 +28,10 @@ export function pendingRestoreOf(job: PendingJob, backup: BoltReader): PendingRe
   const pending: PendingRestore = {
     name: config.name,
     peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
-    restoreId: idOf(backup, JSON.stringify([bumpRevision ?? (config.smallRevisions === true ? 'small' : null), names])),
+    restoreId: computeRestoreId(
+      backup,
+      JSON.stringify([bumpRevision ?? (config.smallRevisions === true ? 'small' : null), names]),
+    ),
     others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
     waitsFor: waitsForMajority ? 'majority' : defaultWait,
     isImport,
@@ -39,7 +42,7 @@ export function pendingRestoreOf(job: PendingJob, backup: BoltReader): PendingRe
 }
 
 /** Hashes the backup's entries instead of its bytes, because the page layout of equal data differs between etcd members. */
-function idOf(backup: BoltReader, options: string): string {
+function computeRestoreId(backup: BoltReader, options: string): string {
   const hash = createHash('sha256').update(options);
   for (const bucket of REPLICATED_BUCKETS) {
     hash.update(`\n${bucket}`);

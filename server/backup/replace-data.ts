@@ -142,7 +142,7 @@ async function beginSwap(path: string, former: string, engine: EngineName): Prom
 
 /** Moves everything but the identity file to `former`, without overwriting what an interrupted swap has moved there. */
 async function moveOut(path: string, former: string): Promise<void> {
-  const names = (await entriesOf(path)).filter((name) => !existsSync(join(former, name)));
+  const names = (await listDataFiles(path)).filter((name) => !existsSync(join(former, name)));
   if (names.length > 0) {
     await mkdir(former, { recursive: true, mode: 0o700 });
     for (const name of names) await rename(join(path, name), join(former, name));
@@ -159,13 +159,13 @@ async function removeEngines(path: string): Promise<void> {
 
 /** Moves the restored data into place. The identity file goes last, because it allows a member to start. */
 async function moveIn(staging: string, path: string): Promise<void> {
-  for (const name of [...(await entriesOf(staging)), IDENTITY_FILE]) {
+  for (const name of [...(await listDataFiles(staging)), IDENTITY_FILE]) {
     await rename(join(staging, name), join(path, name));
     await syncDirectoryEntries(path);
   }
 }
 
 /** Lists a directory without the identity file and its temporary copy. */
-async function entriesOf(path: string): Promise<readonly string[]> {
+async function listDataFiles(path: string): Promise<readonly string[]> {
   return (await readdir(path)).filter((name) => name !== IDENTITY_FILE && name !== `${IDENTITY_FILE}.tmp`);
 }

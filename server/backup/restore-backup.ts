@@ -67,7 +67,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       onWrite: (write) => heap.add(write),
       verify,
       pendingRestore,
-      members: membersOf(config, identity),
+      members: restoredMembers(config, identity),
       smallRevisions: config.smallRevisions,
       nowMs: clock.wallTime(),
       newKey: () => nodeSecrets.newKey(),
@@ -75,7 +75,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });
-    return [...summaryOf(restored, heap, config, identity), ...pendingSummary(pendingRestore)];
+    return [...summarizeRestore(restored, heap, config, identity), ...pendingSummary(pendingRestore)];
   } finally {
     await opened.close();
   }
@@ -85,7 +85,10 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
  * Returns the member list of the restored cluster. The other members of `--initial-cluster` are recorded as removed, so
  * that when they start with empty disks they join this cluster instead of bootstrapping another.
  */
-function membersOf({ name, initialCluster, initialAdvertisePeerUrls }: ServerConfig, { memberId }: MemberIdentity) {
+function restoredMembers(
+  { name, initialCluster, initialAdvertisePeerUrls }: ServerConfig,
+  { memberId }: MemberIdentity,
+) {
   const others = initialCluster.filter((member) => member.name !== name);
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
   return [
@@ -94,7 +97,7 @@ function membersOf({ name, initialCluster, initialAdvertisePeerUrls }: ServerCon
   ];
 }
 
-function summaryOf(
+function summarizeRestore(
   { revision, found, warnings }: RestoredState,
   heap: HeapEstimate,
   { name, dataDir, smallRevisions }: ServerConfig,

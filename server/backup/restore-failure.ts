@@ -6,7 +6,7 @@ import { BackupError } from '../storage/storage-errors.js';
 import { startFailure } from '../wiring/exit-mapping.js';
 
 /** `source` names the backup in the message. */
-export function failureOf(error: unknown, source: string): readonly [ExitReason, string] {
+export function describeRestoreError(error: unknown, source: string): readonly [ExitReason, string] {
   if (error instanceof ConfigError) return ['badConfig', error.message];
   if (error instanceof BackupError)
     return ['badBackup', `${JSON.stringify(source)} cannot be restored: ${error.message}`];

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { ServerConfig } from '../config/config.js';
 import { addressOf, type EndpointUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
-import { codeOf } from '../storage/files.js';
+import { systemErrorCode } from '../storage/files.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
 
 /** A peer that does not accept a connection within this time, including the DNS lookup, counts as stopped. */
@@ -30,7 +30,7 @@ export async function tryConnection({ host, port }: EndpointUrl): Promise<'accep
     return 'accepted';
   } catch (error: unknown) {
     // A host name has one error for each address. Those of an IP version that this machine lacks mean nothing.
-    const codes = (error instanceof AggregateError ? error.errors : [error]).map(codeOf);
+    const codes = (error instanceof AggregateError ? error.errors : [error]).map(systemErrorCode);
     const isSilent = codes.includes('ETIMEDOUT') || codes.includes('EHOSTUNREACH');
     return codes.includes('ECONNREFUSED') && !isSilent ? 'refused' : 'silent';
   } finally {

@@ -10,7 +10,7 @@ import type { InitialMember, ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { compareBigints } from '../lib/bytes.js';
 import { addressOf, type EndpointUrl, endpointUrl, type Scheme, schemeOf } from '../lib/endpoint-url.js';
-import { codeOf } from '../storage/files.js';
+import { systemErrorCode } from '../storage/files.js';
 import { type WaitOptions, StartupWait } from './startup-wait.js';
 
 const POLL_INTERVAL_MS = 2_000;
@@ -113,7 +113,7 @@ async function resolveMembers(config: ServerConfig, resolveSrv: ResolveSrv): Pro
       const found = await resolveSrv(name);
       return found.map(({ name: host, port }) => endpointUrl(host.toLowerCase().replace(/\.$/, ''), port, scheme));
     } catch (error) {
-      if (!NOT_FOUND_CODES.includes(codeOf(error))) reasons.push(`${name}: ${String(error)}`);
+      if (!NOT_FOUND_CODES.includes(systemErrorCode(error))) reasons.push(`${name}: ${String(error)}`);
       return [];
     }
   };

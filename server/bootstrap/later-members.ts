@@ -5,7 +5,7 @@
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
-import { codeOf } from '../storage/files.js';
+import { systemErrorCode } from '../storage/files.js';
 import { fetchDescriptionFrom } from './cluster-info.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Description } from '../storage/codec/description.js';
@@ -53,6 +53,6 @@ async function hostExists(host: string): Promise<boolean> {
   if (isIP(host) !== 0) return false;
   return lookup(host).then(
     () => true,
-    (error: unknown) => codeOf(error) !== 'ENOTFOUND',
+    (error: unknown) => systemErrorCode(error) !== 'ENOTFOUND',
   );
 }

@@ -2,7 +2,7 @@
 import type { ServerConfig } from '../config/config.js';
 import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
 import { memberName } from '../lib/member-name.js';
-import { urlsOf } from '../membership/peers.js';
+import { choosePeerUrls } from '../membership/peers.js';
 import type { MemberInfo, MemberRecord } from '../state/model/result.js';
 import type { Description } from '../storage/codec/description.js';
 import type { StoredIdentity } from '../storage/data-dir/identity.js';
@@ -45,7 +45,7 @@ async function isRunning(
   clusterId: bigint,
   { config, certificates }: LivePeerParts,
 ): Promise<boolean> {
-  for (const url of urlsOf(member, config.initialCluster)) {
+  for (const url of choosePeerUrls(member, config.initialCluster)) {
     const description = await fetchDescriptionFrom([url], certificates);
     if (typeof description !== 'string' && description.clusterId === clusterId && description.members.length > 0)
       return true;

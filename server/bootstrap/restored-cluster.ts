@@ -4,7 +4,7 @@ import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { parseEndpointUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
-import { urlsOf } from '../membership/peers.js';
+import { choosePeerUrls } from '../membership/peers.js';
 import { fetchDescription, requestAdmission } from '../rpc/peer/describe.js';
 import type { PeerTarget } from '../rpc/peer/peer-client.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
@@ -82,7 +82,9 @@ async function foundOrJoin(
     await identityFile.read();
     return result;
   };
-  const polls = named.others.map((other) => pollerOf({ ...other, peerUrls: urlsOf(other, initialCluster) }, parts));
+  const polls = named.others.map((other) =>
+    pollerOf({ ...other, peerUrls: choosePeerUrls(other, initialCluster) }, parts),
+  );
   if (polls.length > 0) await peerPort.open(config.listenPeerUrls, parts, () => descriptionOf(stored));
   else if (named.waitsFor === 'majority')
     logger.warn('--wait-for-majority has no effect: neither the restore nor this start names another member');

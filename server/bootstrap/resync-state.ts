@@ -5,7 +5,7 @@
 import type { InitialMember } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { systemClock } from '../lib/clock.js';
-import { urlsOf } from '../membership/peers.js';
+import { choosePeerUrls } from '../membership/peers.js';
 import { hello, REMOVED } from '../rpc/peer/peer-frames.js';
 import { fetchState } from '../rpc/peer/state-fetch.js';
 import type { MemberInfo } from '../state/model/result.js';
@@ -34,7 +34,7 @@ export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
     const reasons: string[] = [];
     for (const member of members) {
       if (member.id === loaded.memberId) continue;
-      for (const url of urlsOf(member, initialCluster)) {
+      for (const url of choosePeerUrls(member, initialCluster)) {
         try {
           const next = await wait.orStopped(stateFrom(member, url, parts));
           const { index, revision } = next.applied;
@@ -45,7 +45,7 @@ export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
           });
           return next;
         } catch (error) {
-          reasons.push(`${url}: ${reasonOf(error)}`);
+          reasons.push(`${url}: ${retryableMessage(error)}`);
         }
       }
     }
@@ -68,7 +68,7 @@ async function stateFrom({ id }: MemberInfo, url: string, parts: ResyncParts): P
 }
 
 /** Returns the message of a retryable error. Rethrows errors that neither another peer nor a retry can fix. */
-function reasonOf(error: unknown): string {
+function retryableMessage(error: unknown): string {
   if (error instanceof SnapshotError) return error.message;
   const isOfPeer = error instanceof Error && 'details' in error;
   if (!isOfPeer) throw error;

@@ -7,7 +7,7 @@ import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { systemClock, type Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
-import { urlsOf } from '../membership/peers.js';
+import { choosePeerUrls } from '../membership/peers.js';
 import type { MemberInfo } from '../state/model/result.js';
 import {
   type ClusterConflict,
@@ -53,7 +53,7 @@ export class SplitGuard {
     this.#own = { name: config.name, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) };
     const named = members
       .filter((member) => !isSameMember(member, this.#own))
-      .map((member) => ({ ...member, peerUrls: urlsOf(member, config.initialCluster) }));
+      .map((member) => ({ ...member, peerUrls: choosePeerUrls(member, config.initialCluster) }));
     if (conflict !== undefined) named.push({ name: '', peerUrls: conflict.peerUrls });
     this.#probes = new PeerProbes(named, certificates, () => this.#check());
   }

@@ -18,8 +18,8 @@ import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
 import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
-import { diagnosisOf } from '../wiring/diagnosis.js';
-import { initialRootOf } from '../wiring/initial-root.js';
+import { createDiagnosis } from '../wiring/diagnosis.js';
+import { createInitialRoot } from '../wiring/initial-root.js';
 import { type Maintenance, maintenanceOf } from '../wiring/maintenance.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
@@ -72,12 +72,12 @@ export async function startServices(
   const sources = { config, node, member, links: transport, transport: transportTap, clusterId, diskCallMs };
   let gate: InitialRoot | undefined;
   const isEnablingAuth = (): boolean => gate?.isOpen === false;
-  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times, guard, isEnablingAuth });
+  const diagnosis = createDiagnosis({ ...opened, ...context, ...sources, space, times, guard, isEnablingAuth });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ guard, node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   try {
-    gate = initialRootOf(config, { node, clock, clusterId, logger });
+    gate = createInitialRoot(config, { node, clock, clusterId, logger });
     const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
     const peerReports = transport.reports;
     const measured = { heap, grantStats: page.grants };

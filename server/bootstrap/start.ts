@@ -16,7 +16,7 @@ import { Stats } from '../stats/stats.js';
 import { DiskCalls } from '../storage/disk-calls.js';
 import { openCertificates } from '../wiring/certificates.js';
 import { startFailure } from '../wiring/exit-mapping.js';
-import { tokenSchemeOf } from '../wiring/token-scheme.js';
+import { loadTokenScheme } from '../wiring/token-scheme.js';
 import { StartupPeerPort } from './cluster-info.js';
 import type { ResolveSrv } from './dns-discovery.js';
 import { checkEtcdData } from './etcd-data.js';
@@ -77,7 +77,7 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
   const { logger = silentLogger, clock = systemClock, signal } = dependencies;
   const { name, dataDir } = config;
   checkEtcdData(config, logger);
-  const tokens = await tokenSchemeOf(config);
+  const tokens = await loadTokenScheme(config);
   logger.info('starting', { version: ownVersion(), name, dataDir });
   const stats = new Stats(systemClock);
   const diskCalls = new DiskCalls(systemClock, (ms, isSynced) => stats.wrote(ms, isSynced));

@@ -6,7 +6,7 @@ import { createDeferred } from '../lib/deferred.js';
 import { MemberHealth } from '../member/health.js';
 import type { Fatal } from '../node/fatal.js';
 import { Scrubber } from '../storage/scrubber.js';
-import { reasonOf } from '../wiring/exit-mapping.js';
+import { exitReasonForFatal } from '../wiring/exit-mapping.js';
 import type { OpenedStore } from './open-store.js';
 import type { StartContext } from './start-context.js';
 import type { Services } from './start-services.js';
@@ -52,7 +52,7 @@ export function supervise(
     if (hasLeft) await scaleDown.moveDataAside();
   };
   const fail = (fatal: Fatal): Promise<void> => {
-    const reason = reasonOf(fatal);
+    const reason = exitReasonForFatal(fatal);
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
     return end(reason);
   };

@@ -132,11 +132,11 @@ export class DiskSpace {
 }
 
 export async function spaceAt(path: string): Promise<DiskUsage> {
-  return spaceOf(await statfs(path));
+  return toDiskUsage(await statfs(path));
 }
 
 /** Converts a `statfs` result. File systems without an inode limit report 0 for `files`. */
-export function spaceOf({ bavail, blocks, bsize, files, ffree }: StatsFs): DiskUsage {
+export function toDiskUsage({ bavail, blocks, bsize, files, ffree }: StatsFs): DiskUsage {
   const size = blocks * bsize;
   return files > 0 && ffree < FREE_FILES_MIN ? { free: 0, size, freeFiles: ffree } : { free: bavail * bsize, size };
 }

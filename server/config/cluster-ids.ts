@@ -7,17 +7,17 @@ import { compareBigints } from '../lib/bytes.js';
 
 /** Returns the first 8 bytes (big-endian) of the SHA-256 of the sorted URLs and the token, joined by newlines. */
 export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
-  return idOf(Buffer.from([...[...peerUrls].sort(), token].join('\n'), 'utf8'));
+  return hashToId(Buffer.from([...[...peerUrls].sort(), token].join('\n'), 'utf8'));
 }
 
 /** Returns the first 8 bytes (big-endian) of the SHA-256 of the sorted member IDs, 8 bytes each. */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * memberIds.length);
   [...memberIds].sort(compareBigints).forEach((id, position) => bytes.writeBigUInt64BE(id, 8 * position));
-  return idOf(bytes);
+  return hashToId(bytes);
 }
 
-function idOf(bytes: Buffer): bigint {
+function hashToId(bytes: Buffer): bigint {
   const id = createHash('sha256').update(bytes).digest().readBigUInt64BE(0);
   if (id === 0n) throw new RangeError('the id computed from these peer URLs is 0; choose another cluster token');
   return id;

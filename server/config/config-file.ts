@@ -38,12 +38,12 @@ export function readConfigFile(path: string): readonly FileEntry[] {
   if (second !== undefined)
     throw new Error(`${place(second.range[0])}: a second YAML document starts here; only one is allowed`);
   if (document === undefined) return [];
-  if (isMap(document.contents)) return entriesOf(yaml, document, place);
+  if (isMap(document.contents)) return flattenDocument(yaml, document, place);
   throw new Error(`${place()}: must contain "name: value" lines or one JSON object`);
 }
 
 /** Flattens the mappings of a document, with aliases and merge keys (`<<`) resolved. */
-function entriesOf(yaml: typeof Yaml, document: Yaml.Document, place: (offset?: number) => string): FileEntry[] {
+function flattenDocument(yaml: typeof Yaml, document: Yaml.Document, place: (offset?: number) => string): FileEntry[] {
   const { isAlias, isMap, isScalar, isSeq } = yaml;
   const resolve = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
   const placeOf = ({ key }: Yaml.Pair): string => place(isScalar(key) ? key.range?.[0] : 0);

@@ -250,7 +250,7 @@ function configFrom(
   return {
     name: values.name,
     dataDir: values['data-dir'],
-    memberId: memberIdOf(urlsOf(advertisedPeerUrls(values)), values['initial-cluster-token']),
+    memberId: memberIdOf(sortedUrls(advertisedPeerUrls(values)), values['initial-cluster-token']),
     clusterId: clusterIdOf(initialCluster.map(({ id }) => id)),
     listenClientUrls: values['listen-client-urls'],
     listenClientHttpUrls: values['listen-client-http-urls'],
@@ -359,7 +359,7 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
 }
 
 function sharedListeners(values: OptionValues): Problem[] {
-  const fixed = (endpoints: readonly EndpointUrl[]) => urlsOf(endpoints.filter((endpoint) => !isAnyPort(endpoint)));
+  const fixed = (endpoints: readonly EndpointUrl[]) => sortedUrls(endpoints.filter((endpoint) => !isAnyPort(endpoint)));
   const serving = fixed([...values['listen-client-urls'], ...values['listen-peer-urls']]);
   const withMetrics = [...new Set(serving), ...fixed(values['listen-metrics-urls'])];
   const withHttp = [...new Set(withMetrics), ...fixed(values['listen-client-http-urls'])];
@@ -410,7 +410,7 @@ function discoveryConflict(values: OptionValues): Problem {
 function initialClusterProblems(values: OptionValues): Problem[] {
   const listed = values['initial-cluster'];
   if (listed.length === 0) return [];
-  const texts = repeated(urlsOf(listed.map(({ endpoint }) => endpoint))).map((url) => `${url} is listed twice`);
+  const texts = repeated(sortedUrls(listed.map(({ endpoint }) => endpoint))).map((url) => `${url} is listed twice`);
   if (values['initial-cluster-state'] === 'new') {
     texts.push(...listed.filter(({ name }) => name === '').map(({ endpoint }) => `=${endpoint.url} has no name`));
   }
@@ -418,9 +418,9 @@ function initialClusterProblems(values: OptionValues): Problem[] {
   const advertised = advertisedPeerUrls(values);
   if (own.length === 0) {
     texts.push(`has no member called "${values.name}" (name)`);
-  } else if (urlsOf(own).join() !== urlsOf(advertised).join()) {
+  } else if (sortedUrls(own).join() !== sortedUrls(advertised).join()) {
     const rule = 'must equal what this member advertises to its peers';
-    texts.push(`${urlsOf(own).join()} of "${values.name}" ${rule}: ${urlsOf(advertised).join()}`);
+    texts.push(`${sortedUrls(own).join()} of "${values.name}" ${rule}: ${sortedUrls(advertised).join()}`);
   }
   return texts.map((text) => ['initial-cluster', text]);
 }
@@ -435,7 +435,7 @@ function initialMembers(values: OptionValues): readonly InitialMember[] {
   const names = [...new Set(listed.map(({ name }) => name))];
   return names
     .map((name) => {
-      const peerUrls = urlsOf(listed.filter((entry) => entry.name === name).map(({ endpoint }) => endpoint));
+      const peerUrls = sortedUrls(listed.filter((entry) => entry.name === name).map(({ endpoint }) => endpoint));
       return { id: memberIdOf(peerUrls, values['initial-cluster-token']), name, peerUrls };
     })
     .sort((a, b) => compareBigints(a.id, b.id));
@@ -446,7 +446,7 @@ function advertisedPeerUrls(values: OptionValues): readonly EndpointUrl[] {
   return advertised.length === 0 ? values['listen-peer-urls'] : advertised;
 }
 
-function urlsOf(endpoints: readonly EndpointUrl[]): readonly string[] {
+function sortedUrls(endpoints: readonly EndpointUrl[]): readonly string[] {
   return endpoints.map(({ url }) => url).sort();
 }
 

@@ -31,7 +31,7 @@ export function checkServerConfig(given: unknown): void {
   if (!isObject(given) || !('memberId' in given)) throw new ConfigError([howToStart(given)]);
   const example: Readonly<Record<string, unknown>> = { ...createConfig() };
   const names = Object.keys(example);
-  const wrong = names.filter((name) => ![kindOf(example[name]), otherKinds[name]].includes(kindOf(given[name])));
+  const wrong = names.filter((name) => ![typeName(example[name]), otherKinds[name]].includes(typeName(given[name])));
   const { grpcServer, console: mode } = given;
   const isUnknownMode = typeof mode === 'string' && !['auto', 'off', 'read-only', 'on'].includes(mode);
   const isUnknownServer = typeof grpcServer === 'string' && grpcServer !== 'builtin' && grpcServer !== 'grpc-js';
@@ -39,7 +39,7 @@ export function checkServerConfig(given: unknown): void {
     ...(isUnknownServer ? [`grpcServer: ${inspect(grpcServer)}: must be builtin or grpc-js`] : []),
     ...(isUnknownMode ? [`console: ${inspect(mode)}: must be auto, off, read-only or on`] : []),
     ...checkOptionNames('startServer', given, names, given['dataDir']),
-    ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${kindOf(example[name])}`),
+    ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${typeName(example[name])}`),
   ]);
 }
 
@@ -89,6 +89,6 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null;
 }
 
-function kindOf(value: unknown): string {
+function typeName(value: unknown): string {
   return Array.isArray(value) ? 'array' : typeof value;
 }

@@ -7,7 +7,7 @@ import { accessSync, constants, existsSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { holdsMember, IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
 import { findEtcdData } from '../storage/data-dir/etcd-files.js';
-import { codeOf } from '../storage/files.js';
+import { systemErrorCode } from '../storage/files.js';
 import { type OptionName, optionsSchema } from './config-options.js';
 import type { Given, GivenValue, Settings } from './config-sources.js';
 import { OPTION_PAIRS, pairProblems } from './option-pairs.js';
@@ -76,7 +76,7 @@ function applicableSettings({ own, etcd }: Given, purpose: Purpose, defaultDataD
   if (forced !== undefined && optionsSchema.shape['force-new-cluster'].safeParse(forced.value).data !== false)
     warnings.push(`${forced.source} is ignored, because it would remove all other members: pass --force-new-cluster`);
 
-  const isExisting = purpose === 'serve' && holdsMember(pathOf(chosen ?? moved) ?? defaultDataDir);
+  const isExisting = purpose === 'serve' && holdsMember(givenPath(chosen ?? moved) ?? defaultDataDir);
   if (isExisting) warnings.push(...removeUnusable(values));
   warnings.push(...removeConflicting(values, own.values));
   if (values.size > 0)
@@ -129,7 +129,7 @@ function removeConflicting(values: Map<OptionName, GivenValue>, own: Settings['v
 /** Ignores all of etcd's settings, which describe another member than the one in the default data directory. */
 function keepDefaultDirectory(moved: GivenValue, directory: string, purpose: Purpose): Settings {
   const none: Settings = { values: new Map(), problems: [], refusals: [], warnings: [] };
-  const other = pathOf(moved) ?? '';
+  const other = givenPath(moved) ?? '';
   const conflict = `${moved.source} is ${JSON.stringify(moved.value)}, but the default data directory ${directory} holds a member`;
   const advice = 'Set --data-dir or QUORATE_DATA_DIR to the directory that this member must use';
   if (other !== '' && holdsMember(other)) return { ...none, problems: [`${conflict} too. ${advice}`] };
@@ -146,8 +146,8 @@ function checkOverriddenDirectory(
   overridden: GivenValue | undefined,
   purpose: Purpose,
 ): Pick<Settings, 'problems' | 'warnings'> {
-  const used = pathOf(chosen);
-  const unused = pathOf(overridden);
+  const used = givenPath(chosen);
+  const unused = givenPath(overridden);
   if (used === undefined || unused === undefined || realPath(used) === realPath(unused))
     return { problems: [], warnings: [] };
   const conflict = `${chosen?.source} (${used}) overrides ${overridden?.source} (${unused})`;
@@ -166,7 +166,7 @@ function describeData(directory: string): string | undefined {
     accessSync(directory, constants.X_OK);
   } catch (error) {
     // etcd creates its data directory with mode 0700, often as another user.
-    return codeOf(error) === 'EACCES' ? 'is not readable and may hold the data of etcd' : undefined;
+    return systemErrorCode(error) === 'EACCES' ? 'is not readable and may hold the data of etcd' : undefined;
   }
   if (holdsMember(directory)) return 'holds a member';
   return findEtcdData(directory) === undefined ? undefined : 'holds the data of etcd';
@@ -176,12 +176,12 @@ function defaultDirectory(): string {
   return optionsSchema.shape['data-dir'].parse(undefined);
 }
 
-function pathOf(given: GivenValue | undefined): string | undefined {
+function givenPath(given: GivenValue | undefined): string | undefined {
   return typeof given?.value === 'string' ? given.value : undefined;
 }
 
 function isSameDirectory(given: GivenValue, directory: string): boolean {
-  const path = pathOf(given);
+  const path = givenPath(given);
   return path !== undefined && realPath(path) === realPath(directory);
 }
 

@@ -55,7 +55,7 @@ function words(text = ''): readonly string[] {
 
 type Flag = readonly [name: string, isSwitch: boolean];
 
-export function flagsOf({ switches, flags }: Pick<IgnoredOptions, 'switches' | 'flags'>): readonly Flag[] {
+export function listFlags({ switches, flags }: Pick<IgnoredOptions, 'switches' | 'flags'>): readonly Flag[] {
   return [...words(switches).map((name): Flag => [name, true]), ...words(flags).map((name): Flag => [name, false])];
 }
 
@@ -71,20 +71,20 @@ function withExperimental(flags: readonly Flag[]): readonly Flag[] {
 export const etcdFlags: readonly Flag[] = [
   ...Object.keys(renamedOptions).flatMap((name): Flag[] => (name.includes('.') ? [] : [[name, false]])),
   ...withExperimental(discoveryOptions.map((name) => [name, false])),
-  ...withExperimental([...harmlessOptions, ...consequentialOptions].flatMap(flagsOf)),
+  ...withExperimental([...harmlessOptions, ...consequentialOptions].flatMap(listFlags)),
 ];
 
-function namesOf(group: IgnoredOptions): readonly string[] {
-  return [...withExperimental(flagsOf(group)).map(([name]) => name), ...words(group.keys)];
+function listOptionNames(group: IgnoredOptions): readonly string[] {
+  return [...withExperimental(listFlags(group)).map(([name]) => name), ...words(group.keys)];
 }
 
 const IGNORED = 'is an etcd option that quorate does not support: ignored';
 
 const warnings: ReadonlyMap<string, string> = new Map([
-  ...harmlessOptions.flatMap(namesOf).map((name) => [name, IGNORED] as const),
+  ...harmlessOptions.flatMap(listOptionNames).map((name) => [name, IGNORED] as const),
   ...discoveryOptions.map((name) => [`experimental-${name}`, IGNORED] as const),
   ...consequentialOptions.flatMap((group) =>
-    namesOf(group).map((name) => [name, `${IGNORED}. ${group.behavior}`] as const),
+    listOptionNames(group).map((name) => [name, `${IGNORED}. ${group.behavior}`] as const),
   ),
 ]);
 

@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { FatalError } from '../host/exit-codes.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
-import { codeOf, ifExists } from '../storage/files.js';
+import { systemErrorCode, ifExists } from '../storage/files.js';
 import { DEV_HOST, type DevLayout, type DevMember } from './dev-plan.js';
 
 /** Records the `--members` and `--port` of a data directory. */
@@ -20,7 +20,7 @@ export async function checkPorts(members: readonly DevMember[]): Promise<void> {
   for (const port of members.flatMap(({ clientPort, peerPort }) => [clientPort, peerPort])) {
     const server = createServer((socket) => socket.destroy()).listen(port, DEV_HOST);
     await once(server, 'listening').catch((error: unknown) => {
-      const problem = codeOf(error) === 'EADDRINUSE' ? 'is in use' : `cannot be opened (${messageOf(error)})`;
+      const problem = systemErrorCode(error) === 'EADDRINUSE' ? 'is in use' : `cannot be opened (${messageOf(error)})`;
       throw new FatalError('cannotListen', `port ${port} ${problem}: free it, or choose other ports with --port`);
     });
     await once(server.close(), 'close');

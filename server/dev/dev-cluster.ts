@@ -95,7 +95,7 @@ export class DevCluster {
   #onExit(member: DevMember, code: number | null, signal: string | null): void {
     this.#running.delete(member);
     this.#print(member, code === 0 ? 'stopped' : `ended: ${signal ?? `exit code ${code}`}`);
-    if (this.#reason === 'stopped') this.#reason = reasonOf(code);
+    if (this.#reason === 'stopped') this.#reason = exitReasonForCode(code);
     if (this.#running.size === 0) this.#ended.resolve(this.#reason);
     else if (this.#state === 'starting' && this.#isNew) this.stop();
     else this.#announceIfReady();
@@ -116,7 +116,7 @@ function endpointOf({ clientPort }: DevMember): string {
   return `${DEV_HOST}:${clientPort}`;
 }
 
-function reasonOf(code: number | null): ExitReason {
+function exitReasonForCode(code: number | null): ExitReason {
   return (Object.keys(exitCodes) as ExitReason[]).find((reason) => exitCodes[reason] === code) ?? 'unexpected';
 }
 

@@ -31,7 +31,7 @@ export class BadBody extends Error {
  * Resolves only if the request ends cleanly. Rejects with BadBody if it is aborted, too large or too slow. The body
  * counts against the heap while it arrives, because it is about to become strings: it can reject with TOO_MANY_REQUESTS.
  */
-export function bodyOf(request: IncomingMessage, bytesMax: number, { clock, heap }: BodyParts): Promise<Buffer> {
+export function readBody(request: IncomingMessage, bytesMax: number, { clock, heap }: BodyParts): Promise<Buffer> {
   const memory = new RequestMemory(heap);
   return receive(request, bytesMax, clock, memory).finally(() => memory.close());
 }

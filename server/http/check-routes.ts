@@ -23,7 +23,7 @@ export function addCheckRoutes(routes: Routes, probe: Probe, run: () => readonly
       .filter((name) => !names.has(name))
       .map((name) => `warning: cannot exclude ${JSON.stringify(name)}: no such check\n`);
     const isHealthy = results.every(passes);
-    const lines = [...[...results, ...aliases].map(lineOf), ...warnings];
+    const lines = [...[...results, ...aliases].map(formatCheck), ...warnings];
     return text(isHealthy ? 200 : 503, `${lines.join('')}${probe.name} check ${isHealthy ? 'passed' : 'failed'}\n`);
   });
   for (const [name, parts] of names) {
@@ -49,14 +49,14 @@ function combined(name: string, parts: readonly string[], results: readonly Chec
 
 /** Formats the response for a single check as etcd does. */
 function singleAnswer(result: Check, isVerbose: boolean): Answer {
-  return passes(result) ? text(200, `${isVerbose ? lineOf(result) : ''}ok\n`) : text(503, lineOf(result));
+  return passes(result) ? text(200, `${isVerbose ? formatCheck(result) : ''}ok\n`) : text(503, formatCheck(result));
 }
 
 function passes({ problem }: Check): boolean {
   return problem === undefined;
 }
 
-function lineOf({ name, problem, note }: Check): string {
+function formatCheck({ name, problem, note }: Check): string {
   if (problem !== undefined) return `[-]${name} failed: ${problem}\n`;
   return note === undefined ? `[+]${name} ok\n` : `[+]${name} ok: ${note}\n`;
 }

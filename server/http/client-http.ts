@@ -16,7 +16,7 @@ import { ConsoleHttp, type ConsoleParts } from './console/console-http.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
 import { restApi, type RestApiParts } from './rest/rest-api.js';
-import { type Exchange, exchangeOf, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
+import { type Exchange, createExchange, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
 import { pipelined } from './pipelining.js';
 import { exchangeOn, putBack } from './upgrades.js';
@@ -77,7 +77,7 @@ export class ClientHttp {
       parts.heap,
       this.#closeLog,
     );
-    this.#server.on('request', (request, response) => take(exchangeOf(request, response)));
+    this.#server.on('request', (request, response) => take(createExchange(request, response)));
     this.#server.on('upgrade', (request, socket: Socket, head) => this.#upgrade(request, socket, head));
     // This server never listens, but Node.js starts enforcing connection timeouts only after this event.
     this.#server.emit('listening');
@@ -85,7 +85,7 @@ export class ClientHttp {
       // Expose the client's real socket, and not the in-memory connection of rpc/grpc-js/relay.ts.
       Object.defineProperty(request, 'socket', { value: request.stream.session?.socket });
       // Node's HTTP/2 compatibility API mirrors the HTTP/1.1 classes.
-      this.#take(exchangeOf(request as unknown as IncomingMessage, response as unknown as ServerResponse));
+      this.#take(createExchange(request as unknown as IncomingMessage, response as unknown as ServerResponse));
     });
   }
 

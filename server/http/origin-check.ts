@@ -35,13 +35,13 @@ export class OriginCheck {
   /** Returns a 403 response if the request comes from a page of a disallowed origin, or else undefined. */
   checkOrigin(headers: IncomingHttpHeaders): Answer | undefined {
     const { origin } = headers;
-    if (origin === undefined || this.#isAllowed(origin) || isSameOrigin(origin, hostOf(headers))) return undefined;
+    if (origin === undefined || this.#isAllowed(origin) || isSameOrigin(origin, hostHeader(headers))) return undefined;
     return text(403, `pages of other sites may not use this member${advice('cors', origin)}\n`);
   }
 
   /** Returns a 421 response if the Host header is not a known name, or else undefined. */
   checkHost(headers: IncomingHttpHeaders): Answer | undefined {
-    const host = hostOf(headers);
+    const host = hostHeader(headers);
     const name = nameIn(host);
     if (name === '' || isIP(name) !== 0 || PRIVATE_NAME.test(name)) return undefined;
     if (this.#hosts.has('*') || this.#hosts.has(name)) return undefined;
@@ -67,7 +67,7 @@ function advice(option: string, value: string): string {
     : `: see --${option}`;
 }
 
-function hostOf(headers: IncomingHttpHeaders): string {
+function hostHeader(headers: IncomingHttpHeaders): string {
   return (headers[':authority'] as string | undefined) ?? headers.host ?? '';
 }
 

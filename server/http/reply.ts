@@ -15,7 +15,7 @@ export interface Exchange {
   readonly over: Promise<void>;
 }
 
-export function exchangeOf(request: IncomingMessage, response: ServerResponse): Exchange {
+export function createExchange(request: IncomingMessage, response: ServerResponse): Exchange {
   const over = new Promise<void>((resolve) => void response.on('close', resolve));
   return { request, response, over };
 }
@@ -23,7 +23,7 @@ export function exchangeOf(request: IncomingMessage, response: ServerResponse): 
 const STRING_LENGTH_MAX = 4_096;
 
 /** Returns a heap reservation that lasts until the response has been sent or the client has disconnected. */
-export function memoryOf({ over }: Exchange, heap: HeapAccount): RequestMemory {
+export function openRequestMemory({ over }: Exchange, heap: HeapAccount): RequestMemory {
   const memory = new RequestMemory(heap);
   void over.then(() => memory.close());
   return memory;

@@ -25,7 +25,7 @@ export class Routes {
 
   /** Returns whether a route exists for `target`, a path with an optional query string. */
   has(target: string): boolean {
-    return this.#responds.has(pathOf(target));
+    return this.#responds.has(stripQuery(target));
   }
 
   /** The top-level paths, for listing them in a response. */
@@ -35,14 +35,14 @@ export class Routes {
 
   /** Returns the route's response, or undefined if the path has no route. */
   respondTo(method: string, target: string): Answer | Promise<Answer> | undefined {
-    const respond = this.#responds.get(pathOf(target));
+    const respond = this.#responds.get(stripQuery(target));
     if (respond === undefined) return undefined;
     if (method !== 'GET' && method !== 'HEAD') return text(405, 'only GET and HEAD are allowed\n');
-    return respond(new URLSearchParams(target.slice(pathOf(target).length)));
+    return respond(new URLSearchParams(target.slice(stripQuery(target).length)));
   }
 }
 
-function pathOf(target: string): string {
+function stripQuery(target: string): string {
   return target.replace(/\?.*$/s, '');
 }
 

@@ -1,7 +1,7 @@
 /** Helpers for HTTP/1.1 requests with an Upgrade header, for which Node.js hands over the raw socket. */
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { type Exchange, exchangeOf } from './reply.js';
+import { type Exchange, createExchange } from './reply.js';
 
 /** Returns a request/response pair for answering without an upgrade. The connection closes after the response. */
 export function exchangeOn(request: IncomingMessage, socket: Socket): Exchange {
@@ -9,7 +9,7 @@ export function exchangeOn(request: IncomingMessage, socket: Socket): Exchange {
   response.shouldKeepAlive = false;
   response.assignSocket(socket);
   response.on('finish', () => socket.end());
-  return exchangeOf(request, response);
+  return createExchange(request, response);
 }
 
 /**

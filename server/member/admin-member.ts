@@ -21,7 +21,7 @@ import {
   type RequestOptions,
   SERIALIZABLE,
 } from './member.js';
-import { cursorOf, type Requests, resultOf } from './requests.js';
+import { unwrapCursor, type Requests, unwrapResult } from './requests.js';
 
 /** Default timeout of a Hash or HashKV request. It is long because the request reads the whole history. */
 const HASH_MS_MAX = 3_600_000;
@@ -82,7 +82,7 @@ export class AdminMember implements Admin {
     }
     return this.#requests.propose(command, options, (applied) => ({
       header: this.#requests.header(applied.revision),
-      alarms: resultOf(applied, 'changeAlarm').alarms,
+      alarms: unwrapResult(applied, 'changeAlarm').alarms,
     }));
   }
 
@@ -122,7 +122,7 @@ export class AdminMember implements Admin {
   }
 
   async hashKv(revision: number, options?: RequestOptions): Promise<HashReply> {
-    const cursor = cursorOf(this.#node.machine.openHash(revision));
+    const cursor = unwrapCursor(this.#node.machine.openHash(revision));
     const deadline = options?.deadline ?? this.#clock.now() + HASH_MS_MAX;
     return this.#requests.within(deadline, 'TIMEOUT', this.#hash(cursor, options?.signal));
   }

@@ -18,11 +18,11 @@ import type {
 import type { GrantEntry } from '../state/model/grant-entry.js';
 import { GRANT_CAPACITY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
-import { endOf, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
+import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { type MemberParts, Requests, resultOf } from './requests.js';
+import { type MemberParts, Requests, unwrapResult } from './requests.js';
 
 export interface GrantReply {
   readonly header: Header;
@@ -121,7 +121,7 @@ export class NodeGrantMember {
   /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED, TOO_MANY_GRANTS or NO_SPACE. */
   acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#requests.propose(command, options, (applied) => {
-      const { place, token, slots, change } = resultOf(applied, 'grantAcquire');
+      const { place, token, slots, change } = unwrapResult(applied, 'grantAcquire');
       return { header: this.#requests.header(applied.revision), place, token, slots, change };
     });
   }
@@ -129,7 +129,7 @@ export class NodeGrantMember {
   /** Releases a lock or cancels a wait. Rejects with GRANT_NOT_FOUND if the named successor is not waiting. */
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }> {
     return this.#requests.propose(command, options, (applied) => {
-      const { released } = resultOf(applied, 'grantRelease');
+      const { released } = unwrapResult(applied, 'grantRelease');
       return { header: this.#requests.header(applied.revision), released };
     });
   }
@@ -321,5 +321,5 @@ export const EVERY_NAME: KeyRange = { key: '\0', rangeEnd: FROM_KEY_ON };
 
 function namesIn(grants: GrantView, range: KeyRange | undefined, max: number): readonly ByteString[] {
   if (range === undefined) return grants.names('', undefined, max);
-  return isSingleKey(range) ? [range.key] : grants.names(range.key, endOf(range), max);
+  return isSingleKey(range) ? [range.key] : grants.names(range.key, exclusiveEnd(range), max);
 }

@@ -2,7 +2,7 @@
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
-import { endOf, isSingleKey, type KeyRange } from '../state/model/key-range.js';
+import { exclusiveEnd, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 
 /** `oldest`: longest held first. `mostAwaited`: most waiters first. */
@@ -40,7 +40,7 @@ export async function rankedNames(
 ): Promise<readonly RankedName[]> {
   const pause = (): Promise<void> => new Promise((resolve) => clock.defer(resolve));
   const ranked: RankedName[] = [];
-  const end = isSingleKey(range) ? `${range.key}\0` : endOf(range);
+  const end = isSingleKey(range) ? `${range.key}\0` : exclusiveEnd(range);
   for (let from: ByteString | undefined = range.key; from !== undefined; ) {
     const names = grants().names(from, end, SLICE_NAMES);
     for (const name of names) {

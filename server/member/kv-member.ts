@@ -39,7 +39,7 @@ import {
 import { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
-import { cursorOf, errorOf, type Maybe, Requests } from './requests.js';
+import { unwrapCursor, outcomeToError, type Maybe, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
 
 export interface KvMemberOptions {
@@ -94,7 +94,7 @@ export class KvMember implements Member, WatchSource {
     return this.#requests.read(command, isSerializableTxn(command) ? SERIALIZABLE : LINEARIZABLE, options, () => {
       this.#requests.assertTxnCost(command);
       const applied = this.#node.machine.readTxn(command);
-      if (!applied.outcome.ok) throw errorOf(applied.outcome);
+      if (!applied.outcome.ok) throw outcomeToError(applied.outcome);
       return this.replies.txn(applied, options?.memory);
     });
   }
@@ -121,7 +121,7 @@ export class KvMember implements Member, WatchSource {
   }
 
   #readNow(query: RangeQuery, options: RequestOptions | undefined): Maybe<RangeReply> {
-    const cursor = cursorOf(this.#node.machine.openRange(query));
+    const cursor = unwrapCursor(this.#node.machine.openRange(query));
     const header = this.header(cursor.revision);
     return map(this.#ranges.read(cursor, options?.memory), (result) => ({ header, ...result }));
   }

@@ -14,7 +14,7 @@ import type { LeaseBinding, LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
 import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
-import { type MemberParts, Requests, resultOf } from './requests.js';
+import { type MemberParts, Requests, unwrapResult } from './requests.js';
 
 export interface LeaseGrantReply {
   readonly header: Header;
@@ -114,7 +114,7 @@ export class NodeLeaseMember {
   /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */
   revoke(id: bigint, options?: RequestOptions): Promise<{ header: Header }> {
     return this.#requests.propose({ kind: 'leaseRevoke', id }, options, (applied) => {
-      resultOf(applied, 'leaseRevoke');
+      unwrapResult(applied, 'leaseRevoke');
       return { header: this.#requests.header(applied.revision) };
     });
   }
@@ -203,7 +203,7 @@ export class NodeLeaseMember {
 
   #grant(command: LeaseGrantCommand, options: RequestOptions | undefined): Promise<LeaseGrantReply> {
     return this.#requests.propose(command, options, (applied) => {
-      const { id, ttlMs } = resultOf(applied, 'leaseGrant');
+      const { id, ttlMs } = unwrapResult(applied, 'leaseGrant');
       return { header: this.#requests.header(applied.revision), id, ttl: seconds(ttlMs) };
     });
   }

@@ -21,7 +21,7 @@ import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/mo
 import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
 export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';
-export { bytesOf as eventSize } from '../watch/event-run.js';
+export { estimateEventBytes as eventSize } from '../watch/event-run.js';
 export { STALL_CHECK_MS, STALLED_MS_MAX } from '../watch/watch-limits.js';
 export { isWatchFault } from '../watch/watch-output.js';
 export type { LargeKind, StreamReader, StreamWatcher, WatchStream } from '../watch/watch-stream.js';

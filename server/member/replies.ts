@@ -11,7 +11,7 @@ import type { Applied, KeyValue, PendingRange, RangeResult, TxnOpResult } from '
 import type { DeleteRangeReply, Header, PutReply, TxnReply, TxnOpReply } from './member.js';
 import type { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { cursorOf, type Maybe, resultOf } from './requests.js';
+import { unwrapCursor, type Maybe, unwrapResult } from './requests.js';
 
 /** The heap of a replaced or deleted version without its value. Its key stays in the state until a compaction. */
 const PREVIOUS_VERSION_BYTES = 112;
@@ -28,20 +28,20 @@ export class Replies {
   }
 
   put(applied: Applied, memory?: RequestMemory): PutReply {
-    const { prevKv } = resultOf(applied, 'put');
+    const { prevKv } = unwrapResult(applied, 'put');
     if (prevKv !== undefined) holdPrevious([prevKv], memory);
     return { header: this.#header(applied.revision), prevKv };
   }
 
   deleteRange(applied: Applied, memory?: RequestMemory): DeleteRangeReply {
-    const { deleted, prevKvs } = resultOf(applied, 'deleteRange');
+    const { deleted, prevKvs } = unwrapResult(applied, 'deleteRange');
     holdPrevious(prevKvs, memory);
     return { header: this.#header(applied.revision), deleted, prevKvs };
   }
 
   /** Rejects instead of throwing if a range does not fit, so that `Requests.within` can report an applied write. */
   txn(applied: Applied, memory?: RequestMemory): Maybe<TxnReply> {
-    const { succeeded, results } = resultOf(applied, 'txn');
+    const { succeeded, results } = unwrapResult(applied, 'txn');
     const header = this.#header(applied.revision);
     const ranges: Maybe<RangeResult>[] = [];
     const scans: Maybe<RangeResult>[] = [];
@@ -61,7 +61,7 @@ export class Replies {
   #read({ query, at }: PendingRange, scans: Maybe<RangeResult>[], memory?: RequestMemory): Maybe<RangeResult> {
     const isScan = !isSingleKey(query);
     const earlier = isScan ? scans.at(-LIMITS.concurrentRangesMax) : undefined;
-    const cursor = cursorOf(this.#node.machine.openRange(query, at, earlier === undefined ? undefined : 0));
+    const cursor = unwrapCursor(this.#node.machine.openRange(query, at, earlier === undefined ? undefined : 0));
     const result = this.#ranges.read(cursor, memory, earlier);
     if (isScan) scans.push(result);
     return result;

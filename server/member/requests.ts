@@ -10,7 +10,7 @@ import type { Origin } from '../node/codec/logged-command.js';
 import type { Action } from '../state/auth/authorize.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { NOBODY } from '../state/model/caller.js';
-import { denialOf } from '../state/auth/denial.js';
+import { describeDenial } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
 import type { Command, GrantAcquireCommand, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
@@ -142,10 +142,10 @@ export class Requests {
   assertAllowed(action: Action, options: RequestOptions | undefined): void {
     const refusal = this.#refusalOf(action, options);
     if (refusal?.code === 'PERMISSION_DENIED') {
-      const detail = denialOf(this.#node.machine.auth, options?.caller ?? NOBODY, action);
+      const detail = describeDenial(this.#node.machine.auth, options?.caller ?? NOBODY, action);
       throw new QuorateError('PERMISSION_DENIED', detail || refusal.detail);
     }
-    if (refusal !== undefined) throw errorOf(refusal);
+    if (refusal !== undefined) throw outcomeToError(refusal);
   }
 
   #refusalOf(action: Action, options: RequestOptions | undefined): Refusal | undefined {
@@ -243,7 +243,7 @@ class ResultWaiter<T> implements ProposalWaiter {
   applied(applied: Applied): void {
     const { resolve, reject } = this.#answered;
     settle(resolve, reject, () => {
-      if (!applied.outcome.ok) throw errorOf(applied.outcome);
+      if (!applied.outcome.ok) throw outcomeToError(applied.outcome);
       return this.#requests.within(this.deadline, 'OUTCOME_UNKNOWN', this.#answer(applied));
     });
   }
@@ -260,7 +260,7 @@ function assertExamined(subject: string, keys: number, max: number): void {
 
 type ResultOf<K> = Extract<CommandResult, { kind: K }>;
 
-export function resultOf<K extends CommandResult['kind']>({ outcome }: Applied, kind: K): ResultOf<K> {
+export function unwrapResult<K extends CommandResult['kind']>({ outcome }: Applied, kind: K): ResultOf<K> {
   if (outcome.ok && outcome.result.kind === kind) return outcome.result as ResultOf<K>;
   throw new InvariantError('the result kind does not match the command', { kind });
 }
@@ -303,13 +303,13 @@ function settle<T>(
   }
 }
 
-export function errorOf(refusal: Extract<Outcome, { ok: false }>): QuorateError {
+export function outcomeToError(refusal: Extract<Outcome, { ok: false }>): QuorateError {
   return new QuorateError(refusal.code, refusal.detail);
 }
 
 /** Returns the opened cursor, or throws the error that prevented opening it. */
-export function cursorOf<Cursor>(opened: Opened<Cursor>): Cursor {
-  if (!opened.ok) throw errorOf(opened);
+export function unwrapCursor<Cursor>(opened: Opened<Cursor>): Cursor {
+  if (!opened.ok) throw outcomeToError(opened);
   return opened.cursor;
 }
 

@@ -29,7 +29,7 @@ import {
   type RequestOptions,
   type TxnReply,
 } from './member.js';
-import { errorOf, type Maybe, type MemberParts, type PendingWrite, Requests, resultOf } from './requests.js';
+import { outcomeToError, type Maybe, type MemberParts, type PendingWrite, Requests, unwrapResult } from './requests.js';
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
@@ -88,7 +88,7 @@ export class NodeSessionMember {
     }
     const ttlMs = this.#parts.sessionTtlMs ?? SESSION_TTL_MS;
     return this.#requests.propose({ kind: 'sessionOpen', clientName, ttlMs }, options, (applied) => {
-      const { id } = resultOf(applied, 'sessionOpen');
+      const { id } = unwrapResult(applied, 'sessionOpen');
       const session = this.#parts.node.machine.sessions.get(id);
       assert(session !== undefined, 'a session that was just opened does not exist', { id });
       return session;
@@ -151,7 +151,7 @@ export class NodeSessionMember {
 
   #answer(applied: Applied, memory: RequestMemory | undefined): Maybe<WriteReply> {
     const { outcome, revision } = applied;
-    if (!outcome.ok) throw errorOf(outcome);
+    if (!outcome.ok) throw outcomeToError(outcome);
     assert(isSessionOutcome(outcome), 'a session write has the result of a non-session command');
     const { result } = outcome;
     const { replies } = this.#parts.kv;

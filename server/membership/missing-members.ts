@@ -68,15 +68,22 @@ export class MissingMembers extends PeriodicTask {
     const voters = this.#unreachable().filter(({ id }) => this.#parts.node.core.conf.voters.includes(id));
     const problem = this.#hasBeenReady ? undefined : this.#surplusProblem(voters);
     if (isOtherwiseReady && problem === undefined) this.#hasBeenReady = true;
-    return { name: 'members', problem, ...(voters.length > 0 && { note: `unreachable voters: ${namesOf(voters)}` }) };
+    return {
+      name: 'members',
+      problem,
+      ...(voters.length > 0 && { note: `unreachable voters: ${formatMemberNames(voters)}` }),
+    };
   }
 
   #surplusProblem(voters: readonly MemberInfo[]): string | undefined {
     const pods = voters.filter((voter) => this.#podOf(voter) !== undefined);
     if (!this.#parts.config.leavesOnScaleDown || pods.length === 0) return undefined;
-    if (this.#scale === 'unread') return `reading the StatefulSet, because voters are unreachable: ${namesOf(pods)}`;
+    if (this.#scale === 'unread')
+      return `reading the StatefulSet, because voters are unreachable: ${formatMemberNames(pods)}`;
     const surplus = pods.filter((pod) => this.#isSurplus(pod));
-    return surplus.length === 0 ? undefined : `waiting for the removal of voters that have no pod: ${namesOf(surplus)}`;
+    return surplus.length === 0
+      ? undefined
+      : `waiting for the removal of voters that have no pod: ${formatMemberNames(surplus)}`;
   }
 
   protected async check(): Promise<void> {
@@ -115,7 +122,7 @@ export class MissingMembers extends PeriodicTask {
       });
       this.#nextReadAt = -Infinity;
     } catch (error) {
-      this.#warn(`cannot remove ${namesOf([surplus])}, which has no pod in the StatefulSet`, error);
+      this.#warn(`cannot remove ${formatMemberNames([surplus])}, which has no pod in the StatefulSet`, error);
     }
   }
 
@@ -161,7 +168,7 @@ export class MissingMembers extends PeriodicTask {
   }
 }
 
-function namesOf(members: readonly MemberInfo[]): string {
+function formatMemberNames(members: readonly MemberInfo[]): string {
   const names = members.map(({ id, name }) => (name === '' ? memberName(id) : name));
   return names.sort().join(', ');
 }

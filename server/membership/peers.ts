@@ -118,7 +118,7 @@ export class Peers {
   #urls(members: readonly MemberInfo[]): PeerUrls {
     const { identity, config } = this.#parts;
     const others = members.filter(({ id }) => id !== identity.memberId);
-    return new Map(others.map((member) => [member.id, urlsOf(member, config.initialCluster)]));
+    return new Map(others.map((member) => [member.id, choosePeerUrls(member, config.initialCluster)]));
   }
 }
 
@@ -126,7 +126,7 @@ export class Peers {
  * Returns the URLs to dial for a member: those in `--initial-cluster`, then those in the replicated member list. When a
  * member's address changes, either may be the one that works.
  */
-export function urlsOf(
+export function choosePeerUrls(
   { name, peerUrls }: Pick<MemberInfo, 'name' | 'peerUrls'>,
   listed: readonly InitialMember[],
 ): readonly string[] {

@@ -67,11 +67,11 @@ const REASONS: Readonly<Record<string, string>> = {
 
 export function addCallMetrics(metrics: MetricSet, calls: CallStats, traffic: Traffic): void {
   const byMethod = <T>(read: (stats: MethodStats) => T) =>
-    [...calls.methods].map((stats) => [labelsOf(stats), read(stats)] as const);
+    [...calls.methods].map((stats) => [methodLabels(stats), read(stats)] as const);
   metrics.counters('grpc_server_started_total', 'gRPC calls started.', () => byMethod(({ started }) => started));
   metrics.counters('grpc_server_handled_total', 'gRPC calls completed, by status code.', () =>
     [...calls.methods].flatMap((stats) =>
-      codesOf(stats).map(([code, count]) => [{ ...labelsOf(stats), grpc_code: code }, count] as const),
+      codesOf(stats).map(([code, count]) => [{ ...methodLabels(stats), grpc_code: code }, count] as const),
     ),
   );
   metrics.counters('grpc_server_msg_received_total', 'gRPC messages received from clients.', () =>
@@ -144,7 +144,7 @@ function codesOf({ ended }: MethodStats): readonly (readonly [Code, number])[] {
   );
 }
 
-function labelsOf({ name, type }: MethodStats) {
+function methodLabels({ name, type }: MethodStats) {
   const [, service = '', method = ''] = name.split('/');
   return { grpc_type: type, grpc_service: service, grpc_method: method };
 }

@@ -1,7 +1,7 @@
 /** Exports request latency under etcd's request type names, for both gRPC calls and requests on the session stream. */
 import { type MethodStats, type CallStats, ETCD_SECONDS } from '../stats/call-stats.js';
 import { Histogram } from '../stats/histogram.js';
-import { readsOf } from './member-metrics.js';
+import { readMethodStats } from './member-metrics.js';
 import type { MetricSet } from './metric-set.js';
 
 const TYPES: ReadonlyMap<string, string> = new Map([
@@ -33,7 +33,10 @@ export function addEtcdRequests(metrics: MetricSet, calls: CallStats): void {
     ),
   );
   metrics.histograms('etcd_server_range_duration_seconds', 'Latency of reads.', () =>
-    [true, false].map((isAnswered) => [{ success: String(isAnswered) }, durationsOf(readsOf(calls), isAnswered)]),
+    [true, false].map((isAnswered) => [
+      { success: String(isAnswered) },
+      durationsOf(readMethodStats(calls), isAnswered),
+    ]),
   );
   for (const [name, method] of Object.entries(HASH_METHODS)) {
     metrics.histograms(name, `Latency of successful ${method} calls.`, () => [
@@ -51,14 +54,14 @@ function durationsOf(methods: readonly MethodStats[], isAnswered: boolean): Hist
 function byType(calls: CallStats): ReadonlyMap<string, readonly MethodStats[]> {
   const types = new Map<string, readonly MethodStats[]>();
   for (const stats of [...calls.methods, ...calls.requests]) {
-    const type = typeOf(stats.name);
+    const type = etcdRequestType(stats.name);
     if (type !== undefined) types.set(type, [...(types.get(type) ?? []), stats]);
   }
   return types;
 }
 
 /** Returns etcd's name for a request type, or undefined if etcd does not measure it. */
-function typeOf(name: string): string | undefined {
+function etcdRequestType(name: string): string | undefined {
   if (!name.startsWith(AUTH)) return TYPES.get(name);
   const method = name.slice(AUTH.length);
   return method.startsWith('Auth') ? method : `Auth${method}`;

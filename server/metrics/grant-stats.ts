@@ -89,7 +89,7 @@ export class GrantStats {
     const startOf = ({ token, grantedMs, cameMs }: GrantEntry): number => (token > 0 ? grantedMs : cameMs);
     for (const entry of alive.sort((a, b) => startOf(a) - startOf(b))) {
       const since = now - (sessions.timeMs - startOf(entry));
-      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, { kind: kindOf(entry), since, entry });
+      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, { kind: classifyGrant(entry), since, entry });
     }
   }
 
@@ -148,11 +148,12 @@ export class GrantStats {
 
   #enqueued(entry: GrantEntry, now: number): void {
     // A waiter's entry is written again when it reaches the front of the queue. Do not restart its wait time then.
-    if (!this.#waiting.has(entry.place)) this.#waiting.set(entry.place, { kind: kindOf(entry), since: now, entry });
+    if (!this.#waiting.has(entry.place))
+      this.#waiting.set(entry.place, { kind: classifyGrant(entry), since: now, entry });
   }
 
   #granted(entry: GrantEntry, now: number, isCounted: boolean): void {
-    const { kind, since } = this.#waiting.get(entry.place) ?? { kind: kindOf(entry), since: now };
+    const { kind, since } = this.#waiting.get(entry.place) ?? { kind: classifyGrant(entry), since: now };
     this.#waiting.delete(entry.place);
     this.#held.set(entry.place, { kind, since: now, entry });
     if (isCounted) this.waits[kind].add((now - since) / 1000);
@@ -162,11 +163,11 @@ export class GrantStats {
     const held = this.#held.get(place);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
     if (held !== undefined) {
-      this.#former[this.#formerCount % FORMER_HOLDERS_MAX] = { held, until: now, end: causeOf(command) };
+      this.#former[this.#formerCount % FORMER_HOLDERS_MAX] = { held, until: now, end: releaseCause(command) };
       this.#formerCount += 1;
     }
     if (!isKnown || !isCounted) return;
-    this.ended[held === undefined ? 'gave_up' : causeOf(command)] += 1;
+    this.ended[held === undefined ? 'gave_up' : releaseCause(command)] += 1;
     if (held !== undefined) this.holds[held.kind].add((now - held.since) / 1000);
   }
 }
@@ -176,12 +177,12 @@ function distributions(): Readonly<Record<GrantKind, Histogram>> {
   return { mutex: empty(), rw_lock: empty(), semaphore: empty(), election: empty() };
 }
 
-function causeOf({ kind }: Command): FormerHolder['end'] {
+function releaseCause({ kind }: Command): FormerHolder['end'] {
   if (kind === 'leaseExpire') return 'expired';
   return kind === 'grantForce' ? 'forced' : 'released';
 }
 
-function kindOf({ names: [name = ''], mode, capacity }: GrantEntry): GrantKind {
+function classifyGrant({ names: [name = ''], mode, capacity }: GrantEntry): GrantKind {
   const named = NAMED_KINDS[(SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name))?.[1] ?? ''];
   if (named !== undefined) return named;
   if (mode === 'exclusive') return 'mutex';

@@ -14,11 +14,11 @@ export function measuredHealth(metrics: MetricSet, health: Health): Health {
   metrics.counter('etcd_server_health_success', 'Successful /health checks.', () => successes);
   metrics.counter('etcd_server_health_failures', 'Failed /health checks.', () => failures);
   metrics.gauges('etcd_server_healthcheck', 'Result of each /readyz check: 1 if it passes.', () =>
-    health.checks().map(({ name, problem }) => [labelsOf(name), Number(problem === undefined)] as const),
+    health.checks().map(({ name, problem }) => [healthLabels(name), Number(problem === undefined)] as const),
   );
   metrics.counters('etcd_server_healthchecks_total', '/readyz checks run, by name and result.', () =>
     [...results].flatMap(([name, counts]) =>
-      Object.entries(counts).map(([status, count]) => [{ ...labelsOf(name), status }, count] as const),
+      Object.entries(counts).map(([status, count]) => [{ ...healthLabels(name), status }, count] as const),
     ),
   );
   return {
@@ -39,6 +39,6 @@ export function measuredHealth(metrics: MetricSet, health: Health): Health {
   };
 }
 
-function labelsOf(name: string): Readonly<Record<'type' | 'name', string>> {
+function healthLabels(name: string): Readonly<Record<'type' | 'name', string>> {
   return { type: 'readyz', name };
 }

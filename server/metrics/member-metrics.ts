@@ -43,10 +43,10 @@ export function addMemberMetrics(metrics: MetricSet, sources: Sources): void {
   metrics.counter(
     'etcd_server_read_indexes_failed_total',
     'Reads that timed out or found the cluster unavailable.',
-    () => undecided(readsOf(calls)),
+    () => undecided(readMethodStats(calls)),
   );
   metrics.counter('etcd_server_slow_read_indexes_total', 'Reads that took longer than 0.5 s.', () =>
-    readsOf(calls).reduce((sum, { durations }) => sum + durations.above(SLOW_READ_SECONDS), 0),
+    readMethodStats(calls).reduce((sum, { durations }) => sum + durations.above(SLOW_READ_SECONDS), 0),
   );
   metrics.counter('etcd_server_slow_apply_total', 'Applies that took 100 ms or more.', () => cluster.slowApplies);
   metrics.histograms('etcd_server_apply_duration_seconds', 'Time to apply a command, by operation.', () =>
@@ -68,7 +68,7 @@ export function addMemberMetrics(metrics: MetricSet, sources: Sources): void {
   ]);
 }
 
-export function readsOf(calls: CallStats): readonly MethodStats[] {
+export function readMethodStats(calls: CallStats): readonly MethodStats[] {
   return [calls.method('/etcdserverpb.KV/Range', 'unary'), calls.request('read')];
 }
 

@@ -1,7 +1,7 @@
 /** Metrics for the disk, keys, watchers and leases. */
 import type { WatchLoad } from '../watch/watch-hub.js';
 import { cachedBriefly, CachedValue } from './cached-value.js';
-import { readsOf } from './member-metrics.js';
+import { readMethodStats } from './member-metrics.js';
 import { byLabel, type MetricSet } from './metric-set.js';
 import type { Sources } from './sources.js';
 
@@ -77,7 +77,7 @@ function addSpace(metrics: MetricSet, { node, space, times }: Sources): void {
 function addKeys(metrics: MetricSet, { node, member, cluster, stats }: Sources): void {
   const applied = (kind: string): number => cluster.ops.get(kind)?.durations.count ?? 0;
   metrics.counter('etcd_mvcc_range_total', 'Reads served by this member.', () =>
-    readsOf(stats.calls).reduce((sum, reads) => sum + reads.endedWith([0]), 0),
+    readMethodStats(stats.calls).reduce((sum, reads) => sum + reads.endedWith([0]), 0),
   );
   metrics.counter('etcd_mvcc_put_total', 'Puts applied, excluding those in transactions.', () => applied('put'));
   metrics.counter('etcd_mvcc_delete_total', 'Deletes applied, excluding those in transactions.', () =>

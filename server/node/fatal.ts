@@ -16,7 +16,7 @@ export interface Fatal {
 
 /** Classifies an error from a storage call. The call may also have failed on one of our own invariants. */
 export function diskFailure(error: unknown): Fatal {
-  return { cause: error instanceof InvariantError ? 'invariant' : causeOf(error, 'storage'), error };
+  return { cause: error instanceof InvariantError ? 'invariant' : classifyFatal(error, 'storage'), error };
 }
 
 /**
@@ -25,7 +25,7 @@ export function diskFailure(error: unknown): Fatal {
  */
 export function loopFailure(error: unknown): Fatal {
   if (error instanceof LostEntriesError) return { cause: 'storage', error: lostEntriesError(error) };
-  return { cause: causeOf(error, 'invariant'), error };
+  return { cause: classifyFatal(error, 'invariant'), error };
 }
 
 function lostEntriesError({ confirmed, last }: LostEntriesError): StorageCorruptionError {
@@ -34,7 +34,7 @@ lost writes. Remove this member from its cluster, and add it again with an empty
   return new StorageCorruptionError(message, last);
 }
 
-function causeOf(error: unknown, otherwise: Fatal['cause']): Fatal['cause'] {
+function classifyFatal(error: unknown, otherwise: Fatal['cause']): Fatal['cause'] {
   if (error instanceof HeapError) return 'memory';
   return error instanceof NewerReleaseError ? 'newerRelease' : otherwise;
 }

@@ -5,13 +5,13 @@
 import { compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import type { Action } from './auth/authorize.js';
-import { factsOf } from './model/command-kinds.js';
+import { commandFacts } from './model/command-kinds.js';
 import type { Alarm, AlarmType, ChangeAlarmCommand, ReserveState, TxnOp } from './model/command.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { StateWrite } from './model/result.js';
 import { checkReserve, reserveUseOf } from './reserve.js';
-import { isPlainOp, kindOf } from './txn/op-kinds.js';
+import { isPlainOp, lookUpOpKind } from './txn/op-kinds.js';
 
 /** Maximum number of raised alarms. As in etcd, an operator may raise alarms for member IDs that do not exist. */
 export const ALARMS_MAX = 1_000;
@@ -134,11 +134,11 @@ export type AlarmView = Pick<AlarmTable, 'all' | 'find' | 'hasNoSpace' | 'reserv
  * space, and running processes depend on leases, sessions and locks (adr/0022).
  */
 function needsSpace(action: Action | TxnOp): boolean {
-  if (isPlainOp(action)) return kindOf(action).needsSpace;
+  if (isPlainOp(action)) return lookUpOpKind(action).needsSpace;
   return action.kind === 'txn' && [...action.success, ...action.failure].some(needsSpace);
 }
 
 /** Whether CORRUPT blocks the action. */
 function changesData(action: Action): boolean {
-  return factsOf(action)?.changesData === true && !(action.kind === 'txn' && isReadOnlyTxn(action));
+  return commandFacts(action)?.changesData === true && !(action.kind === 'txn' && isReadOnlyTxn(action));
 }

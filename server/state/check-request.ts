@@ -7,7 +7,7 @@ import { type Refusal, refuse } from './model/refusal.js';
 import { duplicateKey } from './txn/duplicate-key.js';
 import { checkRevision } from './txn/etcd-ops.js';
 import { checkKey } from './txn/op-kind.js';
-import { isPlainOp, kindOf } from './txn/op-kinds.js';
+import { isPlainOp, lookUpOpKind } from './txn/op-kinds.js';
 
 export { checkDeleteRange, checkPut, checkRange } from './txn/etcd-ops.js';
 
@@ -71,7 +71,7 @@ function checkCompare(compare: Compare): Refusal | undefined {
 
 function checkOp(op: TxnOp, opsMax: number, depth: number): Refusal | undefined {
   if (op.kind === 'txn') return checkTxnOps(op, opsMax, depth + 1);
-  return isPlainOp(op) ? kindOf(op).check(op) : unknownKind(op);
+  return isPlainOp(op) ? lookUpOpKind(op).check(op) : unknownKind(op);
 }
 
 function checkDuplicateKeys(ops: readonly TxnOp[]): Refusal | undefined {

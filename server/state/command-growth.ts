@@ -53,7 +53,7 @@ export function growthOf(command: Command, state: StateView): Growth | undefined
 }
 
 /** Returns the growth of several commands or operations. Their use is the one that a full heap refuses first. */
-export function sumOf(parts: readonly (Growth | undefined)[]): Growth | undefined {
+export function sumGrowth(parts: readonly (Growth | undefined)[]): Growth | undefined {
   const grown = parts.filter((part) => part !== undefined);
   const use = grown.some((part) => part.use === 'data') ? 'data' : grown[0]?.use;
   return use && { use, bytes: grown.reduce((sum, { bytes }) => sum + bytes, 0) };
@@ -62,7 +62,7 @@ export function sumOf(parts: readonly (Growth | undefined)[]): Growth | undefine
 export function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
   switch (op.kind) {
     case 'txn':
-      return sumOf([...op.success, ...op.failure].map((inner) => growthOfOp(inner, state)));
+      return sumGrowth([...op.success, ...op.failure].map((inner) => growthOfOp(inner, state)));
     case 'range':
     case 'deleteRange':
     case 'release':

@@ -1,8 +1,8 @@
 /** Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged. */
-import { factsOf } from './model/command-kinds.js';
+import { commandFacts } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
 import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
-import { kindOf } from './txn/op-kinds.js';
+import { lookUpOpKind } from './txn/op-kinds.js';
 
 /** Members of older releases reject https peer URLs as invalid. */
 const SECURE_PEERS_LEVEL = 3;
@@ -12,11 +12,11 @@ export function levelOf(command: Command): number {
   if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
   if (command.kind === 'txn') return levelOfOp(command);
   const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
-  return isSecure ? SECURE_PEERS_LEVEL : (factsOf(command)?.level ?? 0);
+  return isSecure ? SECURE_PEERS_LEVEL : (commandFacts(command)?.level ?? 0);
 }
 
 function levelOfOp(op: TxnOp): number {
-  if (op.kind !== 'txn') return kindOf(op).level;
+  if (op.kind !== 'txn') return lookUpOpKind(op).level;
   let level = op.compares.some(({ target }) => target === 'count') ? COUNT_COMPARE_LEVEL : 0;
   for (const branch of [op.success, op.failure]) for (const inner of branch) level = Math.max(level, levelOfOp(inner));
   return level;

@@ -2,10 +2,10 @@
 import { growthOf, growthOfOp } from './command-growth.js';
 import { LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes } from './heap-bytes.js';
 import type { Command, TxnOp } from './model/command.js';
-import { endOf, isSingleKey, type KeyRange, keyOf } from './model/key-range.js';
+import { exclusiveEnd, isSingleKey, type KeyRange, singleKeyRange } from './model/key-range.js';
 import type { KeyValue } from './model/result.js';
 import type { StateMachine } from './state-machine.js';
-import { keysOf } from './txn/queue.js';
+import { slotKeys } from './txn/queue.js';
 
 /** Of a deleted range, only this many keys count as freed, which bounds the work for one command. */
 const COUNTED_KEYS_MAX = 256;
@@ -43,14 +43,14 @@ function netGrowthOfOps(ops: readonly TxnOp[], state: StateView): number {
 /** Returns the keys whose values `op` removes from memory. */
 function removedBy(op: TxnOp): KeyRange | undefined {
   if (op.kind === 'deleteRange') return op;
-  if (op.kind === 'put') return op.ignoreValue ? undefined : keyOf(op.key);
-  return op.kind === 'claim' && op.token > 0 ? keyOf(keysOf(op).active) : undefined;
+  if (op.kind === 'put') return op.ignoreValue ? undefined : singleKeyRange(op.key);
+  return op.kind === 'claim' && op.token > 0 ? singleKeyRange(slotKeys(op).active) : undefined;
 }
 
 function keysIn(range: KeyRange | undefined, state: StateView): readonly KeyValue[] {
   if (range === undefined) return [];
   const found: KeyValue[] = [];
-  const end = isSingleKey(range) ? `${range.key}\0` : endOf(range);
+  const end = isSingleKey(range) ? `${range.key}\0` : exclusiveEnd(range);
   state.visitKeys(range.key, isSingleKey(range) ? 1 : COUNTED_KEYS_MAX, (kv) => found.push(kv));
   return found.filter(({ key }) => end === undefined || key < end);
 }

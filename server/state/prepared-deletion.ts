@@ -8,7 +8,7 @@ import { checkTxn } from './check-request.js';
 import type { Command, TxnOp } from './model/command.js';
 import { leasesEndedBy } from './lease-commands.js';
 import type { DeleteCause } from './model/result.js';
-import { endOf, isSingleKey, type KeyRange } from './model/key-range.js';
+import { exclusiveEnd, isSingleKey, type KeyRange } from './model/key-range.js';
 import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './mvcc/revision-writer.js';
 import { SlicedSort } from './mvcc/sliced-sort.js';
 import type { Store } from './mvcc/store.js';
@@ -88,7 +88,7 @@ export class PreparedDeletion {
     let next: ByteString | undefined = range.key;
     while (next !== undefined && !this.#isStopped) {
       if (this.#budget === 0) yield;
-      next = this.#store.liveKeys.scan(next, endOf(range), this.#budget, (history, key) => {
+      next = this.#store.liveKeys.scan(next, exclusiveEnd(range), this.#budget, (history, key) => {
         this.#budget -= 1;
         if (seen?.has(key) === true) this.#repeated += 1;
         const deletion = seen?.get(key) ?? allocateDeletion(history, cause);

@@ -4,7 +4,7 @@
  */
 import type { PlainOp, ReserveState, ReserveUse, TxnOp } from './model/command.js';
 import { type Refusal, refuse } from './model/refusal.js';
-import { kindOf } from './txn/op-kinds.js';
+import { lookUpOpKind } from './txn/op-kinds.js';
 
 /** The feature level from which a write can use the reserve. */
 export const RESERVE_LEVEL = 6;
@@ -42,7 +42,7 @@ export function checkReserve(use: ReserveUse, state: ReserveState, liveBytes: nu
 /** Returns the operations, in both branches, that an alarm would block. */
 export function opsThatNeedSpace(op: TxnOp): readonly PlainOp[] {
   if (op.kind === 'txn') return [...op.success, ...op.failure].flatMap(opsThatNeedSpace);
-  return kindOf(op).needsSpace ? [op] : [];
+  return lookUpOpKind(op).needsSpace ? [op] : [];
 }
 
 /** Returns what a write counts toward RESERVE_WRITTEN_BYTES. A kept value counts too, because it is stored again. */

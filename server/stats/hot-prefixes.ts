@@ -48,7 +48,7 @@ export class HotPrefixes {
     if (this.#isSampling && !this.#isChosen()) return;
     const count = this.#isSampling ? SAMPLED : 1;
     const slot = this.#slots.current;
-    slot.add(prefixOf(key), isWrite ? 0 : count, isWrite ? count : 0);
+    slot.add(directoryPrefix(key), isWrite ? 0 : count, isWrite ? count : 0);
     this.#isSampling = slot.sum >= COUNTED_ALL;
   }
 
@@ -92,7 +92,7 @@ class Slot {
       for (const folder of byLength[length] ?? []) {
         const { reads, writes } = this.counts.get(folder) ?? { reads: 0, writes: 0 };
         if (reads + writes >= few) continue;
-        const above = prefixOf(folder.slice(0, -1));
+        const above = directoryPrefix(folder.slice(0, -1));
         if (!this.counts.has(above)) byLength[above.length]?.push(above);
         this.counts.delete(folder);
         add(this.counts, above, reads, writes);
@@ -102,7 +102,7 @@ class Slot {
 }
 
 /** Returns the key up to its last `/`. For a very long key, returns the longest such prefix within the length limit. */
-function prefixOf(key: ByteString): ByteString {
+function directoryPrefix(key: ByteString): ByteString {
   return key.slice(0, key.lastIndexOf('/', PREFIX_LENGTH_MAX - 1) + 1);
 }
 

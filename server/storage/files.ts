@@ -46,15 +46,15 @@ export async function ifExists<T>(reading: Promise<T>): Promise<T | undefined> {
 }
 
 export function isMissing(error: unknown): boolean {
-  return codeOf(error) === 'ENOENT';
+  return systemErrorCode(error) === 'ENOENT';
 }
 
 export function isDiskFull(error: unknown): boolean {
-  const code = codeOf(error);
+  const code = systemErrorCode(error);
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
 /** Returns the system error code of `error`, such as ENOENT. */
-export function codeOf(error: unknown): unknown {
+export function systemErrorCode(error: unknown): unknown {
   return error instanceof Error && 'code' in error ? error.code : undefined;
 }

@@ -41,14 +41,14 @@ function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boo
   if (revision === undefined) {
     throw new StorageCorruptionError(`a state record is stored under the unknown key ${hex(key.subarray(start))}`);
   }
-  if (isChecked && !isIntact(key, record, start)) throw checksumMismatch(nameOf(revision));
+  if (isChecked && !isIntact(key, record, start)) throw checksumMismatch(formatRevision(revision));
   return { revision, record };
 }
 
 export function unpacked({ revision, record }: PackedRevision): StoredRevision {
   const { tombstone, kv, cause } = decodedRevision(revision, record);
   if (kv.modRevision !== revision.main) {
-    throw new StorageCorruptionError(`${nameOf(revision)} is corrupt: it holds revision ${kv.modRevision}`);
+    throw new StorageCorruptionError(`${formatRevision(revision)} is corrupt: it holds revision ${kv.modRevision}`);
   }
   return cause === undefined ? { revision, tombstone, kv } : { revision, tombstone, kv, cause };
 }
@@ -57,11 +57,13 @@ function decodedRevision(revision: Revision, record: Buffer): Omit<StoredRevisio
   try {
     return decodeRevision(record, CRC_BYTES);
   } catch (error) {
-    throw new StorageCorruptionError(`${nameOf(revision)} is corrupt: ${String(error)}`, undefined, { cause: error });
+    throw new StorageCorruptionError(`${formatRevision(revision)} is corrupt: ${String(error)}`, undefined, {
+      cause: error,
+    });
   }
 }
 
-function nameOf({ main, sub }: Revision): string {
+function formatRevision({ main, sub }: Revision): string {
   return `revision ${main}.${sub}`;
 }
 

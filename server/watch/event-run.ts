@@ -20,8 +20,8 @@ export class EventRun {
     this.last = last;
     this.#before = before;
     this.count = before === undefined ? 1 : before.count + 1;
-    this.#bytes = bytesOf(last, false) + (before?.bytes(false) ?? 0);
-    this.#bytesWithPrevKv = bytesOf(last, true) + (before?.bytes(true) ?? 0);
+    this.#bytes = estimateEventBytes(last, false) + (before?.bytes(false) ?? 0);
+    this.#bytesWithPrevKv = estimateEventBytes(last, true) + (before?.bytes(true) ?? 0);
   }
 
   /** Returns this event list with `event` appended. Repeated calls with the same event return the same object. */
@@ -97,10 +97,10 @@ export class EventRun {
 /** The estimated overhead of one buffered event, including its share of the enclosing message. */
 const EVENT_OVERHEAD_BYTES = 96;
 
-/** The heap size of the objects of one event, in addition to `bytesOf`. */
+/** The heap size of the objects of one event, in addition to `estimateEventBytes`. */
 export const EVENT_OBJECTS_BYTES = 300;
 
-export function bytesOf({ kv, prevKv }: Pick<Event, 'kv' | 'prevKv'>, withPrevKv: boolean): number {
+export function estimateEventBytes({ kv, prevKv }: Pick<Event, 'kv' | 'prevKv'>, withPrevKv: boolean): number {
   const before = withPrevKv && prevKv !== undefined ? prevKv.key.length + prevKv.value.length : 0;
   return EVENT_OVERHEAD_BYTES + kv.key.length + kv.value.length + before;
 }

@@ -2,7 +2,7 @@
 import type { Event } from '../state/model/result.js';
 import type { WatchLimits } from './watch-limits.js';
 import type { EventMemory } from './event-memory.js';
-import { bytesOf, EVENT_OBJECTS_BYTES } from './event-run.js';
+import { estimateEventBytes, EVENT_OBJECTS_BYTES } from './event-run.js';
 
 interface Entry {
   readonly events: readonly Event[];
@@ -32,7 +32,7 @@ export class RecentEvents {
 
   /** Appends all events of the next revision, and evicts the oldest revisions beyond the limits. */
   add(events: readonly Event[]): void {
-    const bytes = events.reduce((sum, event) => sum + bytesOf(event, true), 0);
+    const bytes = events.reduce((sum, event) => sum + estimateEventBytes(event, true), 0);
     this.#entries.push({ events, bytes });
     this.#bytes += bytes;
     this.#memory.add(bytes + events.length * EVENT_OBJECTS_BYTES);

@@ -10,7 +10,7 @@ export class WatchIndex<W extends { readonly spec: Pick<WatchSpec, 'key' | 'rang
   add(watcher: W): void {
     const { key, rangeEnd } = watcher.spec;
     if (rangeEnd !== '') {
-      this.#ranges.add(key, endOf(rangeEnd), watcher);
+      this.#ranges.add(key, comparableEnd(rangeEnd), watcher);
       return;
     }
     const watchers = this.#keys.get(key);
@@ -21,7 +21,7 @@ export class WatchIndex<W extends { readonly spec: Pick<WatchSpec, 'key' | 'rang
   remove(watcher: W): void {
     const { key, rangeEnd } = watcher.spec;
     if (rangeEnd !== '') {
-      this.#ranges.remove(key, endOf(rangeEnd), watcher);
+      this.#ranges.remove(key, comparableEnd(rangeEnd), watcher);
       return;
     }
     const watchers = this.#keys.get(key);
@@ -42,6 +42,6 @@ export class WatchIndex<W extends { readonly spec: Pick<WatchSpec, 'key' | 'rang
   }
 }
 
-function endOf(rangeEnd: ByteString): string {
+function comparableEnd(rangeEnd: ByteString): string {
   return rangeEnd === '\0' ? NO_END : rangeEnd;
 }

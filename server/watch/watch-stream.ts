@@ -7,7 +7,7 @@ import type { KeyRange } from '../state/model/key-range.js';
 import { ALL_WATCHERS, type WatchBatch, type WatchOutput, type WatchRefusal, type WatchSpec } from './watch-output.js';
 import type { WatchLimits } from './watch-limits.js';
 import type { EventMemory } from './event-memory.js';
-import { bytesOf, EventRun } from './event-run.js';
+import { estimateEventBytes, EventRun } from './event-run.js';
 import { type WaitingBatch, Watcher } from './watcher.js';
 
 /** The operations that a watch stream calls on the WatchHub that owns it. */
@@ -148,7 +148,7 @@ export class WatchStream {
   #largeKind(watcher: StreamWatcher, run: EventRun, isPart: boolean, from = 0): LargeKind | undefined {
     const { fragment, prevKv } = watcher.spec;
     if (!fragment && this.#isSplit(watcher, run, isPart)) return 'joined';
-    const bytes = isPart ? bytesOf(run.events[from] ?? run.last, prevKv) : run.bytes(prevKv);
+    const bytes = isPart ? estimateEventBytes(run.events[from] ?? run.last, prevKv) : run.bytes(prevKv);
     return bytes > this.#host.limits.smallBytesMax ? 'single' : undefined;
   }
 
@@ -310,7 +310,7 @@ export class WatchStream {
     for (let end = this.#takenEvents; ; end += 1) {
       const event = run.events[end];
       if (event === undefined) return end;
-      partBytes += bytesOf(event, watcher.spec.prevKv);
+      partBytes += estimateEventBytes(event, watcher.spec.prevKv);
       if (partBytes > partBytesMax && end > this.#takenEvents) return end;
     }
   }

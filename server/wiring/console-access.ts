@@ -9,7 +9,7 @@ import { messageOf, QuorateError } from '../lib/quorate-error.js';
 import type { AuthMember } from '../member/auth/auth-member.js';
 import type { Diagnosis } from '../member/diagnosis/diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
-import { errorOf } from '../member/requests.js';
+import { outcomeToError } from '../member/requests.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { audit } from '../rpc/call/audit.js';
@@ -116,7 +116,7 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
 
 function assertAllowed({ machine }: RaftNode, caller: Caller, action: Action): void {
   const refusal = machine.authorize(caller, action);
-  if (refusal !== undefined) throw errorOf(refusal);
+  if (refusal !== undefined) throw outcomeToError(refusal);
 }
 
 /** Returns a transport whose calls carry the user's token, address and client certificate. */

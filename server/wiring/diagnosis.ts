@@ -26,7 +26,7 @@ export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly isEnablingAuth: () => boolean;
 }
 
-export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
+export function createDiagnosis(sources: DiagnosisSources): NodeDiagnosis {
   const { config, node, engine, member, space, times, links, certificates } = sources;
   const diagnosis = new NodeDiagnosis({
     ...sources,

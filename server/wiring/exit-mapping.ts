@@ -6,7 +6,7 @@ import { messageOf } from '../lib/quorate-error.js';
 import type { Fatal } from '../node/fatal.js';
 import { ListenError } from '../rpc/listener/bind-all.js';
 import { EngineError } from '../storage/engine/engine.js';
-import { codeOf } from '../storage/files.js';
+import { systemErrorCode } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';
 import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.js';
 
@@ -38,7 +38,7 @@ export function startFailure(error: unknown): unknown {
 /** Returns whether the error is a permission error on a data file. Ports and certificates have other error types. */
 function isForbidden(error: unknown): error is Error {
   if (error instanceof EngineError) return isForbidden(error.cause) || /Permission denied/.test(error.message);
-  const code = codeOf(error);
+  const code = systemErrorCode(error);
   return (code === 'EACCES' || code === 'EPERM') && error instanceof Error && 'path' in error;
 }
 
@@ -58,6 +58,6 @@ const reasons: Readonly<Record<Fatal['cause'], ExitReason>> = {
 };
 
 /** Returns the exit reason for a fatal error of a running member. */
-export function reasonOf({ cause, error }: Fatal): ExitReason {
+export function exitReasonForFatal({ cause, error }: Fatal): ExitReason {
   return cause === 'storage' && isCorruption(error) ? 'badDataDir' : reasons[cause];
 }

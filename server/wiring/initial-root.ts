@@ -7,7 +7,7 @@ import { InitialRoot, type InitialRootParts } from '../member/auth/initial-root.
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
 /** Returns undefined without an initial root password. Throws FatalError if the file has become unusable. */
-export function initialRootOf(
+export function createInitialRoot(
   { initialRootPasswordFile: path = '', readInitialRootPassword }: ServerConfig,
   parts: Omit<InitialRootParts, 'secrets'>,
 ): InitialRoot | undefined {

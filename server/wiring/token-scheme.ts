@@ -5,7 +5,7 @@ import { type TokenScheme, Tokens } from '../member/auth/tokens.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
 /** Returns the configured token scheme (simple or JWT). Rejects with FatalError `badConfig` for an unusable JWT key. */
-export async function tokenSchemeOf({ authToken, authTokenTtlMs }: ServerConfig): Promise<TokenScheme> {
+export async function loadTokenScheme({ authToken, authTokenTtlMs }: ServerConfig): Promise<TokenScheme> {
   if (authToken === 'simple') return new Tokens({ secrets: nodeSecrets, ttlMs: authTokenTtlMs });
   try {
     return await (await import('../secrets/jwt-tokens.js')).jwtTokens(authToken);

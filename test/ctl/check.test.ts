@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { applyLoad } from '../../ctl/probe/load.js';
-import { timesOf, timesText } from '../../ctl/probe/times.js';
+import { summarizeLatencies, timesText } from '../../ctl/probe/times.js';
 import { createConfig } from '../../server/config/config.js';
 import { startServer } from '../../server/server.js';
 import { runCtl } from './fake-host.js';
@@ -55,7 +55,7 @@ describe('check load', () => {
   });
 
   it('says how long most took', () => {
-    const times = timesOf(Array.from({ length: 200 }, (_, place) => 200 - place));
+    const times = summarizeLatencies(Array.from({ length: 200 }, (_, place) => 200 - place));
     expect(times).toEqual({ p50Ms: 100, p99Ms: 198, maxMs: 200 });
     expect(timesText(times)).toBe('p50 100ms, p99 198ms, max 200ms');
   });

@@ -1,6 +1,6 @@
 /** The cluster and TLS mode that quoratectl selects from mixed sources. These tests open no connection. */
 import { expect, it } from 'vitest';
-import { targetOf } from '../../ctl/inspect/target.js';
+import { resolveTarget } from '../../ctl/inspect/target.js';
 import type { Environment, Host } from '../../ctl/core/host.js';
 import { ParsedOptions } from '../../ctl/core/options.js';
 import { flagOf, settingsFrom } from '../../ctl/settings/settings.js';
@@ -10,7 +10,7 @@ async function select(environment: Environment, current?: string) {
   const contexts = { current, byName: new Map([['prod', { endpoints: 'https://prod' }]]) };
   const warnings: string[] = [];
   const host: Partial<Host> = { environment, printError: (text) => void warnings.push(text) };
-  return { ...(await targetOf(settingsFrom({ opts, environment, contexts }), host as Host)), warnings };
+  return { ...(await resolveTarget(settingsFrom({ opts, environment, contexts }), host as Host)), warnings };
 }
 
 it.each([

@@ -12,21 +12,21 @@ import { quorumFindings } from './quorum.js';
 const levels: readonly Level[] = ['critical', 'warning', 'hint'];
 
 /** Returns the findings of all checks, the most severe first. */
-export function findingsOf(view: ClusterView): readonly Finding[] {
+export function runChecks(view: ClusterView): readonly Finding[] {
   const checks = [clusterFindings, quorumFindings, resourceFindings, loadFindings, lockFindings];
   const findings = checks.flatMap((check) => check(view));
   return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
 }
 
-export function conclusionOf(view: ClusterView, findings: readonly Finding[]): string {
+export function formatConclusion(view: ClusterView, findings: readonly Finding[]): string {
   const [worst] = findings;
   if (worst?.level === 'critical') return `CRITICAL: ${worst.headline ?? worst.what}`;
   const warnings = findings.filter(({ level }) => level === 'warning').length;
   const state = warnings === 0 ? 'Healthy' : `Working, with ${pluralize(warnings, 'warning')}`;
-  return `${state}: ${summaryOf(view)}`;
+  return `${state}: ${summarizeMembers(view)}`;
 }
 
-function summaryOf({ members, collectedAt }: ClusterView): string {
+function summarizeMembers({ members, collectedAt }: ClusterView): string {
   const leader = leaderOf(members);
   const reachable = members.filter(isReachable).length;
   const count = `${reachable} of ${pluralize(members.length, 'member')} reachable`;

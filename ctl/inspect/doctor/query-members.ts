@@ -3,7 +3,7 @@ import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quo
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { ClusterAccess } from '../cluster.js';
 import { addressesOf, nonVoterIds } from '../members.js';
-import { Failure, failureOf, ignore, ignoreUnimplemented } from '../../core/failure.js';
+import { Failure, toFailure, ignore, ignoreUnimplemented } from '../../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
 import type { ClusterView, MemberView } from './cluster-view.js';
 import { localEvents, localReport } from './member-clock.js';
@@ -47,7 +47,7 @@ export async function queryMembers(cluster: ClusterAccess): Promise<Pick<Cluster
   const members = newest.members.map((facts) => ({ ...facts, isLearner: facts.isLearner || nonVoters.has(facts.id) }));
   const foreign = replies.filter((reply) => clusterOf(reply) !== clusterId);
   const own = results.filter((one) => !foreign.some((reply) => reply === one));
-  const direct = members.map((facts) => viewOf(facts, own, replies));
+  const direct = members.map((facts) => toMemberView(facts, own, replies));
   const views = await withRelayedMembers(admin, direct, target.memberTimeoutMs);
   // From another network or namespace, the advertised name of a running member can belong to an unrelated cluster.
   const isMisrouted = (address: string): boolean =>
@@ -87,14 +87,14 @@ async function queryMember(admin: Admin, address: string, timeoutMs: number): Pr
     const events = localEvents(happened, own?.clock);
     return { address, report: own?.report, clock: own?.clock, status, events, members };
   } catch (error) {
-    const { exit, code } = failureOf(error);
+    const { exit, code } = toFailure(error);
     return { address, code, problem: problemOf(error), isDenied: exit === 'denied' };
   }
 }
 
 function problemOf(error: unknown): string {
   if (!isQuorateError(error)) return String(error);
-  return error.detail === '' ? failureOf(error).message : error.detail;
+  return error.detail === '' ? toFailure(error).message : error.detail;
 }
 
 function isReply(result: QueryResult): result is Reply {
@@ -102,10 +102,10 @@ function isReply(result: QueryResult): result is Reply {
 }
 
 /** Prefers the ID in the report, because a load balancer may have sent the status request to another member. */
-const idOf = ({ report, status }: Reply): string => (report ?? status).header.memberId;
+const responderId = ({ report, status }: Reply): string => (report ?? status).header.memberId;
 /** Whether the reply came from the member's advertised address. Any other address may be a load balancer. */
 const isDirectReply = (reply: Reply, { id, clientUrls }: Member): boolean =>
-  idOf(reply) === id && addressesOf(clientUrls).includes(reply.address);
+  responderId(reply) === id && addressesOf(clientUrls).includes(reply.address);
 const clusterOf = ({ status }: Reply): string => status.header.clusterId;
 const progressOf = ({ status }: Reply): number => status.raftAppliedIndex;
 
@@ -125,10 +125,10 @@ function noMemberFailure(results: readonly QueryResult[]): Failure {
   });
 }
 
-function viewOf(facts: Member, results: readonly QueryResult[], allReplies: readonly Reply[]): MemberView {
+function toMemberView(facts: Member, results: readonly QueryResult[], allReplies: readonly Reply[]): MemberView {
   const { id, name, isLearner, clientUrls } = facts;
   const addresses = addressesOf(clientUrls);
-  const replies = results.filter(isReply).filter((one) => idOf(one) === id);
+  const replies = results.filter(isReply).filter((one) => responderId(one) === id);
   const reply = replies.find((one) => isDirectReply(one, facts)) ?? replies[0];
   const tried = results.find((one) => !isReply(one) && addresses.includes(one.address));
   const [address = ''] = addresses;

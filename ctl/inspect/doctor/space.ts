@@ -86,8 +86,8 @@ function space({ name, report }: MemberView): readonly Finding[] {
 
 /** Releases up to 0.2.0 report their memory and disk only in warnings. */
 function usesOfOldRelease(report: Report): Report['space'] {
-  const [taken = 0, limit = 1] = numbersOf(MEMORY_WARNING, report);
-  const [free = 1, needed = 0, files] = numbersOf(DISK_WARNING, report);
+  const [taken = 0, limit = 1] = parseWarningNumbers(MEMORY_WARNING, report);
+  const [free = 1, needed = 0, files] = parseWarningNumbers(DISK_WARNING, report);
   return Object.entries({
     quota: report.quotaBytes === 0 ? 0 : report.quotaUsedBytes / report.quotaBytes,
     disk: files === undefined ? needed / Math.max(free, 1) : 1,
@@ -98,7 +98,7 @@ function usesOfOldRelease(report: Report): Report['space'] {
 function useText(resource: string, usedRatio: number, report: Report): string {
   const full = `is ${Math.floor(usedRatio * 100)} % full`;
   if (resource === 'quota') return `${full}: ${formatSize(report.quotaUsedBytes)} of ${formatSize(report.quotaBytes)}`;
-  const [first, second = 0, files] = numbersOf(resource === 'disk' ? DISK_WARNING : MEMORY_WARNING, report);
+  const [first, second = 0, files] = parseWarningNumbers(resource === 'disk' ? DISK_WARNING : MEMORY_WARNING, report);
   if (files !== undefined) return `has only ${files} free inodes`;
   if (first === undefined) return full;
   return resource === 'disk'
@@ -107,7 +107,7 @@ function useText(resource: string, usedRatio: number, report: Report): string {
 }
 
 /** Returns the numbers in the member's warning that matches `pattern`. */
-function numbersOf(pattern: RegExp, { warnings }: Report): readonly (number | undefined)[] {
+function parseWarningNumbers(pattern: RegExp, { warnings }: Report): readonly (number | undefined)[] {
   const match = warnings.map((warning) => pattern.exec(warning)).find((found) => found !== null) ?? [];
   return match.slice(1).map((digits: string | undefined) => (digits === undefined ? undefined : Number(digits)));
 }

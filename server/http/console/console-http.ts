@@ -11,7 +11,7 @@ import type { HeapAccount } from '../../lib/heap-account.js';
 import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.js';
 import { RequestMemory } from '../../lib/request-memory.js';
 import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
-import { BadBody, bodyOf } from '../body.js';
+import { BadBody, readBody } from '../body.js';
 import type { ApiParts } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { CallFailed, Calls } from '../rest/calls.js';
@@ -75,7 +75,7 @@ export class ConsoleHttp {
     if (kind === undefined) return serveFile(exchange, loaded, path);
     if (request.method !== 'POST')
       return replyAndDiscardRequest(exchange, text(405, 'only POST is allowed\n'), { allow: 'POST' });
-    const { status, body } = await this.#call(exchange, loaded, kind, name).catch(failureOf);
+    const { status, body } = await this.#call(exchange, loaded, kind, name).catch(errorReply);
     const answer = { status, type: JSON_TYPE, body: JSON.stringify(body) };
     if (request.readableEnded) reply(exchange, answer);
     else replyAndDiscardRequest(exchange, answer);
@@ -97,7 +97,7 @@ export class ConsoleHttp {
     if (headers[CSRF_HEADER] === undefined || (headers['sec-fetch-site'] ?? 'same-origin') !== 'same-origin')
       return failure(403, `only the console's own page may call its API, with the header ${CSRF_HEADER}`);
     // The body is read first, so that slow senders cannot use up REQUESTS_MAX.
-    const params = parsed(await bodyOf(request, BODY_BYTES_MAX, this.#parts), this.#parts.heap);
+    const params = parsed(await readBody(request, BODY_BYTES_MAX, this.#parts), this.#parts.heap);
     if (kind === 'login') return this.#login(exchange, params);
     if (kind === 'logout') return this.#setCookie(exchange, '; Max-Age=0');
     const member = this.#parts.open(this.#tokenOf(request), socket);
@@ -187,7 +187,7 @@ function failure(status: number, error: string): ConsoleReply {
   return { status, body: { error } };
 }
 
-function failureOf(error: unknown): ConsoleReply {
+function errorReply(error: unknown): ConsoleReply {
   if (error instanceof BadBody) return failure(error.status, error.message);
   if (error instanceof QuorateError && error.code === 'TOO_MANY_REQUESTS') return failure(503, error.detail);
   if (error instanceof QuorateError)

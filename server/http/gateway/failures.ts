@@ -9,7 +9,7 @@ import { type Failure, statusCodes } from '../statuses.js';
 import { BadJson } from './json-request.js';
 
 /** Converts an error from reading or parsing a request to a failure. Rethrows any other error. */
-export function failureOf(error: unknown): Failure {
+export function toGatewayFailure(error: unknown): Failure {
   if (error instanceof QuorateError) return localStatusOf(error);
   if (error instanceof BadJson) return { name: 'INVALID_ARGUMENT', text: error.message };
   if (error instanceof BadBody)

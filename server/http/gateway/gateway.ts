@@ -9,11 +9,11 @@ import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { tooLargeText } from '../../rpc/framing/message-frame.js';
 import { timeoutMsFrom } from '../../rpc/framing/headers.js';
-import { BadBody, bodyOf } from '../body.js';
+import { BadBody, readBody } from '../body.js';
 import { type ApiParts, callerOf } from '../caller.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
-import { fail, failStream, failureOf } from './failures.js';
+import { fail, failStream, toGatewayFailure } from './failures.js';
 import { BadJson, messageFromJson } from './json-request.js';
 import { JsonSplitter } from './json-splitter.js';
 import { type JsonStream, openJsonStream, type Piece } from './json-stream.js';
@@ -53,7 +53,7 @@ export class Gateway {
       if (method.kind === 'bidi_streaming') this.#serveBidirectional(exchange, method);
       else await this.#serveSingleRequest(exchange, method);
     } catch (error) {
-      fail(exchange, failureOf(error));
+      fail(exchange, toGatewayFailure(error));
     }
   }
 
@@ -76,7 +76,7 @@ export class Gateway {
   async #serveSingleRequest(exchange: Exchange, method: GatewayMethod): Promise<void> {
     const { inProcess, heap, messageBytesMax } = this.#parts;
     const { request } = exchange;
-    const json = (await bodyOf(request, this.#jsonBytesMax, this.#parts)).toString();
+    const json = (await readBody(request, this.#jsonBytesMax, this.#parts)).toString();
     const message = messageFromJson(method.request, json, heap);
     if (method.kind === 'server_streaming') {
       this.#open(exchange, method).send(message);
@@ -131,8 +131,8 @@ export class Gateway {
         request.removeAllListeners('data');
         stream.cancel();
         if (stream.isMidResponse()) exchange.response.destroy();
-        else if (exchange.response.headersSent) failStream(exchange, failureOf(error));
-        else fail(exchange, failureOf(error));
+        else if (exchange.response.headersSent) failStream(exchange, toGatewayFailure(error));
+        else fail(exchange, toGatewayFailure(error));
       }
     };
     request.on('data', (chunk: Buffer) =>

@@ -76,12 +76,12 @@ function knownFields(type: DescMessage, json: JsonValue, depth = 0): JsonValue {
   const known = Object.entries(json).flatMap(([name, value]) => {
     const field = type.fields.find((one) => one.name === name || one.jsonName === name);
     // A null field is treated as absent.
-    return field === undefined || value === null ? [] : [[name, valueOf(field, value, depth)] as const];
+    return field === undefined || value === null ? [] : [[name, normalizeField(field, value, depth)] as const];
   });
   return Object.fromEntries(known);
 }
 
-function valueOf(field: DescField, value: JsonValue, depth: number): JsonValue {
+function normalizeField(field: DescField, value: JsonValue, depth: number): JsonValue {
   if (Array.isArray(value) && field.fieldKind === 'list') return value.map((one) => oneValue(field, one, depth));
   return oneValue(field, value, depth);
 }

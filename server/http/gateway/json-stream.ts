@@ -50,7 +50,7 @@ export function openJsonStream(method: GatewayMethod, caller: Caller, listener: 
     ending = undefined;
   };
   const onMessage = (bytes: Uint8Array): void => {
-    unwritten.push(piecesOf(method, bytes, listener.suffix));
+    unwritten.push(jsonPieces(method, bytes, listener.suffix));
     flush();
   };
   const onEnd = (status: LocalStatus): void => {
@@ -73,11 +73,11 @@ export function openJsonStream(method: GatewayMethod, caller: Caller, listener: 
   };
 }
 
-function* piecesOf(method: GatewayMethod, bytes: Uint8Array, suffix: string): Generator<Piece, undefined> {
+function* jsonPieces(method: GatewayMethod, bytes: Uint8Array, suffix: string): Generator<Piece, undefined> {
   const head = '{"result":';
   const tail = `}${suffix}`;
   const text = new JsonText(method.response, bytes);
-  const totalBytes = (): number => head.length + sizeOf(new JsonText(method.response, bytes)) + tail.length;
+  const totalBytes = (): number => head.length + countJsonBytes(new JsonText(method.response, bytes)) + tail.length;
   // The strings stay inside this function, because a paused generator would keep them on the heap.
   const nextPiece = (isFirst: boolean): Piece => {
     const body = text.next(bytes.length <= WHOLE_BYTES_MAX ? Infinity : PIECE) ?? '';
@@ -88,7 +88,7 @@ function* piecesOf(method: GatewayMethod, bytes: Uint8Array, suffix: string): Ge
   for (let isFirst = true; !text.isDone; isFirst = false) yield nextPiece(isFirst);
 }
 
-function sizeOf(text: JsonText): number {
+function countJsonBytes(text: JsonText): number {
   let bytes = 0;
   for (let piece = text.next(PIECE); piece !== undefined; piece = text.next(PIECE)) bytes += Buffer.byteLength(piece);
   return bytes;

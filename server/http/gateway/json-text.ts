@@ -62,7 +62,7 @@ export class JsonText {
   }
 
   #open(type: DescMessage, end: number): void {
-    this.#frames.push({ fields: textOf(type), end, list: 0, isEmpty: true });
+    this.#frames.push({ fields: messageTextFor(type), end, list: 0, isEmpty: true });
   }
 
   #close(frame: Frame): void {
@@ -101,7 +101,7 @@ export class JsonText {
   }
 }
 
-function textOf(type: DescMessage): MessageText {
+function messageTextFor(type: DescMessage): MessageText {
   const text = known.get(type) ?? new Map(type.fields.map((field) => [field.number, fieldText(field)]));
   known.set(type, text);
   return text;

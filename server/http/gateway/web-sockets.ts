@@ -8,7 +8,7 @@ import { type WebSocket, WebSocketServer } from 'ws';
 import type { HeapAccount } from '../../lib/heap-account.js';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { Caller } from '../caller.js';
-import { failureOf, streamFailure } from './failures.js';
+import { toGatewayFailure, streamFailure } from './failures.js';
 import { messageFromJson } from './json-request.js';
 import { openJsonStream } from './json-stream.js';
 import type { GatewayMethod } from './methods.js';
@@ -79,7 +79,7 @@ function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller, heap: 
       socket.pause();
       stream.send(messageFromJson(method.request, data.toString(), heap), () => socket.resume());
     } catch (error) {
-      if (!stream.isMidResponse()) socket.send(streamFailure(failureOf(error)));
+      if (!stream.isMidResponse()) socket.send(streamFailure(toGatewayFailure(error)));
       socket.close(closeCodes.badMessage);
       stream.cancel();
       socket.resume();

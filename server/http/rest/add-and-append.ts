@@ -10,14 +10,14 @@ import {
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import type { Calls } from './calls.js';
-import { conditionsOf, tagOf } from './conditions.js';
-import { textOf } from './key-json.js';
+import { conditionsOf, formatEtag } from './conditions.js';
+import { textOrBase64Field } from './key-json.js';
 import { ttlOf, withLease } from './key-lease.js';
-import { keyOf } from './keys.js';
+import { requireKey } from './keys.js';
 import { BadRequest, type Target } from './target.js';
 
 export async function addOrAppend(exchange: Exchange, target: Target, calls: Calls, body: Buffer): Promise<void> {
-  const key = keyOf(target);
+  const key = requireKey(target);
   const { headers } = exchange.request;
   if (conditionsOf(key, headers).length > 0 || headers['content-range'] !== undefined) {
     throw new BadRequest('POST takes no If-Match, If-None-Match or Content-Range header');
@@ -30,7 +30,7 @@ export async function addOrAppend(exchange: Exchange, target: Target, calls: Cal
 
 async function add(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.allowOnly('add', 'min', 'max', 'ttl');
-  const key = keyOf(target);
+  const key = requireKey(target);
   const [delta = 0n, min, max] = ['add', 'min', 'max'].map((name) => {
     const value = target.integer(name, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
     return value === undefined ? value : BigInt(value);
@@ -51,10 +51,10 @@ async function append(exchange: Exchange, target: Target, calls: Calls, value: B
   target.allowOnly('append', 'lease', 'ttl');
   target.word('append', ['', 'true']);
   await withLease(target, calls, async (lease) => {
-    const op: RequestOp = { request: { $case: 'requestAppend', value: { prefix: keyOf(target), value, lease } } };
+    const op: RequestOp = { request: { $case: 'requestAppend', value: { prefix: requireKey(target), value, lease } } };
     const { response, headers } = await run(calls, op, []);
     if (response?.$case !== 'responseAppend') return false;
-    const body = `${JSON.stringify(textOf('key', response.value.key))}\n`;
+    const body = `${JSON.stringify(textOrBase64Field('key', response.value.key))}\n`;
     reply(exchange, { status: 201, type: JSON_TYPE, body }, headers);
     return true;
   });
@@ -65,5 +65,8 @@ async function run(calls: Calls, op: RequestOp, compare: Compare[]) {
   const request = TxnRequest.create({ compare, success: [op] });
   const { header, responses } = await calls.unary(KVDefinition, KVDefinition.methods.txn, request);
   const revision = header?.revision ?? 0n;
-  return { response: responses[0]?.response, headers: { etag: tagOf(revision), 'quorate-revision': String(revision) } };
+  return {
+    response: responses[0]?.response,
+    headers: { etag: formatEtag(revision), 'quorate-revision': String(revision) },
+  };
 }

@@ -4,7 +4,7 @@ import { overheadBytes } from '../../lib/decoded-bytes.js';
 import type { RequestMemory } from '../../lib/request-memory.js';
 import type { LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
 import { type ApiParts, type Caller, callerOf } from '../caller.js';
-import { type Exchange, isStillSending, memoryOf, reply, replyAndDiscardRequest } from '../reply.js';
+import { type Exchange, isStillSending, openRequestMemory, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
 import { type Failure, statusCodes } from '../statuses.js';
 
@@ -44,7 +44,7 @@ export class Calls {
 
   constructor(exchange: Exchange, { inProcess, heap }: Pick<ApiParts, 'inProcess' | 'heap'>) {
     const { request, over } = exchange;
-    this.#memory = memoryOf(exchange, heap);
+    this.#memory = openRequestMemory(exchange, heap);
     this.#caller = callerOf(request, inProcess);
     void over.then(() => {
       this.#isOver = true;
@@ -64,7 +64,7 @@ export class Calls {
     const bytes = method.requestType.encode(request).finish();
     const response = await new Promise<Uint8Array>((resolve, reject) => {
       const cancel = inProcess.unary(
-        pathOf(service, method),
+        methodPath(service, method),
         bytes,
         { metadata, from, timeoutMs, valueBytesMax },
         (status, answer) => {
@@ -76,7 +76,7 @@ export class Calls {
       if (!this.#isOver) this.#cancels.add(cancel);
     });
     // Keys and values stay in the response's Buffer, outside the heap.
-    const heapBytes = response.length > UNCOUNTED_BYTES_MAX ? overheadBytes(pathOf(service, method), response) : 0;
+    const heapBytes = response.length > UNCOUNTED_BYTES_MAX ? overheadBytes(methodPath(service, method), response) : 0;
     if (heapBytes > UNCOUNTED_BYTES_MAX) this.#memory.reserveTotal(heapBytes);
     return method.responseType.decode(response);
   }
@@ -84,14 +84,14 @@ export class Calls {
   /** Opens a stream that is canceled when the HTTP request ends. */
   stream(service: Service, method: { readonly name: string }, handler: LocalStreamHandler): LocalStream {
     const { inProcess, metadata, from } = this.#caller;
-    const stream = inProcess.stream(pathOf(service, method), metadata, handler, from);
+    const stream = inProcess.stream(methodPath(service, method), metadata, handler, from);
     if (this.#isOver) stream.cancel();
     else this.#cancels.add(() => stream.cancel());
     return stream;
   }
 }
 
-function pathOf({ fullName }: Service, { name }: { readonly name: string }): string {
+function methodPath({ fullName }: Service, { name }: { readonly name: string }): string {
   return `/${fullName}/${name}`;
 }
 

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { Compare, Compare_CompareResult as Result, Compare_CompareTarget as Of } from '@quorate/proto/etcd/kv.js';
 import { BadRequest } from './target.js';
 
-export function tagOf(revision: bigint): string {
+export function formatEtag(revision: bigint): string {
   return `"${revision}"`;
 }
 

@@ -3,14 +3,14 @@ import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { leaseText } from './target.js';
 
-export function textOf(name: string, bytes: Buffer): Readonly<Record<string, string>> {
+export function textOrBase64Field(name: string, bytes: Buffer): Readonly<Record<string, string>> {
   return isUtf8(bytes) ? { [name]: bytes.toString() } : { [`${name}_base64`]: bytes.toString('base64') };
 }
 
 export function keyJson(kv: KeyValue, hasValue = true): object {
   return {
-    ...textOf('key', kv.key),
-    ...(hasValue && textOf('value', kv.value)),
+    ...textOrBase64Field('key', kv.key),
+    ...(hasValue && textOrBase64Field('value', kv.value)),
     create_revision: Number(kv.createRevision),
     mod_revision: Number(kv.modRevision),
     version: Number(kv.version),

@@ -11,7 +11,7 @@ import {
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import type { Calls } from './calls.js';
-import { conditionsOf, isKnown, tagOf } from './conditions.js';
+import { conditionsOf, isKnown, formatEtag } from './conditions.js';
 import { jsonBytes, keyJson } from './key-json.js';
 import { withLease } from './key-lease.js';
 import { BadRequest, type Target } from './target.js';
@@ -22,11 +22,15 @@ export async function readKey(exchange: Exchange, target: Target, calls: Calls):
   target.allowOnly('rev');
   const { headers } = exchange.request;
   const revision = BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0);
-  const { header, kvs } = await calls.unary(KVDefinition, range, RangeRequest.create({ key: keyOf(target), revision }));
+  const { header, kvs } = await calls.unary(
+    KVDefinition,
+    range,
+    RangeRequest.create({ key: requireKey(target), revision }),
+  );
   const [kv] = kvs;
   const seen = { 'quorate-revision': String(header?.revision) };
   if (kv === undefined) return reply(exchange, text(404, 'there is no such key\n'), seen);
-  const tags = { ...seen, etag: tagOf(kv.modRevision) };
+  const tags = { ...seen, etag: formatEtag(kv.modRevision) };
   if (isKnown(kv.modRevision, headers)) {
     exchange.response.writeHead(304, tags).end();
     return;
@@ -42,7 +46,7 @@ export async function writeKey(exchange: Exchange, target: Target, calls: Calls,
   target.allowOnly('lease', 'ttl');
   if (exchange.request.headers['content-range'] !== undefined)
     throw new BadRequest('Content-Range: a value is written as a whole, not in parts');
-  const key = keyOf(target);
+  const key = requireKey(target);
   const compare = conditionsOf(key, exchange.request.headers);
   await withLease(target, calls, (lease) => write(exchange, calls, PutRequest.create({ key, value, lease }), compare));
 }
@@ -63,7 +67,7 @@ async function write(exchange: Exchange, calls: Calls, request: PutRequest, comp
 
 export async function deleteKey(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.allowOnly();
-  const key = keyOf(target);
+  const key = requireKey(target);
   const compare = conditionsOf(key, exchange.request.headers);
   const request = DeleteRangeRequest.create({ key });
   if (compare.length === 0) {
@@ -77,7 +81,7 @@ export async function deleteKey(exchange: Exchange, target: Target, calls: Calls
     removed(exchange, done.revision, done.result.response.value.deleted);
 }
 
-export function keyOf({ name }: Target): Buffer {
+export function requireKey({ name }: Target): Buffer {
   if (name.length === 0) throw new BadRequest('name a key: /kv/KEY, or /kv/?list for all of them');
   return name;
 }
@@ -96,14 +100,14 @@ async function changeIf(exchange: Exchange, calls: Calls, key: Buffer, compare: 
   const seen = { 'quorate-revision': String(revision) };
   if (kv === undefined) reply(exchange, text(412, 'there is no such key\n'), seen);
   else {
-    const tag = tagOf(kv.modRevision);
+    const tag = formatEtag(kv.modRevision);
     reply(exchange, text(412, `the key has the tag ${tag}\n`), { ...seen, etag: tag });
   }
   return undefined;
 }
 
 function changed(exchange: Exchange, revision: bigint): void {
-  exchange.response.writeHead(204, { etag: tagOf(revision), 'quorate-revision': String(revision) }).end();
+  exchange.response.writeHead(204, { etag: formatEtag(revision), 'quorate-revision': String(revision) }).end();
 }
 
 function removed(exchange: Exchange, revision: bigint, count: bigint): void {

@@ -8,7 +8,7 @@ import { BOUNDLESS, endOfPrefix } from '#common/key-range.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';
 import type { Calls } from './calls.js';
-import { jsonBytes, keyJson, textOf } from './key-json.js';
+import { jsonBytes, keyJson, textOrBase64Field } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const LIMIT = 100;
@@ -84,7 +84,7 @@ class Listing {
         } else {
           const next = kvs.findIndex((other, place) => place > at && !startsWith(other.key, folder));
           const count = next < 0 && more ? await this.#count(folder) : (next < 0 ? kvs.length : next) - at;
-          this.#add({ ...textOf('folder', folder), count });
+          this.#add({ ...textOrBase64Field('folder', folder), count });
           last = folder;
           at = next < 0 ? kvs.length : next;
         }

@@ -69,7 +69,7 @@ export async function takeLock(
   if (hasForm(exchange.request)) throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');
   const ttl = target.integer('ttl', 1, TTL_S_MAX) ?? TTL_S;
   const wait = target.integer('wait', 0, WAIT_S_MAX) ?? 0;
-  const names = namesOf(target);
+  const names = lockNames(target);
   const { ID: lease } = await calls.unary(LeaseDefinition, leaseGrant, LeaseGrantRequest.create({ TTL: BigInt(ttl) }));
   const { request, response } = exchange;
   let isHeld = false;
@@ -144,7 +144,7 @@ export async function releaseLock(exchange: Exchange, target: Target, calls: Cal
 /** Responds with the holders of a lock and the number of waiters. */
 export async function showLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.allowOnly();
-  const queues = await queuesOf(calls, namesOf(target));
+  const queues = await queuesOf(calls, lockNames(target));
   const granted = new Map(queues.flatMap((queue) => queue.granted.map((entry) => [entry.attempt, entry] as const)));
   const holders = Array.from(granted.values(), ({ token, lease, metadata, ageMs }) => ({
     token: Number(token),
@@ -172,7 +172,7 @@ interface Names {
   readonly legacy: Buffer;
 }
 
-function namesOf({ name }: Target): Names {
+function lockNames({ name }: Target): Names {
   if (name.length === 0) throw new BadRequest('name a lock: /locks/NAME');
   return { own: Buffer.concat([MUTEX, name]), legacy: name };
 }
@@ -186,7 +186,7 @@ function heldBy(target: Target): { readonly names: Names; readonly lease: bigint
   target.allowOnly('lease');
   const lease = target.lease();
   if (lease === undefined) throw new BadRequest('lease: required; pass the lease ID that was returned with the lock');
-  return { names: namesOf(target), lease };
+  return { names: lockNames(target), lease };
 }
 
 function notHeld(exchange: Exchange): void {

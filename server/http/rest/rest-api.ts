@@ -1,7 +1,7 @@
 /** The REST API for keys, watches and locks, for curl and scripts. It calls the same services as gRPC clients do. */
 import { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf } from '../../rpc/call/in-process.js';
-import { BadBody, bodyOf } from '../body.js';
+import { BadBody, readBody } from '../body.js';
 import type { ApiParts } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
@@ -29,13 +29,13 @@ function handlersOf(parts: RestApiParts): ReadonlyMap<string, Record<string, Ser
   const whenComplete =
     (serve: Serve): Serve =>
     async (exchange, target, calls) => {
-      await bodyOf(exchange.request, messageBytesMax, parts);
+      await readBody(exchange.request, messageBytesMax, parts);
       await serve(exchange, target, calls);
     };
   const write: Serve = async (exchange, target, calls) =>
-    writeKey(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, parts));
+    writeKey(exchange, target, calls, await readBody(exchange.request, messageBytesMax, parts));
   const post: Serve = async (exchange, target, calls) =>
-    addOrAppend(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, parts));
+    addOrAppend(exchange, target, calls, await readBody(exchange.request, messageBytesMax, parts));
   return new Map<string, Record<string, Serve>>([
     ['kv', { GET: read, HEAD: read, PUT: write, POST: post, DELETE: whenComplete(deleteKey) }],
     ['watch', { GET: (exchange, target, calls) => watchKeys(exchange, target, calls, clock) }],

@@ -13,7 +13,7 @@ import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
 import { type Login, Logins } from './logins.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
-import { errorOf, type MemberParts, Requests } from '../requests.js';
+import { outcomeToError, type MemberParts, Requests } from '../requests.js';
 import type { Secrets } from './secrets.js';
 import type { TokenScheme } from './tokens.js';
 
@@ -110,7 +110,7 @@ export class NodeAuthMember {
       const refusal = this.#node.machine.authorize(caller, ANY_USER);
       if (refusal === undefined) return;
       stop();
-      end(errorOf(refusal));
+      end(outcomeToError(refusal));
     });
     return stop;
   }

@@ -22,15 +22,15 @@ export class LoginLimits {
   /** Throws TOO_MANY_REQUESTS if the user or host has too many failed logins. Ignores the port in `address`. */
   check(user: string, address: string): void {
     this.#begin();
-    const host = hostOf(address);
-    this.#checkOne(keyOf(user, host), FAILURES_OF_USER_MAX);
+    const host = stripPort(address);
+    this.#checkOne(loginKey(user, host), FAILURES_OF_USER_MAX);
     this.#checkOne(host, FAILURES_OF_HOST_MAX);
   }
 
   failed(user: string, address: string): void {
     this.#begin();
-    const host = hostOf(address);
-    for (const key of [keyOf(user, host), host]) this.#failures.set(key, (this.#failures.get(key) ?? 0) + 1);
+    const host = stripPort(address);
+    for (const key of [loginKey(user, host), host]) this.#failures.set(key, (this.#failures.get(key) ?? 0) + 1);
   }
 
   #checkOne(key: string, max: number): void {
@@ -47,7 +47,7 @@ export class LoginLimits {
   }
 }
 
-export function hostOf(address: string): string {
+export function stripPort(address: string): string {
   return address.replace(/:\d+$/, '');
 }
 
@@ -55,6 +55,6 @@ export function hostOf(address: string): string {
  * Returns the map key under which failed logins are counted. The separator is a space, which no host contains. All
  * overlong user names of a host share one key, to bound memory.
  */
-function keyOf(user: string, host: string): string {
+function loginKey(user: string, host: string): string {
   return `${host} ${user.length > NAME_LENGTH_MAX ? '' : user}`;
 }

@@ -8,7 +8,7 @@ import { LruMap } from '../../lib/lru-map.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { UserRecord } from '../../state/model/auth-records.js';
-import { hostOf, LoginLimits } from './login-limits.js';
+import { stripPort, LoginLimits } from './login-limits.js';
 import type { Secrets } from './secrets.js';
 
 export interface LoginsParts {
@@ -120,7 +120,7 @@ export class Logins {
   ): QuorateError {
     const wrong = code === 'NO_PASSWORD_USER' ? 'the user has no password' : 'wrong password';
     const facts = user === undefined ? { caller, reason: 'no such user' } : { user: user.name, caller, reason: wrong };
-    if (this.#log.isDue(`${hostOf(caller)} ${user?.name}`)) this.#parts.logger.warn('login refused', facts);
+    if (this.#log.isDue(`${stripPort(caller)} ${user?.name}`)) this.#parts.logger.warn('login refused', facts);
     return new QuorateError(code);
   }
 

@@ -7,14 +7,14 @@ import type { Header, RequestOptions, TxnReply } from '../member.js';
 import {
   callerIn,
   createdAt,
-  deleteOf,
+  deleteCommand,
   KeyQueue,
   type KeyQueueParts,
   type Ownership,
-  putOf,
+  putCommand,
   retryRead,
 } from './key-queue.js';
-import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
+import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface Leadership {
   readonly key: ByteString;
@@ -43,14 +43,14 @@ export class Election {
   /** Updates the election leader's value. Rejects with NOT_ELECTED if the leadership has ended. */
   async proclaim(leadership: Leadership, value: ByteString, options: RequestOptions): Promise<Header> {
     const { key, lease } = leadership;
-    const { succeeded, header } = await this.#asLeader(leadership, putOf(key, value, lease), options);
+    const { succeeded, header } = await this.#asLeader(leadership, putCommand(key, value, lease), options);
     if (!succeeded) throw new QuorateError('NOT_ELECTED');
     return header;
   }
 
   /** Gives up the leadership. Does nothing if it has already ended. */
   async resign(leadership: Leadership, options: RequestOptions): Promise<Header> {
-    const { header } = await this.#asLeader(leadership, deleteOf(leadership.key), options);
+    const { header } = await this.#asLeader(leadership, deleteCommand(leadership.key), options);
     return header;
   }
 
@@ -76,14 +76,18 @@ export class Election {
   }
 
   async #untilCandidate(queue: KeyQueue, from: number, options: RequestOptions): Promise<void> {
-    const spec = { ...watchOf(queue.prefix, queue.end, from), noDelete: true };
+    const spec = { ...toWatchSpec(queue.prefix, queue.end, from), noDelete: true };
     for await (const { kind } of watchOutputs(this.#parts.watches, [spec], options)) if (kind !== 'created') return;
   }
 
   /** Yields the values that one election leader proclaims, until its key is deleted. */
   async *#follow(leader: KeyValue, revision: number, options: RequestOptions): AsyncGenerator<Observed, void> {
     yield { revision, kv: leader };
-    for await (const output of watchOutputs(this.#parts.watches, [watchOf(leader.key, '', revision + 1)], options)) {
+    for await (const output of watchOutputs(
+      this.#parts.watches,
+      [toWatchSpec(leader.key, '', revision + 1)],
+      options,
+    )) {
       if (output.kind === 'canceled') return;
       if (output.kind !== 'events') continue;
       for (const event of output.events) {

@@ -13,7 +13,7 @@ import type { Compare, DeleteRangeCommand, PutCommand, RangeQuery, TxnCommand } 
 import { keyQuery } from '../../state/key-query.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { Header, Member, RequestOptions, TxnReply, WatchSource } from '../member.js';
-import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
+import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface KeyQueueParts {
   readonly kv: Pick<Member, 'txn'>;
@@ -93,8 +93,8 @@ export class KeyQueue {
     const entering: TxnCommand = {
       kind: 'txn',
       compares: [createdAt(key, 0)],
-      success: [putOf(key, value ?? '', lease), keyQuery(key), this.#oldest()],
-      failure: [value === undefined ? markOf(key) : putOf(key, value, lease), keyQuery(key), this.#oldest()],
+      success: [putCommand(key, value ?? '', lease), keyQuery(key), this.#oldest()],
+      failure: [value === undefined ? markOf(key) : putCommand(key, value, lease), keyQuery(key), this.#oldest()],
     };
     const { header, succeeded, results } = await this.#parts.kv.txn(entering, caller);
     const [own, first] = results.flatMap((result) => (result.kind === 'range' ? [result.kvs[0]] : []));
@@ -120,7 +120,7 @@ export class KeyQueue {
 
   /** Resolves when one of `keys` is deleted or its watch is canceled. The caller should then reread the waiters. */
   async #untilDeleted(keys: readonly ByteString[], from: number, options: RequestOptions): Promise<void> {
-    const specs = keys.map((key) => ({ ...watchOf(key, '', from), noPut: true }));
+    const specs = keys.map((key) => ({ ...toWatchSpec(key, '', from), noPut: true }));
     for await (const { kind } of watchOutputs(this.#parts.watches, specs, options)) if (kind !== 'created') return;
   }
 
@@ -144,7 +144,7 @@ export class KeyQueue {
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
     const compares: Compare[] = [{ key, rangeEnd: '', result: 'equal', target: 'mod', operand: createRevision }];
     try {
-      await this.#parts.kv.txn({ kind: 'txn', compares, success: [deleteOf(key)], failure: [] }, caller);
+      await this.#parts.kv.txn({ kind: 'txn', compares, success: [deleteCommand(key)], failure: [] }, caller);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
     }
@@ -160,11 +160,11 @@ export function createdAt(key: ByteString, revision: number): Compare {
   return { key, rangeEnd: '', result: 'equal', target: 'create', operand: revision };
 }
 
-export function putOf(key: ByteString, value: ByteString, lease: bigint): PutCommand {
+export function putCommand(key: ByteString, value: ByteString, lease: bigint): PutCommand {
   return { kind: 'put', key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
-export function deleteOf(key: ByteString): DeleteRangeCommand {
+export function deleteCommand(key: ByteString): DeleteRangeCommand {
   return { kind: 'deleteRange', key, rangeEnd: '', prevKv: false };
 }
 
@@ -173,7 +173,7 @@ export function deleteOf(key: ByteString): DeleteRangeCommand {
  * that the cleanup of an earlier, failed call does not delete it.
  */
 function markOf(key: ByteString): PutCommand {
-  return { ...putOf(key, '', 0n), ignoreValue: true, ignoreLease: true };
+  return { ...putCommand(key, '', 0n), ignoreValue: true, ignoreLease: true };
 }
 
 /** Retries `read` after each TIMEOUT until `signal` is aborted, so that waiters outlast a time without a leader. */

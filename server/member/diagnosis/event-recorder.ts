@@ -149,7 +149,7 @@ export class EventRecorder extends PeriodicTask {
     }
     for (const member of members) {
       const former = this.#members.find(({ id }) => id === member.id);
-      const change = changeOf(former, member, this.#conf, conf);
+      const change = describeMemberChange(former, member, this.#conf, conf);
       if (change !== undefined) events.add('member-changed', `${nameIn(members, member.id)} ${change}`);
     }
     this.#members = members;
@@ -183,7 +183,7 @@ function absenceText({ isConnected, silenceMs, problem }: Contact): string {
   return `has not ${isConnected ? 'responded' : 'been connected'} for ${durationText(silenceMs)}${why}`;
 }
 
-function changeOf(
+function describeMemberChange(
   former: MemberInfo | undefined,
   member: MemberInfo,
   before: ConfState,

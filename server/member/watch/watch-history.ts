@@ -10,7 +10,7 @@ import type { Event, KeyValue } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { MemberStore, StoredRevision } from '../../storage/member-store.js';
 import type { Audience, HistorySlice } from '../../watch/audience.js';
-import { bytesOf, EVENT_OBJECTS_BYTES } from '../../watch/event-run.js';
+import { estimateEventBytes, EVENT_OBJECTS_BYTES } from '../../watch/event-run.js';
 import type { WatchLimits } from '../../watch/watch-limits.js';
 import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
@@ -98,7 +98,7 @@ export class WatchHistory {
           const hasPrevKv = need === 'prevKv' && hasPrevious(record, Math.min(machine.compactedRevision, heldFrom - 1));
           const prevBytes = hasPrevKv ? machine.bytesAt(kv.key, afterAllOf(last - 1)) : 0;
           readBytes += prevBytes;
-          heapBytes += EVENT_OBJECTS_BYTES + bytesOf({ kv, prevKv: undefined }, false) + prevBytes;
+          heapBytes += EVENT_OBJECTS_BYTES + estimateEventBytes({ kv, prevKv: undefined }, false) + prevBytes;
           if (heapBytes > bytesMax && records.length > 0) {
             if (last === from.main) return { records, withPrevKv, to: last, nextSub: revision.sub };
             return { records: records.filter((one) => one.revision.main < revision.main), withPrevKv, to: last - 1 };

@@ -41,7 +41,7 @@ export async function* watchOutputs(
       const output = stream.take();
       isWaiting = output === undefined;
       if (output === undefined) await wake.promise;
-      else if ('reason' in output && output.reason !== undefined) throw errorOf(output.reason);
+      else if ('reason' in output && output.reason !== undefined) throw toWatchError(output.reason);
       else yield output;
     }
   } finally {
@@ -54,11 +54,11 @@ export async function* watchOutputs(
  * Converts the rejection of a watch that the member itself created to an error. Such a watch has valid parameters, so
  * any reason other than an auth error means that the watcher limit was reached.
  */
-function errorOf(reason: WatchRefusal): QuorateError {
+function toWatchError(reason: WatchRefusal): QuorateError {
   return isWatchFault(reason) ? new QuorateError('TOO_MANY_REQUESTS', 'too many watchers') : new QuorateError(reason);
 }
 
-export function watchOf(key: ByteString, rangeEnd: ByteString, startRevision: number): WatchSpec {
+export function toWatchSpec(key: ByteString, rangeEnd: ByteString, startRevision: number): WatchSpec {
   const options = { noPut: false, noDelete: false, prevKv: false, progressNotify: false, fragment: false };
   return { ...options, key, rangeEnd, startRevision };
 }

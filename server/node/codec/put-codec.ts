@@ -26,8 +26,8 @@ const writer = new WireWriter();
 export function encodePut(id: ProposalId, put: PutCommand, stamp?: Stamp, caller: Caller = NOBODY): Buffer {
   const { key, value } = put;
   const idSize = MEMBER_FIELD_BYTES + varintFieldSize(id.boot) + varintFieldSize(id.seq);
-  const putSize = bytesFieldSize(key.length) + bytesFieldSize(value.length) + flagsOf(put) * FLAG_FIELD_BYTES;
-  const stampSize = stamp === undefined ? 0 : sizeOf(stamp);
+  const putSize = bytesFieldSize(key.length) + bytesFieldSize(value.length) + countFlags(put) * FLAG_FIELD_BYTES;
+  const stampSize = stamp === undefined ? 0 : encodedStampSize(stamp);
   const stampFieldSize = stamp === undefined ? 0 : 1 + varintSize(stampSize) + stampSize;
   const callerSize = caller === NOBODY ? 0 : 2 + varintSize(caller);
   const putFieldSize = 1 + varintSize(putSize) + putSize;
@@ -52,7 +52,7 @@ export function encodePut(id: ProposalId, put: PutCommand, stamp?: Stamp, caller
   return writer.take();
 }
 
-function sizeOf({ session, sequence, settled }: Stamp): number {
+function encodedStampSize({ session, sequence, settled }: Stamp): number {
   return varintFieldSize(session) + varintFieldSize(sequence) + varintFieldSize(settled);
 }
 
@@ -63,7 +63,7 @@ function writeStamp({ session, sequence, settled }: Stamp, size: number): void {
   if (settled > 0) writer.varintField(stampTag.settled, settled);
 }
 
-function flagsOf({ prevKv, ignoreValue, ignoreLease }: PutCommand): number {
+function countFlags({ prevKv, ignoreValue, ignoreLease }: PutCommand): number {
   return Number(prevKv) + Number(ignoreValue) + Number(ignoreLease);
 }
 

@@ -193,7 +193,7 @@ export class Proposals {
     if (now < this.#earliestDeadline) return;
     let earliest = Infinity;
     for (const proposal of [...this.#bySeq.values()]) {
-      if (proposal.deadline <= now) this.fail(proposal, timeoutOf(proposal));
+      if (proposal.deadline <= now) this.fail(proposal, timeoutError(proposal));
       else earliest = Math.min(earliest, proposal.deadline);
     }
     this.#earliestDeadline = earliest;
@@ -251,7 +251,7 @@ export class Proposals {
   }
 }
 
-function timeoutOf(proposal: Proposal): QuorateError {
+function timeoutError(proposal: Proposal): QuorateError {
   return proposal.place.kind === 'waiting'
     ? new QuorateError('DEADLINE_EXCEEDED', 'no leader accepted the proposal in time')
     : new QuorateError('OUTCOME_UNKNOWN', 'the proposal was not applied in time');

@@ -125,7 +125,7 @@ export class ProposalRouter {
     if (boot !== this.#parts.boot) return;
     for (const { attempt, index } of accepted) proposals.forwardAccepted(term, attempt, index);
     for (const { attempt, reason, refusal } of refused) {
-      const error = refusal === undefined ? errorsOfRefusals[reason]?.() : errorOf(refusal);
+      const error = refusal === undefined ? errorsOfRefusals[reason]?.() : refusalToError(refusal);
       proposals.forwardRefused(term, attempt, error);
     }
   }
@@ -146,7 +146,7 @@ export class ProposalRouter {
     const placed = this.#append(data, needed);
     for (const proposal of together) {
       if (placed.ok) proposals.placed(proposal, placed.id.term, placed.id.index);
-      else if (placed.reason === 'refused') proposals.fail(proposal, errorOf(placed.refusal));
+      else if (placed.reason === 'refused') proposals.fail(proposal, refusalToError(placed.refusal));
       else if (placed.reason === 'tooManyUncommitted') proposals.fail(proposal, tooManyUncommitted());
       else proposals.putBack(proposal);
     }
@@ -191,7 +191,7 @@ const errorsOfRefusals: Readonly<Record<ForwardRefusal, (() => QuorateError) | u
   refused: undefined,
 };
 
-function errorOf({ code, detail }: Refusal): QuorateError {
+function refusalToError({ code, detail }: Refusal): QuorateError {
   return new QuorateError(code, detail);
 }
 

@@ -8,7 +8,7 @@ import { memberName } from '../../lib/member-name.js';
 import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.js';
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
-import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumOf } from '../../state/command-growth.js';
+import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumGrowth } from '../../state/command-growth.js';
 import type { Command } from '../../state/model/command.js';
 import { netGrowthOf } from '../../state/net-growth.js';
 import type { StateMachine } from '../../state/state-machine.js';
@@ -98,7 +98,7 @@ export class WriteAdmission {
     if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2)
       return { bytes: worstBytes, isNet: false };
     const growth =
-      this.#waiting.get(data) ?? sumOf(commandsOf(data).map((command) => growthOf(command, state().machine)));
+      this.#waiting.get(data) ?? sumGrowth(commandsOf(data).map((command) => growthOf(command, state().machine)));
     if (growth === undefined) return { bytes: 0, isNet: false };
     const room = this.#leastRoom(growth.use);
     if (growth.bytes > room.bytes) return this.#netGrowthOf(data, room, pendingBytes);

@@ -13,7 +13,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 /** A version, optionally with the release's commit as build metadata: `0.2` or `0.1.0+febb792a`. */
 const VERSION = /^v?(\d+\.\d+)(?:\.\d+)?(?:\+(\w+))?$/;
 
-const nameOf = ({ version, commit }: (typeof EARLIER_RELEASES)[number]): string => `${version}.0+${commit}`;
+const formatRelease = ({ version, commit }: (typeof EARLIER_RELEASES)[number]): string => `${version}.0+${commit}`;
 
 /** Throws unless the downgrade's target release supports `level`, the version of the features the cluster uses. */
 export function checkDowngrade({ action, version }: DowngradeRequest, level: number): void {
@@ -32,15 +32,15 @@ export function checkDowngrade({ action, version }: DowngradeRequest, level: num
     (release) => release.version === minor && (commit === undefined || release.commit === commit),
   );
   if (target === undefined) {
-    const releases = EARLIER_RELEASES.map(nameOf).join(', ');
+    const releases = EARLIER_RELEASES.map(formatRelease).join(', ');
     throw new QuorateError(
       'DOWNGRADE_BAD_TARGET',
       `${version} is not one of the earlier releases of Quorate: ${releases}`,
     );
   }
   if (level > target.level) {
-    const possible = EARLIER_RELEASES.filter((release) => release.level >= level).map(nameOf);
-    const detail = `the cluster uses features of level ${level}, and release ${nameOf(target)} supports only up to level ${target.level}`;
+    const possible = EARLIER_RELEASES.filter((release) => release.level >= level).map(formatRelease);
+    const detail = `the cluster uses features of level ${level}, and release ${formatRelease(target)} supports only up to level ${target.level}`;
     throw new QuorateError('DOWNGRADE_BAD_TARGET', `${detail}; possible targets: ${possible.join(', ') || 'none'}`);
   }
 }

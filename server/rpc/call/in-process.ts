@@ -157,7 +157,7 @@ class InProcessCall implements UnaryCall {
   isClosed = false;
 
   constructor(request: Buffer, options: LocalCallOptions, deadline: number | undefined, done: LocalDone) {
-    const info = callInfoOf(options.metadata ?? {}, options.from);
+    const info = localCallInfo(options.metadata ?? {}, options.from);
     this.request = request;
     this.credentials = info.credentials;
     this.requiresLeader = info.requiresLeader;
@@ -217,7 +217,7 @@ class InProcessStream implements MessageStream {
   #isClosed = false;
 
   constructor(metadata: LocalMetadata, from: Socket | undefined, clock: Clock, handler: LocalStreamHandler) {
-    const info = callInfoOf(metadata, from);
+    const info = localCallInfo(metadata, from);
     this.#from = from;
     this.credentials = info.credentials;
     this.requiresLeader = info.requiresLeader;
@@ -350,7 +350,7 @@ export function statusFromCancelReason(reason: string): Pick<LocalStatus, 'name'
   return { name: status[error?.status ?? status.UNKNOWN] as LocalStatus['name'], text, quorateCode };
 }
 
-function callInfoOf(given: LocalMetadata, from: Socket | undefined): CallInfo {
+function localCallInfo(given: LocalMetadata, from: Socket | undefined): CallInfo {
   const metadata = Object.fromEntries(Object.entries(given).map(([name, value]) => [name.toLowerCase(), value]));
   const credentials = credentialsIn(metadata, from, from === undefined ? HERE : addressOn(from));
   return { credentials, requiresLeader: requiresLeader(metadata) };

@@ -20,7 +20,7 @@ export function tooLargeText(bytes: number, bytesMax: number): string {
   return `Received message larger than max (${bytes} vs ${bytesMax})`;
 }
 
-export function bytesOf(pieces: readonly Buffer[]): number {
+export function totalLength(pieces: readonly Buffer[]): number {
   let bytes = 0;
   for (const { length } of pieces) bytes += length;
   return bytes;
@@ -37,7 +37,7 @@ export function fill(target: Buffer, start: number, pieces: readonly Buffer[]): 
 
 /** Writes one gRPC message, given in pieces. Returns false if `stream` signals backpressure. */
 export function writeFramed(stream: { write(bytes: Buffer): boolean }, ...message: readonly Buffer[]): boolean {
-  const length = bytesOf(message);
+  const length = totalLength(message);
   const isJoined = length <= JOINED_BYTES_MAX;
   const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + (isJoined ? length : 0));
   const start = writeFrameHeader(frame, 0, length);

@@ -11,7 +11,7 @@ import { dialProblem } from '../../tls/handshake-problems.js';
 import { type ResponseReader, ClientConnection } from '../http2/client-connection.js';
 import { FRAME_HEAD_BYTES } from '../http2/frames.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
-import { bytesOf, fill, FRAME_HEADER_BYTES, writeFramed, writeFrameHeader } from '../framing/message-frame.js';
+import { totalLength, fill, FRAME_HEADER_BYTES, writeFramed, writeFrameHeader } from '../framing/message-frame.js';
 import { MessageSplitter } from '../framing/message-splitter.js';
 
 export interface DialOptions {
@@ -88,7 +88,7 @@ export class OutgoingStream implements ResponseReader {
   /** Sends the pieces as one message. Returns false if the caller should wait for `drained`. */
   write(...message: readonly Buffer[]): boolean {
     if (this.#isClosed) return true;
-    const length = bytesOf(message);
+    const length = totalLength(message);
     const frame = this.#connection.frameFor(FRAME_HEADER_BYTES + length);
     if (frame === undefined) return writeFramed(this.#connection.stream, ...message);
     fill(frame, writeFrameHeader(frame, FRAME_HEAD_BYTES, length), message);

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { soon } from '../../lib/soon.js';
 import { ConnectionError } from './connection-error.js';
 import {
-  contentOf,
+  unpadPayload,
   flag,
   type Frame,
   FRAME_BYTES_MAX,
@@ -128,12 +128,12 @@ export class ClientConnection implements StreamTransport {
     const { type, flags, payload } = frame;
     switch (type) {
       case frameType.data:
-        this.stream.receive(contentOf(frame), payload.length);
+        this.stream.receive(unpadPayload(frame), payload.length);
         if ((flags & flag.endStream) !== 0) this.stream.receiveEnd();
         break;
       case frameType.headers:
       case frameType.continuation:
-        this.#headerParts.push(contentOf(frame));
+        this.#headerParts.push(unpadPayload(frame));
         if (this.#headerParts.length > HEADER_PARTS_MAX) throw tooManyHeaders();
         if ((flags & flag.endHeaders) !== 0) this.#headers();
         if (type === frameType.headers && (flags & flag.endStream) !== 0) this.stream.receiveEnd();

@@ -112,7 +112,7 @@ function bytesOfFrame(bytes: Buffer, at = 0): number {
 }
 
 /** Returns the payload of a DATA or HEADERS frame without padding and priority fields. Throws ConnectionError if those are invalid. */
-export function contentOf(frame: Frame): Buffer {
+export function unpadPayload(frame: Frame): Buffer {
   const { type, flags, payload } = frame;
   const padLengthBytes = (flags & flag.padded) === 0 ? 0 : 1;
   const hasPriority = type === frameType.headers && (flags & flag.priority) !== 0;

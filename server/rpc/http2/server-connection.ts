@@ -11,7 +11,7 @@ import { isSliceUsedUp } from '../call/time-slices.js';
 import { ConnectionError, protocolError, windowOverflowError } from './connection-error.js';
 import {
   checkDependency,
-  contentOf,
+  unpadPayload,
   flag,
   type Frame,
   FRAME_BYTES_MAX,
@@ -314,7 +314,7 @@ export class Http2Connection implements StreamTransport {
         'DATA exceeds the connection flow-control window',
       );
     }
-    const bytes = contentOf(frame);
+    const bytes = unpadPayload(frame);
     const isLast = (frame.flags & flag.endStream) !== 0;
     if (stream === undefined || stream.hasReceivedEnd || !stream.admit(bytes.length, isLast)) {
       this.taken(length);
@@ -332,7 +332,7 @@ export class Http2Connection implements StreamTransport {
     const { stream, flags } = frame;
     if (stream % 2 === 0) throw protocolError('a client stream ID must be odd');
     this.#arriving = { stream, endsStream: (flags & flag.endStream) !== 0, parts: [] };
-    this.#addHeaders(this.#arriving, contentOf(frame), flags);
+    this.#addHeaders(this.#arriving, unpadPayload(frame), flags);
   }
 
   #continuation(frame: Frame): void {

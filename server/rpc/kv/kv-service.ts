@@ -14,7 +14,7 @@ import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { deleteRangeToWire, headerOnly, putToWire, rangeToWire, txnToWire } from './kv-response.js';
 import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom, txnRequestShape } from './kv-request.js';
 import {
-  bytesOf,
+  estimateKvBytes,
   bytesOfOps,
   encodeLargeDeleteRange,
   encodeLargeRange,
@@ -40,7 +40,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     const { valueBytesMax, options } = context;
     const query = rangeFrom(request);
     const result = await member.range(valueBytesMax === undefined ? query : { valueBytesMax, ...query }, options);
-    const bytes = bytesOf(result.kvs);
+    const bytes = estimateKvBytes(result.kvs);
     if (!needsSlices(bytes)) return encodeMessage(RangeResponse, rangeToWire(result));
     context.reserve(bytes);
     return encodeLargeRange(result, context);
@@ -58,7 +58,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     const command = deleteRangeFrom(request);
     assertFits(context, limits);
     const result = await member.deleteRange(command, context.options);
-    const isLarge = needsSlicesOfWrite(bytesOf(result.prevKvs));
+    const isLarge = needsSlicesOfWrite(estimateKvBytes(result.prevKvs));
     return isLarge
       ? encodeLargeDeleteRange(result, context)
       : encodeMessage(DeleteRangeResponse, deleteRangeToWire(result));

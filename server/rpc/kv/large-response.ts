@@ -79,7 +79,7 @@ async function opPieces(op: TxnOpReply, reader: Reader): Promise<Pieces> {
 }
 
 /** Estimates the encoded size of these key-value pairs. */
-export function bytesOf(kvs: readonly KeyValue[]): number {
+export function estimateKvBytes(kvs: readonly KeyValue[]): number {
   let bytes = kvs.length * keyValueOverheadBytes;
   for (const kv of kvs) bytes += kv.key.length + kv.value.length;
   return bytes;
@@ -88,11 +88,11 @@ export function bytesOf(kvs: readonly KeyValue[]): number {
 export function bytesOfOps(results: readonly TxnOpReply[]): number {
   let bytes = 0;
   for (const op of results) {
-    if (op.kind === 'range') bytes += bytesOf(op.kvs);
-    else if (op.kind === 'deleteRange') bytes += bytesOf(op.prevKvs);
+    if (op.kind === 'range') bytes += estimateKvBytes(op.kvs);
+    else if (op.kind === 'deleteRange') bytes += estimateKvBytes(op.prevKvs);
     else if (op.kind === 'txn') bytes += bytesOfOps(op.results);
     else if (op.kind === 'append') bytes += op.key.length;
-    else if (op.kind === 'put' && op.prevKv !== undefined) bytes += bytesOf([op.prevKv]);
+    else if (op.kind === 'put' && op.prevKv !== undefined) bytes += estimateKvBytes([op.prevKv]);
   }
   return bytes;
 }

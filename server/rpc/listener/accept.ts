@@ -96,7 +96,7 @@ export class Acceptor {
   }
 
   #track(socket: Socket): PendingConnection {
-    const key = keyOf(socket);
+    const key = connectionKey(socket);
     const isPending = (): boolean => this.#pending.get(key) === pending;
     const timer = this.#parts.clock.setTimer(() => {
       pending.refusal ??= `no handshake within ${arrivalMs} ms`;
@@ -146,7 +146,7 @@ export class Acceptor {
     useCertificates(tls, certificates);
     tls.on('tlsClientError', (error, socket) => {
       inheritUnixName(socket);
-      const pending = this.#pending.get(keyOf(socket));
+      const pending = this.#pending.get(connectionKey(socket));
       if (pending !== undefined) pending.refusal ??= handshakeProblem(error);
       socket.destroy();
     });
@@ -156,7 +156,7 @@ export class Acceptor {
 
   #onSecureConnection(socket: TLSSocket, certificates: Certificates): void {
     inheritUnixName(socket);
-    const pending = this.#pending.get(keyOf(socket));
+    const pending = this.#pending.get(connectionKey(socket));
     if (pending === undefined) {
       socket.destroy();
       return;
@@ -196,7 +196,7 @@ export class Acceptor {
 }
 
 /** Returns a key that is unique among open connections and equal for a TCP socket and its TLS socket. */
-function keyOf(socket: Socket): string {
+function connectionKey(socket: Socket): string {
   return `${addressOn(socket)} ${socket.localPort}`;
 }
 

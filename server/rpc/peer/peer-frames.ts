@@ -42,7 +42,7 @@ export interface PeerIdentity {
 /** The rejection text for a removed member. Members of all releases match it, so it must not change. */
 export const REMOVED = 'was removed from this cluster';
 
-export function removalOf(member: bigint): string {
+export function removalMessage(member: bigint): string {
   return `${memberName(member)} ${REMOVED}`;
 }
 
@@ -91,7 +91,7 @@ export function helloRefusal(
   const foreign = installationRefusal(hello, identity);
   if (foreign !== undefined) return foreign;
   // Report a removal before a wrong recipient: all peers that a removed member knows may have been replaced since.
-  if (isRemoved(hello.from)) return removalOf(hello.from);
+  if (isRemoved(hello.from)) return removalMessage(hello.from);
   if (hello.to !== identity.memberId) {
     return `member id mismatch: meant for ${hello.to.toString(16)}, this is ${identity.memberId.toString(16)}`;
   }
@@ -117,7 +117,7 @@ const MESSAGE_OVERHEAD_BYTES = 64;
 const LEASE_BYTES = 24;
 
 /** Estimates the encoded size of a message, for queue limits only. */
-export function sizeOf(message: PeerMessage): number {
+export function estimateMessageBytes(message: PeerMessage): number {
   let bytes = MESSAGE_OVERHEAD_BYTES;
   if (message.kind === 'forward') {
     for (const { data } of message.proposals) bytes += data.length;

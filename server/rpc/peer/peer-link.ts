@@ -26,7 +26,7 @@ import {
   installationRefusal,
   type PeerIdentity,
   type PeerChannel,
-  sizeOf,
+  estimateMessageBytes,
 } from './peer-frames.js';
 
 const LINK_LIMITS = {
@@ -147,7 +147,7 @@ export class PeerLink {
       this.#parts.broken('the queue is full');
       return;
     }
-    const bytes = sizeOf(message);
+    const bytes = estimateMessageBytes(message);
     this.#queue.push({ message, bytes });
     this.#queueBytes += bytes;
     if (this.#isFlushing || this.#isBlocked) return;

@@ -30,7 +30,7 @@ import {
   type PeerIdentity,
   type PeerChannel,
   REMOVED,
-  removalOf,
+  removalMessage,
 } from './peer-frames.js';
 import { Listeners } from '../listener/listeners.js';
 import { type AddressHints, hintedRoute, memoryHints, type PeerRoute, sourceIpOf } from './address-hints.js';
@@ -143,7 +143,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#removed = removed;
     for (const peer of removed) this.#forget(peer);
     for (const peer of peers.keys()) this.#link(peer);
-    for (const [stream, from] of this.#senders) if (removed.has(from)) this.#refuse(stream, removalOf(from));
+    for (const [stream, from] of this.#senders) if (removed.has(from)) this.#refuse(stream, removalMessage(from));
   }
 
   #link(peer: bigint): void {

@@ -69,13 +69,13 @@ export class FrameAdmission {
     }
     if (this.#refusal === undefined) return { request: Request.decode(bytes), bytes: bytes.length };
     (this.#refusals ??= new RequestMemory(this.#heap, 'high')).admit(REFUSAL_BYTES);
-    const request = bytes.length <= SHORT_BYTES_MAX ? Request.decode(bytes) : numbersOf(bytes);
+    const request = bytes.length <= SHORT_BYTES_MAX ? Request.decode(bytes) : decodeRequestNumbers(bytes);
     return { request, bytes: bytes.length, refusal: this.#refusal };
   }
 }
 
 /** Decodes only the fields of a request that its failure needs. */
-function numbersOf(bytes: Uint8Array): Request {
+function decodeRequestNumbers(bytes: Uint8Array): Request {
   const request = Request.create();
   for (const reader = new BinaryReader(bytes); reader.pos < reader.len; ) {
     const [field, wireType] = reader.tag();

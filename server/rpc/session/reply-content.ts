@@ -6,7 +6,7 @@ import type { WriteReply } from '../../member/session-member.js';
 import { acquireToWire } from '../coordination/grant-response.js';
 import { deleteRangeToWire, headerOnly, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-response.js';
 import {
-  bytesOf,
+  estimateKvBytes,
   bytesOfOps,
   encodeLargeDeleteRange,
   encodeLargeRange,
@@ -50,7 +50,7 @@ export function timeToLiveContent(answer: LeaseTimeToLiveReply): Content {
 }
 
 export function rangeContent(answer: RangeReply): Content {
-  const bytes = PLAIN_BYTES + bytesOf(answer.kvs);
+  const bytes = PLAIN_BYTES + estimateKvBytes(answer.kvs);
   if (!needsSlices(bytes)) {
     if (isPlainRange(answer)) return { kind: 'plain', plain: { kind: 'range', answer }, bytes };
     return listing(() => ({ $case: 'range', value: rangeToWire(answer) }), bytes);
@@ -65,7 +65,7 @@ export function txnContent(answer: TxnReply): Content {
 }
 
 function deleteRangeContent(answer: DeleteRangeReply): Content {
-  const bytes = PLAIN_BYTES + bytesOf(answer.prevKvs);
+  const bytes = PLAIN_BYTES + estimateKvBytes(answer.prevKvs);
   if (!needsSlices(bytes)) return listing(() => ({ $case: 'deleteRange', value: deleteRangeToWire(answer) }), bytes);
   return {
     kind: 'large',
@@ -81,7 +81,10 @@ export function writeContent(written: WriteReply): Content {
     case 'put': {
       const { header, prevKv } = written.answer;
       if (prevKv === undefined) return { kind: 'plain', plain: { kind: 'put', header }, bytes: PLAIN_BYTES };
-      return listing(() => ({ $case: 'put', value: putToWire(written.answer) }), PLAIN_BYTES + bytesOf([prevKv]));
+      return listing(
+        () => ({ $case: 'put', value: putToWire(written.answer) }),
+        PLAIN_BYTES + estimateKvBytes([prevKv]),
+      );
     }
     case 'deleteRange':
       return deleteRangeContent(written.answer);

@@ -31,7 +31,7 @@ import type { RequestLimiter } from '../call/request-limiter.js';
 import { FrameAdmission } from './frame-admission.js';
 import type { RequestStats } from './request-stats.js';
 import { type Content, small } from './reply-content.js';
-import { failureOf } from './session-failure.js';
+import { toSessionFailure } from './session-failure.js';
 import { serverFrame, type SizedRequest } from './session-frames.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
 import { SessionReplies } from './session-replies.js';
@@ -220,7 +220,7 @@ export class Exchange implements SessionExchange {
     this.#session = id;
     this.#settled = settled;
     const leadership = leadershipToWire(sessions.leadership);
-    this.#lastLeadership = textOf(leadership);
+    this.#lastLeadership = leadershipKey(leadership);
     const value = {
       protocolVersion,
       sessionId: BigInt(id),
@@ -241,7 +241,7 @@ export class Exchange implements SessionExchange {
 
   #notifyLeadership(changed: Leadership): void {
     const leadership = leadershipToWire(changed);
-    const text = textOf(leadership);
+    const text = leadershipKey(leadership);
     if (text === this.#lastLeadership) return;
     this.#lastLeadership = text;
     this.#replies.notify(serverFrame({ $case: 'leadership', value: leadership }));
@@ -375,7 +375,7 @@ export class Exchange implements SessionExchange {
     // leave a gap in the session's write sequence numbers.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
     this.#parts.stats.refused(known.code);
-    const failure = failureOf(known, entry.isWrite, this.#parts.sessions.revision);
+    const failure = toSessionFailure(known, entry.isWrite, this.#parts.sessions.revision);
     this.#reply(entry, small({ $case: 'failure', value: failure }), wireErrors[known.code].status);
   }
 
@@ -463,7 +463,7 @@ export class Exchange implements SessionExchange {
   #end(goodbye: QuorateError | undefined): void {
     if (this.#stage === 'over') return;
     if (goodbye !== undefined)
-      this.#sink.write(serverFrame({ $case: 'goodbye', value: { failure: failureOf(goodbye, false) } }));
+      this.#sink.write(serverFrame({ $case: 'goodbye', value: { failure: toSessionFailure(goodbye, false) } }));
     this.close();
     this.#sink.end();
   }
@@ -475,6 +475,6 @@ function leadershipToWire({ leader, term, members }: Leadership): WireLeadership
   return { leaderId: leader, term: BigInt(term), clientUrls: [...clientUrls], memberUrls };
 }
 
-function textOf({ leaderId, term, clientUrls, memberUrls }: WireLeadership): string {
+function leadershipKey({ leaderId, term, clientUrls, memberUrls }: WireLeadership): string {
   return `${leaderId}/${term}/${clientUrls.join()}/${memberUrls.join()}`;
 }

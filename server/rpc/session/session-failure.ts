@@ -6,7 +6,7 @@ import { displayDetail, wireErrors } from '../call/errors.js';
  * Converts an error to the Failure message of a session request. Its outcome describes one transmission only: the client
  * also accounts for earlier tries of a write. `revision` is the store's current revision, or 0 if it is irrelevant.
  */
-export function failureOf(error: QuorateError, isWrite: boolean, revision = 0): Failure {
+export function toSessionFailure(error: QuorateError, isWrite: boolean, revision = 0): Failure {
   const { code } = error;
   const { text, outcome, retryable } = wireErrors[code];
   return {

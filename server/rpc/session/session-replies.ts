@@ -146,7 +146,7 @@ export class SessionReplies {
     }
     const taken = this.#small.slice(0, count);
     this.#small = this.#small.slice(count);
-    this.#write(repliesFrame(taken.map(replyOf), this.#wallTime), taken);
+    this.#write(repliesFrame(taken.map(toFramedReply), this.#wallTime), taken);
     return bytes;
   }
 
@@ -200,7 +200,7 @@ export class SessionReplies {
   }
 }
 
-function replyOf({ number, content }: PendingReply): FramedReply {
+function toFramedReply({ number, content }: PendingReply): FramedReply {
   if (content.kind === 'plain') return { number, plain: content.plain };
   return { number: BigInt(number), reply: content.kind === 'small' ? content.reply() : undefined };
 }

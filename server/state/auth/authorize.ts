@@ -5,12 +5,12 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Command, Compare, PlainOp, RangeQuery, TxnOp } from '../model/command.js';
-import { factsOf } from '../model/command-kinds.js';
+import { commandFacts } from '../model/command-kinds.js';
 import type { GrantTable } from '../grant/grant-table.js';
 import type { LeaseTable } from '../lease/lease-table.js';
-import { type KeyRange, keyOf, lockKeysOf } from '../model/key-range.js';
+import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import { isPlainOp, kindOf } from '../txn/op-kinds.js';
+import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
 import type { AuthTable } from './auth-table.js';
 import { type Caller, MEMBER, NOBODY } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
@@ -41,7 +41,7 @@ export interface AuthState {
 /** Returns undefined if `caller` may perform `action`, otherwise the error. */
 export function authorize(state: AuthState, caller: Caller, action: Action): Refusal | undefined {
   const { auth } = state;
-  if (!auth.isEnabled || caller === MEMBER || factsOf(action)?.access === 'member') return undefined;
+  if (!auth.isEnabled || caller === MEMBER || commandFacts(action)?.access === 'member') return undefined;
   if (caller === NOBODY) return refuse('USER_EMPTY', 'authentication is enabled: log in first');
   const user = auth.userOf(caller);
   if (user === undefined) return refuse('INVALID_AUTH_TOKEN', 'the user is gone, or has another password');
@@ -78,7 +78,7 @@ class PermissionCheck {
       case 'renewLease':
         return this.#ownsLease(action.id);
       case 'readLease':
-        return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));
+        return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(singleKeyRange(key)));
       case 'grantAcquire':
         return this.#ownsNames(action.names) && this.#ownsLease(action.lease);
       case 'grantRelease':
@@ -92,14 +92,14 @@ class PermissionCheck {
         return true;
       default:
         // All other actions need the root role.
-        return factsOf(action)?.access === 'anyUser';
+        return commandFacts(action)?.access === 'anyUser';
     }
   }
 
   /** An operation with a lease also needs write permission for every key and lock already attached to that lease. */
   #allowsOp(op: PlainOp): boolean {
-    const range = kindOf(op).range(op);
-    const needed = kindOf(op).rights(op);
+    const range = lookUpOpKind(op).range(op);
+    const needed = lookUpOpKind(op).rights(op);
     if (needed !== 'read' && !this.#rights.mayWrite(range)) return false;
     if (needed !== 'write' && !this.#rights.mayRead(range)) return false;
     if (op.kind === 'release') return this.#ownsAttempt(op.attempt);
@@ -114,7 +114,8 @@ class PermissionCheck {
     const { leases, grants } = this.#state;
     const rights = this.#rights;
     return (
-      leases.everyKey(id, (key) => rights.mayWrite(keyOf(key)), rights) && this.#ownsNames(grants.namesOnLease(id))
+      leases.everyKey(id, (key) => rights.mayWrite(singleKeyRange(key)), rights) &&
+      this.#ownsNames(grants.namesOnLease(id))
     );
   }
 

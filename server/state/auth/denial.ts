@@ -5,7 +5,7 @@
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { TxnOp } from '../model/command.js';
 import { FROM_KEY_ON, isSingleKey, type KeyRange, lockKeysOf } from '../model/key-range.js';
-import { isPlainOp, kindOf } from '../txn/op-kinds.js';
+import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
 import type { Action } from './authorize.js';
 import type { Caller } from '../model/caller.js';
@@ -19,7 +19,7 @@ interface Need {
  * Names the first permission that the caller lacks. Returns '' if the denial concerns no key of the request itself, so
  * that other keys attached to a lease are not disclosed.
  */
-export function denialOf(auth: AuthView, caller: Caller, action: Action): string {
+export function describeDenial(auth: AuthView, caller: Caller, action: Action): string {
   const user = auth.userOf(caller);
   if (user === undefined) return '';
   const rights = auth.rightsOf(user);
@@ -28,14 +28,14 @@ export function denialOf(auth: AuthView, caller: Caller, action: Action): string
   );
   return lacking === undefined
     ? ''
-    : `the user ${JSON.stringify(user.name)} may not ${lacking.right} ${textOf(lacking.range)}`;
+    : `the user ${JSON.stringify(user.name)} may not ${lacking.right} ${formatRange(lacking.range)}`;
 }
 
 function needsOf(action: Action | TxnOp): readonly Need[] {
   if (isPlainOp(action)) {
-    const range = kindOf(action).range(action);
+    const range = lookUpOpKind(action).range(action);
     // A fence needs read permission too, which entry-rules.ts checks.
-    const rights = action.kind === 'fence' ? 'readWrite' : kindOf(action).rights(action);
+    const rights = action.kind === 'fence' ? 'readWrite' : lookUpOpKind(action).rights(action);
     return rights === 'read' ? [{ right: 'read', range }] : writing(range, rights === 'readWrite');
   }
   switch (action.kind) {
@@ -60,7 +60,7 @@ function writing(range: KeyRange, readsOld: boolean): readonly Need[] {
   return [{ right: 'write', range }, ...(readsOld ? [{ right: 'read', range } as const] : [])];
 }
 
-function textOf(range: KeyRange): string {
+function formatRange(range: KeyRange): string {
   const { key, rangeEnd } = range;
   if (isSingleKey(range)) return `the key ${quoted(key)}`;
   if (rangeEnd === FROM_KEY_ON) return `all keys from ${quoted(key)} on`;

@@ -4,9 +4,9 @@
  */
 import type { TxnOp } from '../model/command.js';
 import type { LeaseView } from '../lease/lease-table.js';
-import { type KeyRange, keyOf, lockKeysOf } from '../model/key-range.js';
+import { type KeyRange, singleKeyRange, lockKeysOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import { isPlainOp, kindOf } from '../txn/op-kinds.js';
+import { isPlainOp, lookUpOpKind } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
 import type { Action } from './authorize.js';
 import type { Caller } from '../model/caller.js';
@@ -36,7 +36,7 @@ export function authorizeAtEntry(state: EntryState, caller: Caller, action: Acti
   if (rights === undefined) return undefined;
   for (const op of operationsOf(action)) {
     // The outcome of a fence operation reveals the fencing token stored at its key, so it needs read permission too.
-    if (op.kind === 'fence' && !rights.mayRead(keyOf(op.key))) return refuse('PERMISSION_DENIED', '');
+    if (op.kind === 'fence' && !rights.mayRead(singleKeyRange(op.key))) return refuse('PERMISSION_DENIED', '');
     const use = leaseUseOf(op);
     if (use !== undefined && !mayUseLease(state, rights, use)) {
       return refuse('PERMISSION_DENIED', `lease ${use.id} belongs to another user`);
@@ -69,7 +69,7 @@ function operationsOf(action: Action | TxnOp): readonly (Action | TxnOp)[] {
 
 function leaseUseOf(op: Action | TxnOp): LeaseUse | undefined {
   if (isPlainOp(op) && 'lease' in op && op.lease !== 0n)
-    return { kind: op.kind, id: op.lease, attached: [kindOf(op).range(op)] };
+    return { kind: op.kind, id: op.lease, attached: [lookUpOpKind(op).range(op)] };
   if (op.kind === 'grantAcquire') return { kind: op.kind, id: op.lease, attached: op.names.map(lockKeysOf) };
   return op.kind === 'leaseRevoke' ? { kind: op.kind, id: op.id, attached: [] } : undefined;
 }

@@ -55,7 +55,7 @@ export function isSessionWriteKind(kind: Command['kind']): kind is SessionWriteK
 }
 
 /** Returns the properties of a command, or undefined for any other action, such as a read. */
-export function factsOf({ kind }: { readonly kind: string }): CommandFacts | undefined {
+export function commandFacts({ kind }: { readonly kind: string }): CommandFacts | undefined {
   const kinds: Readonly<Record<string, CommandFacts>> = COMMAND_KINDS;
   return kinds[kind];
 }

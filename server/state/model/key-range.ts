@@ -15,16 +15,16 @@ export function isSingleKey(range: KeyRange): boolean {
 }
 
 /** Returns the exclusive end of a multi-key range, or undefined if the range has no upper bound. */
-export function endOf(range: KeyRange): ByteString | undefined {
+export function exclusiveEnd(range: KeyRange): ByteString | undefined {
   return range.rangeEnd === FROM_KEY_ON ? undefined : range.rangeEnd;
 }
 
-export function keyOf(key: ByteString): KeyRange {
+export function singleKeyRange(key: ByteString): KeyRange {
   return { key, rangeEnd: '' };
 }
 
 /** Returns the range of all keys that start with `prefix`, which must not be empty. */
-export function prefixOf(prefix: ByteString): KeyRange {
+export function prefixKeyRange(prefix: ByteString): KeyRange {
   let last = prefix.length - 1;
   while (last >= 0 && prefix.charCodeAt(last) === 0xff) last -= 1;
   const rangeEnd = last < 0 ? FROM_KEY_ON : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);

@@ -1,7 +1,7 @@
 /** Divides a streamed range into chunks that are small enough to read and encode without blocking the event loop. */
 import type { ByteString } from '../../lib/bytes.js';
 import type { RangeQuery } from '../model/command.js';
-import { endOf, isSingleKey } from '../model/key-range.js';
+import { exclusiveEnd, isSingleKey } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
 import type { Store } from './store.js';
 
@@ -20,7 +20,7 @@ export function chunkEnd(store: Store, query: RangeQuery): ByteString | undefine
   let keysLeft = query.limit > 0 ? query.limit : Infinity;
   let bytes = 0;
   let endBySize: ByteString | undefined;
-  const endByCount = store.scanAt(at, query.key, endOf(query), CHUNK_KEYS_MAX, (history, key) => {
+  const endByCount = store.scanAt(at, query.key, exclusiveEnd(query), CHUNK_KEYS_MAX, (history, key) => {
     if (bytes >= CHUNK_BYTES) {
       endBySize = key;
       return false;

@@ -8,7 +8,7 @@ import type { ByteString } from '../../lib/bytes.js';
 import type { RangeQuery } from '../model/command.js';
 import type { KeyValue, RangeResult, Revision } from '../model/result.js';
 import { isInMemory, type KeyHistory, type PastVersion, type SelectedVersion } from './key-history.js';
-import { endOf, isSingleKey } from '../model/key-range.js';
+import { exclusiveEnd, isSingleKey } from '../model/key-range.js';
 import type { Pin } from './pins.js';
 import { planRange, type RangePlan } from './range-plan.js';
 import { RECORD_BYTES, type RevisionRecord } from './revision.js';
@@ -191,7 +191,7 @@ export class RangeCursor {
       return 1;
     }
     let visited = 0;
-    const next = this.#store.scanAt(this.#at, this.#nextKey, endOf(this.#query), max, (history) => {
+    const next = this.#store.scanAt(this.#at, this.#nextKey, exclusiveEnd(this.#query), max, (history) => {
       visited += 1;
       this.#select(history);
       return true;

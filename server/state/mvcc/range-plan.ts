@@ -63,9 +63,9 @@ const TARGET_ORDERS: Readonly<Record<Exclude<SortTarget, 'key'>, Order>> = {
   version: (a, b) => a.version - b.version,
   create: (a, b) => a.createRevision - b.createRevision,
   mod: (a, b) => a.modRevision - b.modRevision,
-  value: (a, b) => compareByteStrings(valueOf(a), valueOf(b)),
+  value: (a, b) => compareByteStrings(valueInMemory(a), valueInMemory(b)),
 };
 
-function valueOf(version: SelectedVersion): string {
+function valueInMemory(version: SelectedVersion): string {
   return isInMemory(version) ? version.value : '';
 }

@@ -7,7 +7,7 @@ import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { DeleteRangeCommand, PutCommand } from '../model/command.js';
 import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.js';
 import type { KeyHistory } from './key-history.js';
-import { endOf, type KeyRange } from '../model/key-range.js';
+import { exclusiveEnd, type KeyRange } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 import type { Store } from './store.js';
@@ -158,7 +158,7 @@ export class RevisionWriter {
     this.#prepared?.delete(range);
     const created: KeyDeletion[] = [];
     const add = (history: KeyHistory): boolean => created.push(allocateDeletion(history, this.#cause)) > 0;
-    this.#created?.scan(range.key, endOf(range), Infinity, add);
+    this.#created?.scan(range.key, exclusiveEnd(range), Infinity, add);
     if (created.length === 0) return prepared;
     // `prepared` and `created` are each sorted by key, so this sort is a single merge.
     return prepared.concat(created).sort((a, b) => compareByteStrings(a.event.kv.key, b.event.kv.key));

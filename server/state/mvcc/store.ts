@@ -9,7 +9,7 @@ import { LeaseTable } from '../lease/lease-table.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue, Revision } from '../model/result.js';
 import { KeyHistory } from './key-history.js';
-import { endOf, isSingleKey, type KeyRange } from '../model/key-range.js';
+import { exclusiveEnd, isSingleKey, type KeyRange } from '../model/key-range.js';
 import { Pins } from './pins.js';
 import { RecentDeletions } from './recent-deletions.js';
 import { FIRST_REVISION, NEVER_COMPACTED } from './revision.js';
@@ -111,14 +111,16 @@ export class Store {
       if (history?.live !== undefined) visit(history.live, history);
       return;
     }
-    this.#liveKeys.scan(range.key, endOf(range), Infinity, (history) => visit(history.live as KeyValue, history));
+    this.#liveKeys.scan(range.key, exclusiveEnd(range), Infinity, (history) =>
+      visit(history.live as KeyValue, history),
+    );
   }
 
   /** Counts the keys of the range that exist now. */
   countLive(range: KeyRange): number {
     return isSingleKey(range)
       ? Number(this.live(range.key) !== undefined)
-      : this.#liveKeys.count(range.key, endOf(range));
+      : this.#liveKeys.count(range.key, exclusiveEnd(range));
   }
 
   /**

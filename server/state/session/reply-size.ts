@@ -9,14 +9,14 @@ const QUERY_BYTES = 192;
 export function replyBytes(outcome: Outcome): number {
   if (!outcome.ok) return REPLY_BYTES + outcome.detail.length;
   const { result } = outcome;
-  if (result.kind === 'put' || result.kind === 'deleteRange' || result.kind === 'txn') return bytesOf(result);
+  if (result.kind === 'put' || result.kind === 'deleteRange' || result.kind === 'txn') return opReplyBytes(result);
   return REPLY_BYTES;
 }
 
 /** The result of a transaction operation or standalone request. It omits `revision`, which REPLY_BYTES covers. */
 type Op = TxnOpResult extends infer Result ? (Result extends unknown ? Omit<Result, 'revision'> : never) : never;
 
-function bytesOf(op: Op): number {
+function opReplyBytes(op: Op): number {
   switch (op.kind) {
     case 'put':
       return REPLY_BYTES + (op.prevKv === undefined ? 0 : bytesOfKv(op.prevKv));
@@ -29,7 +29,7 @@ function bytesOf(op: Op): number {
     case 'append':
       return REPLY_BYTES + op.key.length;
     case 'txn':
-      return op.results.reduce((bytes, result) => bytes + bytesOf(result), REPLY_BYTES);
+      return op.results.reduce((bytes, result) => bytes + opReplyBytes(result), REPLY_BYTES);
   }
 }
 

@@ -1,6 +1,6 @@
 /** The add operation: atomic arithmetic on a key that holds an integer as decimal text. */
 import type { AddOp } from '../model/command.js';
-import { keyOf } from '../model/key-range.js';
+import { singleKeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import { checkKey, checkLease, type OpKind, type OpView } from './op-kind.js';
 
@@ -14,7 +14,7 @@ export const ADD: OpKind<AddOp> = {
   level: 5,
   needsSpace: true,
   putsKey: true,
-  range: ({ key }) => keyOf(key),
+  range: ({ key }) => singleKeyRange(key),
   rights: () => 'readWrite',
   check: ({ key, delta, min = 0, max = 0 }) =>
     checkKey(key, 'add') ??

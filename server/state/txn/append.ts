@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { AppendOp } from '../model/command.js';
-import { prefixOf } from '../model/key-range.js';
+import { prefixKeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { Revision } from '../model/result.js';
 import type { Store } from '../mvcc/store.js';
@@ -19,14 +19,14 @@ export const APPEND: OpKind<AppendOp> = {
   level: 5,
   needsSpace: true,
   putsKey: false,
-  range: ({ key }) => prefixOf(key),
+  range: ({ key }) => prefixKeyRange(key),
   rights: () => 'write',
   check: ({ key }) => checkKey(key, 'append'),
   validate: (op, { store }) => checkPositionFree(store, op.key) ?? checkLease(store, op),
   measure: ({ key, value, lease }, size) =>
     size.addWrite(key.length + SUFFIX_BYTES + value.length) ?? size.attach(key + '0'.repeat(SUFFIX_BYTES), lease),
   execute({ key: prefix, value, lease }, writer) {
-    const key = prefix + positionOf(writer.next);
+    const key = prefix + formatPosition(writer.next);
     writer.set(key, value, lease);
     return { kind: 'append', revision: writer.headerRevision, key };
   },
@@ -34,7 +34,7 @@ export const APPEND: OpKind<AppendOp> = {
 
 /** Rejects a write under `prefix` whose key may exist: copied from a cluster with a higher revision, or written by hand. */
 export function checkPositionFree(store: Store, prefix: ByteString): Refusal | undefined {
-  return store.countLive(prefixOf(prefix + stemOf(store.revision + 1))) > 0 ? taken(store) : undefined;
+  return store.countLive(prefixKeyRange(prefix + stemOf(store.revision + 1))) > 0 ? taken(store) : undefined;
 }
 
 /** Rejects a transaction with an append if one of `keys`, which its other operations write, could be an appended key. */
@@ -44,7 +44,7 @@ export function checkBesideAppend(store: Store, keys: readonly ByteString[]): Re
 }
 
 /** Returns a text that sorts like the position of a write in the history. */
-export function positionOf({ main, sub }: Revision): ByteString {
+export function formatPosition({ main, sub }: Revision): ByteString {
   return stemOf(main) + String(sub).padStart(POSITION_DIGITS, '0');
 }
 

@@ -10,7 +10,7 @@
 import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { DeleteRangeCommand, TxnCommand, TxnOp } from '../model/command.js';
-import { kindOf } from './op-kinds.js';
+import { lookUpOpKind } from './op-kinds.js';
 
 export function duplicateKey(ops: readonly TxnOp[]): ByteString | undefined {
   return new WrittenKeys().addAll(ops);
@@ -30,7 +30,7 @@ class WrittenKeys {
       if (duplicate !== undefined) return duplicate;
     }
     for (const op of ops) {
-      if (op.kind === 'txn' || !kindOf(op).putsKey) continue;
+      if (op.kind === 'txn' || !lookUpOpKind(op).putsKey) continue;
       if (this.#has(op.key)) return op.key;
       this.#puts.add(op.key);
     }

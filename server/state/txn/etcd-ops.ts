@@ -1,6 +1,6 @@
 /** etcd's three operations: range, put and delete. A standalone put or delete follows the same rules. */
 import type { DeleteRangeCommand, PutCommand, RangeQuery, SortOrder, SortTarget } from '../model/command.js';
-import { keyOf } from '../model/key-range.js';
+import { singleKeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import { afterAllOf } from '../mvcc/revision.js';
 import type { Store } from '../mvcc/store.js';
@@ -27,7 +27,7 @@ export const PUT: OpKind<PutCommand> = {
   level: 0,
   needsSpace: true,
   putsKey: true,
-  range: ({ key }) => keyOf(key),
+  range: ({ key }) => singleKeyRange(key),
   rights: ({ prevKv }) => (prevKv ? 'readWrite' : 'write'),
   check: checkPut,
   validate: (put, view) => checkKeyExists(view, put) ?? checkLease(view.store, put),

@@ -3,7 +3,7 @@
  * mark) in decimal in an ordinary key, which can be read, watched and deleted like any other key.
  */
 import type { FenceOp } from '../model/command.js';
-import { keyOf } from '../model/key-range.js';
+import { singleKeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { Store } from '../mvcc/store.js';
 import { checkKey, type OpKind } from './op-kind.js';
@@ -14,7 +14,7 @@ export const FENCE: OpKind<FenceOp> = {
   level: 0,
   needsSpace: false,
   putsKey: true,
-  range: ({ key }) => keyOf(key),
+  range: ({ key }) => singleKeyRange(key),
   // state/auth/entry-rules.ts also requires read permission.
   rights: () => 'write',
   check: ({ key, token }) =>

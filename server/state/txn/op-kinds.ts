@@ -23,7 +23,7 @@ const OP_KINDS: { readonly [Op in PlainOp as Op['kind']]: OpKind<Op> } = {
   release: RELEASE,
 };
 
-export function kindOf({ kind }: PlainOp): OpKind<PlainOp> {
+export function lookUpOpKind({ kind }: PlainOp): OpKind<PlainOp> {
   return OP_KINDS[kind];
 }
 

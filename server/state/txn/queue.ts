@@ -12,12 +12,12 @@
 import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { ClaimOp, EnqueueOp, PlainOp } from '../model/command.js';
-import { prefixOf } from '../model/key-range.js';
+import { prefixKeyRange } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue, TxnOpResult } from '../model/result.js';
 import type { RevisionWriter } from '../mvcc/revision-writer.js';
 import type { WriteSize } from '../mvcc/write-size.js';
-import { checkPositionFree, positionOf } from './append.js';
+import { checkPositionFree, formatPosition } from './append.js';
 import { checkKey, checkLease, type OpKind } from './op-kind.js';
 
 /** The largest job. A claim copies a job, so this bounds what a small request can write. */
@@ -37,7 +37,7 @@ const DEPTH = /^\d{1,15}$/;
 const COMMON = {
   level: 5,
   putsKey: false,
-  range: ({ key }: EnqueueOp | ClaimOp) => prefixOf(key),
+  range: ({ key }: EnqueueOp | ClaimOp) => prefixKeyRange(key),
   rights: () => 'readWrite' as const,
 };
 
@@ -59,7 +59,7 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
   execute(op, writer) {
     const { key: prefix, value, id, place } = op;
     if (op.maxDepth > 0) {
-      if (isDuplicate(writer, op)) return resultOf(writer, prefix, false);
+      if (isDuplicate(writer, op)) return depthResult(writer, prefix, false);
       if (id !== '') writer.set(`${prefix}ids/${id}`, '', 0n);
       writer.set(`${prefix}depth`, String(depthOf(writer, prefix) + 1), 0n);
     }
@@ -67,11 +67,11 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
       kv.key.length + kv.value.length <= prefix.length + 2 * WRITE_BYTES_MAX &&
       writer.live(`${prefix}active/${kv.value}`) === undefined;
     const slot = place.startsWith(READY)
-      ? writer.find(prefixOf(`${prefix}idle/`), isFree, INSPECTED_KEYS_MAX)
+      ? writer.find(prefixKeyRange(`${prefix}idle/`), isFree, INSPECTED_KEYS_MAX)
       : undefined;
     if (slot !== undefined) writer.delete(slot.key);
-    writer.set(prefix + (slot === undefined ? place + positionOf(writer.next) : `active/${slot.value}`), value, 0n);
-    return resultOf(writer, prefix, true);
+    writer.set(prefix + (slot === undefined ? place + formatPosition(writer.next) : `active/${slot.value}`), value, 0n);
+    return depthResult(writer, prefix, true);
   },
 };
 
@@ -90,22 +90,22 @@ export const CLAIM: OpKind<ClaimOp> = {
   validate(op, view) {
     const noLease = checkLease(view.store, op);
     if (op.token === 0) return noLease;
-    const isCurrent = noLease === undefined && view.live(keysOf(op).active)?.modRevision === op.token;
+    const isCurrent = noLease === undefined && view.live(slotKeys(op).active)?.modRevision === op.token;
     return isCurrent ? undefined : refuse('FENCED', `the attempt with token ${op.token} has ended`);
   },
-  measure: (op, size) => measure(op.key, JOB_BYTES_MAX, size) ?? size.attach(keysOf(op).idle, op.lease),
+  measure: (op, size) => measure(op.key, JOB_BYTES_MAX, size) ?? size.attach(slotKeys(op).idle, op.lease),
   execute(op, writer) {
     const { key: prefix, lease } = op;
-    const { name, active, idle } = keysOf(op);
+    const { name, active, idle } = slotKeys(op);
     // The slot is in use already, or an earlier operation of the transaction has ended the attempt.
-    if ((writer.live(active)?.modRevision ?? 0) !== op.token) return resultOf(writer, prefix, false);
+    if ((writer.live(active)?.modRevision ?? 0) !== op.token) return depthResult(writer, prefix, false);
     if (op.token > 0 && op.isDone) {
       writer.delete(`${prefix}ids/${op.id}`);
       writer.set(`${prefix}depth`, String(Math.max(0, depthOf(writer, prefix) - 1)), 0n);
     }
     const fits = (kv: KeyValue): boolean =>
       kv.key.length <= prefix.length + WRITE_BYTES_MAX && kv.value.length <= JOB_BYTES_MAX;
-    const job = lease === 0n ? undefined : writer.find(prefixOf(prefix + READY), fits, INSPECTED_KEYS_MAX);
+    const job = lease === 0n ? undefined : writer.find(prefixKeyRange(prefix + READY), fits, INSPECTED_KEYS_MAX);
     if (job === undefined) {
       writer.delete(active);
       if (lease !== 0n && writer.live(idle) === undefined) writer.set(idle, name, lease);
@@ -113,7 +113,7 @@ export const CLAIM: OpKind<ClaimOp> = {
       writer.delete(job.key);
       writer.set(active, job.value, 0n);
     }
-    return resultOf(writer, prefix, true);
+    return depthResult(writer, prefix, true);
   },
 };
 
@@ -130,7 +130,7 @@ export function checkBesideQueues(ops: readonly PlainOp[], writtenKeys: readonly
 type Keys = Pick<RevisionWriter, 'live'>;
 
 /** The slot number comes first in an idle key, so that every consumer gets one job before any gets a second. */
-export function keysOf({
+export function slotKeys({
   key: prefix,
   consumer,
   slot,
@@ -149,7 +149,7 @@ function depthOf(keys: Keys, prefix: ByteString): number {
   return DEPTH.test(text) ? Number(text) : 0;
 }
 
-function resultOf(writer: RevisionWriter, prefix: ByteString, applied: boolean): TxnOpResult {
+function depthResult(writer: RevisionWriter, prefix: ByteString, applied: boolean): TxnOpResult {
   return { kind: 'add', revision: writer.headerRevision, value: depthOf(writer, prefix), applied };
 }
 

@@ -14,7 +14,7 @@ import type { Store } from '../mvcc/store.js';
 import { WriteSize } from '../mvcc/write-size.js';
 import { checkBesideAppend } from './append.js';
 import type { OpView } from './op-kind.js';
-import { kindOf } from './op-kinds.js';
+import { lookUpOpKind } from './op-kinds.js';
 import { checkBesideQueues } from './queue.js';
 
 /** The branch that a transaction takes, with its nested transactions resolved in the same way. */
@@ -152,12 +152,12 @@ function validateWrites(store: Store, ops: readonly PlainOp[]): Refusal | undefi
     },
   };
   for (const op of ops) {
-    const refusal = kindOf(op).validate?.(op, view);
+    const refusal = lookUpOpKind(op).validate?.(op, view);
     if (refusal !== undefined) return refusal;
     const isOpenEnded = op.kind === 'deleteRange' && op.rangeEnd === FROM_KEY_ON;
     if (isOpenEnded && (deletedFrom === undefined || op.key < deletedFrom)) deletedFrom = op.key;
   }
-  const written = ops.flatMap((op) => (kindOf(op).putsKey ? [op.key] : []));
+  const written = ops.flatMap((op) => (lookUpOpKind(op).putsKey ? [op.key] : []));
   if (written.length === 0 || written.length === ops.length) return undefined;
   const appends = ops.some(({ kind }) => kind === 'append');
   return (appends ? checkBesideAppend(store, written) : undefined) ?? checkBesideQueues(ops, written);
@@ -166,7 +166,7 @@ function validateWrites(store: Store, ops: readonly PlainOp[]): Refusal | undefi
 function validateSize(store: Store, ops: readonly PlainOp[], prepared?: PreparedKeys): Refusal | undefined {
   const size = new WriteSize(store, prepared);
   for (const op of ops) {
-    const refusal = kindOf(op).measure?.(op, size);
+    const refusal = lookUpOpKind(op).measure?.(op, size);
     if (refusal !== undefined) return refusal;
   }
   return undefined;
@@ -184,6 +184,6 @@ export function executePath(writer: RevisionWriter, path: TakenPath): readonly T
   return path.ops.map((op) =>
     op.kind === 'txn'
       ? { kind: 'txn', succeeded: op.path.succeeded, results: executePath(writer, op.path) }
-      : kindOf(op).execute(op, writer),
+      : lookUpOpKind(op).execute(op, writer),
   );
 }

@@ -223,7 +223,7 @@ export function stateRange(generation: number): KeyRange {
 
 /** Returns the key range from the start of one stored copy (generation) of the state through MVCC revision `upTo`. */
 export function stateRangeUpTo(generation: number, upTo: number): KeyRange {
-  return { gte: stateKey(generation, appliedSubkey), lt: firstKeyOf(generation, upTo + 1) };
+  return { gte: stateKey(generation, appliedSubkey), lt: firstKeyAtRevision(generation, upTo + 1) };
 }
 
 /** Returns the key range of the records before the key history: applied index, compacted revision and members. */
@@ -233,10 +233,13 @@ export function stateHeadRange(generation: number): KeyRange {
 
 /** Returns the key range of all changes in the MVCC revisions `from` to `upTo`, inclusive. */
 export function revisionRange(generation: number, from: number, upTo: number, sub = 0): KeyRange {
-  return { gte: stateKey(generation, revisionSubkey({ main: from, sub })), lt: firstKeyOf(generation, upTo + 1) };
+  return {
+    gte: stateKey(generation, revisionSubkey({ main: from, sub })),
+    lt: firstKeyAtRevision(generation, upTo + 1),
+  };
 }
 
-function firstKeyOf(generation: number, main: number): Buffer {
+function firstKeyAtRevision(generation: number, main: number): Buffer {
   return stateKey(generation, revisionSubkey({ main, sub: 0 }));
 }
 

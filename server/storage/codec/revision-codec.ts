@@ -56,7 +56,7 @@ export const causeCodes = {
 const CAUSES = Object.keys(causeCodes) as DeleteCause[];
 
 /** Returns undefined for an unknown delete cause, which a snapshot from a newer release may contain. */
-export function causeOf(code: storageProto.DeleteCause): DeleteCause | undefined {
+export function decodeDeleteCause(code: storageProto.DeleteCause): DeleteCause | undefined {
   return CAUSES.find((cause) => causeCodes[cause] === code);
 }
 
@@ -79,7 +79,7 @@ export function decodeRevision(bytes: Buffer, start = 0): DecodedRevision {
 function decodeAny(payload: Buffer): DecodedRevision {
   const stored = storageProto.StoredKeyValue.decode(payload);
   const kv = keyValueFrom(stored);
-  const cause = causeOf(stored.deleteCause);
+  const cause = decodeDeleteCause(stored.deleteCause);
   return { tombstone: stored.tombstone, kv, ...(cause !== undefined && { cause }) };
 }
 

@@ -7,7 +7,7 @@ import { access, chmod, mkdir, open, readFile, rename, stat } from 'node:fs/prom
 import { dirname, join, resolve } from 'node:path';
 import { EngineError, type EngineName } from '../engine/engine.js';
 import { holdsWrites } from '../engine/files/engine-files.js';
-import { codeOf, ifExists, syncDirectoryEntries } from '../files.js';
+import { systemErrorCode, ifExists, syncDirectoryEntries } from '../files.js';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
@@ -66,8 +66,8 @@ async function makeDirectory(path: string): Promise<string | undefined> {
     return await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });
   } catch (error: unknown) {
     // These codes mean that the path leads to a file, or is a symlink to a volume that is not mounted.
-    if (!['EEXIST', 'ENOTDIR', 'ENOENT', 'ELOOP'].includes(String(codeOf(error)))) throw error;
-    const message = `${path} is not a directory and cannot be created (${String(codeOf(error))}): check --data-dir, and that its volume is \
+    if (!['EEXIST', 'ENOTDIR', 'ENOENT', 'ELOOP'].includes(String(systemErrorCode(error)))) throw error;
+    const message = `${path} is not a directory and cannot be created (${String(systemErrorCode(error))}): check --data-dir, and that its volume is \
 mounted`;
     throw new DataDirectoryError('NO_FOLDER', message, { cause: error });
   }
@@ -78,7 +78,7 @@ async function refuseReadOnly(path: string, checkAccess: CheckAccess): Promise<v
   try {
     await checkAccess(path, constants.W_OK);
   } catch (error: unknown) {
-    if (codeOf(error) !== 'EROFS') return;
+    if (systemErrorCode(error) !== 'EROFS') return;
     const message = `${path} is on a read-only file system: mount it writable. Linux remounts a file system read-only after a disk error: see dmesg`;
     throw new EngineError('IO', message, { cause: error });
   }
@@ -118,7 +118,7 @@ export function holdsMember(directory: string): boolean {
     const { phase } = parseIdentity(readFileSync(join(directory, IDENTITY_FILE), 'utf8'));
     return phase === 'ready' || phase === 'joining';
   } catch (error) {
-    return existsSync(join(directory, IDENTITY_FILE)) || (codeOf(error) === 'EACCES' && existsSync(directory));
+    return existsSync(join(directory, IDENTITY_FILE)) || (systemErrorCode(error) === 'EACCES' && existsSync(directory));
   }
 }
 

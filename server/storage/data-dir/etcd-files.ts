@@ -1,7 +1,7 @@
 /** Detects etcd's files in a directory, without changing it. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { codeOf } from '../files.js';
+import { systemErrorCode } from '../files.js';
 
 /** Paths of etcd's database file, relative to etcd's `--data-dir` or to its `member` folder. */
 const DATABASES = ['member/snap/db', 'snap/db'];
@@ -27,6 +27,6 @@ function holdsRaftFiles(dataDir: string, folder: string): boolean {
     return readdirSync(join(dataDir, folder)).some((name) => RAFT_FILE.test(name));
   } catch (error: unknown) {
     // etcd creates `member` with mode 0700, often as another user.
-    return codeOf(error) === 'EACCES' && existsSync(join(dataDir, 'member'));
+    return systemErrorCode(error) === 'EACCES' && existsSync(join(dataDir, 'member'));
   }
 }

@@ -7,7 +7,7 @@ import type { ClassicLevel } from 'classic-level';
 import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
 import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange } from './engine.js';
-import { codeOf } from '../files.js';
+import { systemErrorCode } from '../files.js';
 import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
@@ -97,7 +97,7 @@ function engineErrorFrom(error: unknown): EngineError {
   const chain: Error[] = [];
   for (let link = error; link instanceof Error && chain.length < 5; link = link.cause) chain.push(link);
   const text = chain.map(({ message }) => message).join(': ');
-  return new EngineError(engineCodeOf(chain.map(codeOf), text), `classic-level: ${text}`, { cause: error });
+  return new EngineError(engineCodeOf(chain.map(systemErrorCode), text), `classic-level: ${text}`, { cause: error });
 }
 
 function engineCodeOf(codes: readonly unknown[], text: string): EngineErrorCode {

@@ -135,10 +135,10 @@ function call<T>(start: (done: (error: Error | null | undefined, value: T) => vo
 
 /** Converts an error of the binding, which has only RocksDB's message text and no code. */
 function engineErrorFrom(error: Error): EngineError {
-  return new EngineError(codeOf(error.message), `rocksdb: ${error.message}`, { cause: error });
+  return new EngineError(classifyErrorText(error.message), `rocksdb: ${error.message}`, { cause: error });
 }
 
-function codeOf(text: string): EngineErrorCode {
+function classifyErrorText(text: string): EngineErrorCode {
   if (/lock hold by current process|[Ww]hile lock file|LOCK: (Resource temporarily|No locks)/.test(text))
     return 'LOCKED';
   if (/No space left on device|Disk quota exceeded/.test(text)) return 'NO_SPACE';

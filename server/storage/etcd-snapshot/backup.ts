@@ -110,7 +110,7 @@ async function* slicesOf(records: StateScan, isSizingPass: boolean): Slices {
   ];
   yield ['authUsers', auth.flatMap((each) => (each.kind === 'putUser' ? userElement(each.user) : [])).toSorted(byKey)];
   yield ['authRoles', auth.flatMap((each) => (each.kind === 'putRole' ? roleElement(each.role) : [])).toSorted(byKey)];
-  yield ['meta', metaOf(records)];
+  yield ['meta', metaElements(records)];
 }
 
 /** Yields a bucket's elements in slices. The last slice is empty, so that an empty bucket is created too. */
@@ -147,7 +147,7 @@ function authSettings({ settings }: AuthRecord & { readonly kind: 'authSettings'
 }
 
 /** Returns the entries of etcd's `meta` bucket, sorted by key. */
-function metaOf({ applied, compactedRevision }: StateRecords): readonly LeafElement[] {
+function metaElements({ applied, compactedRevision }: StateRecords): readonly LeafElement[] {
   const compacted = revisionKey({ main: Math.max(compactedRevision, 0), sub: 0 });
   const isCompacted = compactedRevision > 0;
   return [

@@ -9,7 +9,7 @@ import { WireWriter } from '../../lib/wire-writer.js';
 import type { Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
 import type { LeaseInfo, Revision } from '../../state/model/result.js';
 import { CRC_BYTES } from '../codec/record.js';
-import { causeCodes, causeOf, keyValueFrom } from '../codec/revision-codec.js';
+import { causeCodes, decodeDeleteCause, keyValueFrom } from '../codec/revision-codec.js';
 import type { StoredRevision } from '../member-store.js';
 import { type PackedRevision, unpacked } from '../state-scan.js';
 import type { LeafElement } from './bolt-page.js';
@@ -18,7 +18,7 @@ const REVISION_BYTES = 17;
 const SEPARATOR = 0x5f;
 const TOMBSTONE = 0x74;
 
-const typeOf: Readonly<Record<Right, Permission_Type>> = {
+const permissionTypes: Readonly<Record<Right, Permission_Type>> = {
   read: Permission_Type.READ,
   write: Permission_Type.WRITE,
   readWrite: Permission_Type.READWRITE,
@@ -95,7 +95,7 @@ export function revisionFrom({ key, value }: LeafElement<Buffer>): {
   if (value.length === 0) return { revision };
   if (tombstone) {
     const deletion = EtcdDeletion.decode(value);
-    const cause = causeOf(deletion.cause);
+    const cause = decodeDeleteCause(deletion.cause);
     const kv = { key: byteStringFrom(deletion.key), ...DELETED, modRevision: revision.main };
     return { revision, stored: { revision, tombstone, kv, ...(cause !== undefined && { cause }) } };
   }
@@ -162,7 +162,7 @@ export function userFrom({ value }: LeafElement<Buffer>, id: number, login: numb
 export function roleElement({ name, permissions }: RoleRecord): LeafElement {
   const key = Buffer.from(name);
   const keyPermission = permissions.map((permission) => ({
-    permType: typeOf[permission.right],
+    permType: permissionTypes[permission.right],
     key: bytesFrom(permission.key),
     rangeEnd: bytesFrom(permission.rangeEnd),
   }));
@@ -172,7 +172,7 @@ export function roleElement({ name, permissions }: RoleRecord): LeafElement {
 export function roleFrom({ value }: LeafElement<Buffer>): RoleRecord {
   const { name, keyPermission } = Role.decode(value);
   const permissions = keyPermission.map(({ permType, key, rangeEnd }) => {
-    const right = (Object.keys(typeOf) as Right[]).find((one) => typeOf[one] === permType);
+    const right = (Object.keys(permissionTypes) as Right[]).find((one) => permissionTypes[one] === permType);
     if (right === undefined) throw new RangeError(`unknown permission type ${permType}`);
     return { right, key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd) };
   });

@@ -82,7 +82,7 @@ type Write = (writes: readonly StateWrite[]) => Promise<void>;
 export async function restoreState(backup: BoltReader, options: RestoreOptions, write: Write): Promise<RestoredState> {
   for (const bucket of ['lease', 'authUsers', 'authRoles']) checkRecordCount(backup, bucket);
   const leases = new Set(Array.from(leasesIn(backup, options.startIndex), (some) => some.map(({ id }) => id)).flat());
-  const history = new RestoredHistory(metaOf(backup), leases, options.attachLease);
+  const history = new RestoredHistory(readMeta(backup), leases, options.attachLease);
   for (const elements of backup.entries('key')) {
     await write(elements.flatMap((element) => readAs('key', element, () => history.add(element))));
   }
@@ -116,7 +116,7 @@ export function defaultBump(revision: number, nowMs: number, smallRevisions = fa
 
 /** Returns the revision at which the backup was taken. Throws BackupError. */
 export function backupRevision(backup: BoltReader): number {
-  let revision = Math.max(metaOf(backup).compacted, FIRST_REVISION);
+  let revision = Math.max(readMeta(backup).compacted, FIRST_REVISION);
   for (const elements of backup.entries('key')) {
     const last = elements.at(-1);
     if (last !== undefined) revision = Math.max(revision, readAs('key', last, () => revisionFrom(last)).revision.main);
@@ -153,7 +153,7 @@ interface Meta {
   readonly term: number;
 }
 
-function metaOf(backup: BoltReader): Meta {
+function readMeta(backup: BoltReader): Meta {
   const numbers = new Map<string, number>();
   for (const elements of backup.entries('meta')) {
     for (const element of elements) {

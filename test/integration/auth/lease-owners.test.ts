@@ -1,7 +1,7 @@
 /** A user cannot disturb the locks of another user through a lease. */
 import { expect, it } from 'vitest';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { putOf } from '../../../server/member/concurrency/key-queue.js';
+import { putCommand } from '../../../server/member/concurrency/key-queue.js';
 import { acquireFrom } from '../../../server/rpc/coordination/grant-request.js';
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
@@ -53,9 +53,9 @@ async function started() {
     return {
       grant: () => run(leases.grant({ id: LEASE, ttl: 600n }, options)),
       revoke: () => run(leases.revoke(LEASE, options)),
-      put: (key: string) => run(kv.put(putOf(key, '', LEASE), options)),
+      put: (key: string) => run(kv.put(putCommand(key, '', LEASE), options)),
       startTxn: (key: string) =>
-        codeOf(kv.txn({ kind: 'txn', compares: [], success: [putOf(key, '', LEASE)], failure: [] }, options)),
+        codeOf(kv.txn({ kind: 'txn', compares: [], success: [putCommand(key, '', LEASE)], failure: [] }, options)),
       txn: (success: TxnOp[], failure: TxnOp[]) =>
         run(kv.txn({ kind: 'txn', compares: [], success, failure }, options)),
       acquire: (...names: string[]) => run(grants.acquire(acquireFrom(wish(names)), options)),
@@ -87,7 +87,7 @@ it('lets users share a lease for keys that its owner may write', async () => {
 it('checks the else branch of a transaction, and nested transactions', async () => {
   const { as } = await started();
   await as('alice').grant();
-  const puts = [putOf('s', '', LEASE)];
+  const puts = [putCommand('s', '', LEASE)];
   const nested: TxnOp = { kind: 'txn', compares: [], success: puts, failure: [] };
   expect([await as('bob').txn([], puts), await as('bob').txn([nested], [])]).toEqual([DENIED, DENIED]);
   expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);

@@ -72,7 +72,9 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
   {
     name: 'fence without read permission',
     hazard: 'The error of a fence shows a write-only user the value of the key.',
-    replacements: [{ file: 'state/auth/entry-rules.ts', find: '!rights.mayRead(keyOf(op.key))', replace: 'false' }],
+    replacements: [
+      { file: 'state/auth/entry-rules.ts', find: '!rights.mayRead(singleKeyRange(op.key))', replace: 'false' },
+    ],
   },
   {
     name: 'addition without read permission',
@@ -85,7 +87,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/txn/append.ts',
-        find: 'range: ({ key }) => prefixOf(key)',
+        find: 'range: ({ key }) => prefixKeyRange(key)',
         replace: "range: ({ key }) => ({ key, rangeEnd: '' })",
       },
     ],
@@ -126,7 +128,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
   {
     name: 'lease ownership ignores locks',
     hazard: "A user can release other users' locks by revoking their lease.",
-    replacements: [{ file: AUTHORIZE, find: ' && this.#ownsNames(grants.namesOnLease(id))', replace: '' }],
+    replacements: [{ file: AUTHORIZE, find: 'this.#ownsNames(grants.namesOnLease(id))', replace: 'true' }],
   },
   {
     name: 'keys of any lease listed',
@@ -134,7 +136,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: AUTHORIZE,
-        find: 'return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(keyOf(key)));',
+        find: 'return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(singleKeyRange(key)));',
         replace: 'return true;',
       },
     ],
@@ -193,7 +195,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: AUTHORIZE,
-        find: "return factsOf(action)?.access === 'anyUser';",
+        find: "return commandFacts(action)?.access === 'anyUser';",
         replace: 'return true;',
       },
     ],

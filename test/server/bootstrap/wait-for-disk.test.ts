@@ -1,12 +1,12 @@
 /** Tests that a member waits at startup while its disk is full, and continues once there is space. */
 import { expect, test } from 'vitest';
-import { DiskSpace, spaceOf as spaceIn } from '../../../server/bootstrap/wait-for-disk.js';
+import { DiskSpace, toDiskUsage as spaceIn } from '../../../server/bootstrap/wait-for-disk.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 
 const MIB = 1024 * 1024;
 
-function spaceOf(frees: readonly number[], size = 10_000 * MIB) {
+function toDiskUsage(frees: readonly number[], size = 10_000 * MIB) {
   const logged: unknown[] = [];
   const stop = new AbortController();
   const samples = frees.map((free) => ({ free, size }));
@@ -21,7 +21,7 @@ test('an engine that finds no space is opened again until it does', async () => 
     Object.assign(new Error('write'), { code: 'ENOSPC' }),
     Object.assign(new Error('write'), { code: 'EDQUOT' }),
   ];
-  const { space, logged } = spaceOf([]);
+  const { space, logged } = toDiskUsage([]);
   const opened = await space.opening(async () => {
     const failure = full.shift();
     if (failure !== undefined) throw failure;
@@ -33,7 +33,7 @@ test('an engine that finds no space is opened again until it does', async () => 
 });
 
 test('an engine is not opened again before there is more space', async () => {
-  const { space, samples } = spaceOf([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
+  const { space, samples } = toDiskUsage([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
   const samplesLeft: number[] = [];
   await space.opening(async () => {
     samplesLeft.push(samples.length);
@@ -43,17 +43,17 @@ test('an engine is not opened again before there is more space', async () => {
 });
 
 test('any other failure ends the start', async () => {
-  const { space } = spaceOf([]);
+  const { space } = toDiskUsage([]);
   const failure = new EngineError('CORRUPTION', 'damaged');
   await expect(space.opening(() => Promise.reject(failure))).rejects.toBe(failure);
 });
 
 test('a member begins with some space: 16 MiB, or a hundredth of a small disk', async () => {
-  const large = spaceOf([0, 15 * MIB, 16 * MIB, 0]);
+  const large = toDiskUsage([0, 15 * MIB, 16 * MIB, 0]);
   await large.space.enough();
   expect(large.samples.length).toBe(1);
   expect(large.logged[1]).toEqual({ dataDir: '/data', freeBytes: 0, neededBytes: 16 * MIB });
-  const small = spaceOf([0.5 * MIB, MIB, 0], 100 * MIB);
+  const small = toDiskUsage([0.5 * MIB, MIB, 0], 100 * MIB);
   await small.space.enough();
   expect(small.samples.length).toBe(1);
 });
@@ -67,14 +67,14 @@ test('a disk that takes no more files is full', () => {
 });
 
 test('a member that is asked to stop waits no longer', async () => {
-  const { space, stop } = spaceOf(Array.from({ length: 1_000_000 }, () => 0));
+  const { space, stop } = toDiskUsage(Array.from({ length: 1_000_000 }, () => 0));
   const waiting = space.enough();
   stop.abort();
   await expect(waiting).rejects.toMatchObject({ reason: 'stopped' });
 });
 
 test('a state of another member is taken as long as the engine has room to write it once more', async () => {
-  const { space, logged, samples } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
+  const { space, logged, samples } = toDiskUsage([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
   await space.enoughForState(0);
   await space.enoughForState(30 * MIB);
   await space.enoughForState(30 * MIB);
@@ -85,7 +85,7 @@ test('a state of another member is taken as long as the engine has room to write
 
 test('a state that did not fit is refused, and the next one waits for more space than there was', async () => {
   const full = Array.from({ length: 10 }, () => 20 * MIB);
-  const { space, samples } = spaceOf([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
+  const { space, samples } = toDiskUsage([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
   await space.enoughForState(0);
   await expect(space.enoughForState(40 * MIB)).rejects.toMatchObject({ name: 'SnapshotError', code: 'NO_SPACE' });
   await space.enoughForState(0);

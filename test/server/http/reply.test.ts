@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo, connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { exchangeOf, replyAndDiscardRequest } from '../../../server/http/reply.js';
+import { createExchange, replyAndDiscardRequest } from '../../../server/http/reply.js';
 
 let server: Server;
 let client: Socket;
@@ -11,7 +11,7 @@ let client: Socket;
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   server = createServer((request, response) =>
-    replyAndDiscardRequest(exchangeOf(request, response), { status: 413, type: 'text/plain', body: 'no\n' }),
+    replyAndDiscardRequest(createExchange(request, response), { status: 413, type: 'text/plain', body: 'no\n' }),
   );
   await once(server.listen(0, '127.0.0.1'), 'listening');
   client = connect((server.address() as AddressInfo).port, '127.0.0.1');

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { RequestMemory } from '../../../server/lib/request-memory.js';
 import { meteredTransport } from '../../../server/http/console/metered-transport.js';
-import { putOf } from '../../../server/member/concurrency/key-queue.js';
+import { putCommand } from '../../../server/member/concurrency/key-queue.js';
 import { type ServedMember, serveMember } from './served-member.js';
 import { MemoryClient, openFrame, putting, reading, request, requestsFrame } from './session-client.js';
 
@@ -28,7 +28,7 @@ afterEach(async () => {
 
 /** Writes keys without a reservation, and returns the revision. */
 async function fill(keys: number, value: string, lease = 0n): Promise<number> {
-  const success = Array.from({ length: keys }, (_, place) => putOf(`k${place}`, value, lease));
+  const success = Array.from({ length: keys }, (_, place) => putCommand(`k${place}`, value, lease));
   return (await member.kv.txn({ kind: 'txn', compares: [], success, failure: [] })).header.revision;
 }
 

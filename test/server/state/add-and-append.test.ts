@@ -3,7 +3,7 @@ import { decodeCommand, encodeCommand } from '../../../server/node/codec/command
 import { batchLengths, canShareEntry } from '../../../server/node/codec/entry-batch.js';
 import { levelOf } from '../../../server/state/command-level.js';
 import type { AddOp, AppendOp, Command, Compare, CompareResult } from '../../../server/state/model/command.js';
-import { prefixOf } from '../../../server/state/model/key-range.js';
+import { prefixKeyRange } from '../../../server/state/model/key-range.js';
 import { del, grant, put, range, sessionOpen, txn } from './commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
 
@@ -14,7 +14,7 @@ function add(key: string, delta: number, rest: Partial<AddOp> = {}): AddOp {
 }
 const append = (key: string, value = '', lease = 0n): AppendOp => ({ kind: 'append', key, value, lease });
 const count = (result: CompareResult, operand: number): Compare => ({
-  ...prefixOf('p/'),
+  ...prefixKeyRange('p/'),
   result,
   target: 'count',
   operand,
@@ -96,7 +96,7 @@ describe('append', () => {
   });
 
   it('covers all keys of a prefix that ends in 0xff', () => {
-    expect([prefixOf('a\xff').rangeEnd, prefixOf('\xff').rangeEnd]).toEqual(['b', '\0']);
+    expect([prefixKeyRange('a\xff').rangeEnd, prefixKeyRange('\xff').rangeEnd]).toEqual(['b', '\0']);
   });
 });
 

@@ -11,7 +11,7 @@ import { storedCrcOf } from '../../../server/storage/engine/files/crc32c.js';
 import { WalSequence } from '../../../server/storage/engine/files/wal-sequence.js';
 import { readWalEntries } from '../../../server/storage/engine/files/wal-entries.js';
 import { readManifest } from '../../../server/storage/engine/files/manifest.js';
-import { contentOf } from '../../../server/storage/engine/files/table-block.js';
+import { decompressBlock } from '../../../server/storage/engine/files/table-block.js';
 import { TableCursor } from '../../../server/storage/engine/files/table-cursor.js';
 import { EntryReader, type TableEntry } from '../../../server/storage/engine/files/table-entries.js';
 import { findCorruptionInTable } from '../../../server/storage/engine/files/table-file.js';
@@ -53,7 +53,7 @@ function fragmented(payload: Buffer): Buffer {
 
 describe('table blocks', () => {
   const decompress = (stored: Buffer): Buffer =>
-    contentOf(Buffer.concat([stored, Buffer.of(1, 0, 0, 0, 0)]), (bytes) => {
+    decompressBlock(Buffer.concat([stored, Buffer.of(1, 0, 0, 0, 0)]), (bytes) => {
       expect(bytes).toBeLessThanOrEqual(stored.length * 64);
       return Buffer.alloc(bytes);
     });

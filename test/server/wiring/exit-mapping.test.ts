@@ -3,7 +3,7 @@
  * advice.
  */
 import { expect, test } from 'vitest';
-import { reasonOf, startFailure } from '../../../server/wiring/exit-mapping.js';
+import { exitReasonForFatal, startFailure } from '../../../server/wiring/exit-mapping.js';
 import { InvariantError } from '../../../server/lib/assert.js';
 import { diskFailure, loopFailure } from '../../../server/node/fatal.js';
 import { LostEntriesError } from '../../../server/raft/log.js';
@@ -61,11 +61,11 @@ test.each([
   [new EngineError('IO', 'EIO'), 'storageWriteFailed'],
   [new InvariantError('a bug'), 'invariantBroken'],
 ])('the runtime error "%s" maps to the exit reason %s', (error, reason) => {
-  expect(reasonOf(diskFailure(error))).toBe(reason);
+  expect(exitReasonForFatal(diskFailure(error))).toBe(reason);
 });
 
 test('a member that lost acknowledged log entries reports that its data directory may be an old copy', () => {
   const fatal = loopFailure(new LostEntriesError(46, 5));
-  expect(reasonOf(fatal)).toBe('badDataDir');
+  expect(exitReasonForFatal(fatal)).toBe('badDataDir');
   expect(fatal.error).toMatchObject({ message: expect.stringMatching(/entry 46, and its log ends at 5: .* old copy/) });
 });

@@ -1,5 +1,5 @@
 /** Constructors for the CORRUPTION errors about engine files. */
-import { codeOf } from '../../files.js';
+import { systemErrorCode } from '../../files.js';
 import { EngineError } from '../engine.js';
 
 /** Returns the error for a file that is corrupt at byte offset `at`. */
@@ -9,7 +9,9 @@ export function corruptFile(file: string, at: number): EngineError {
 
 /** Converts EIO (an unreadable sector) to a corruption error. Returns other errors unchanged. */
 export function readFailure(file: string, error: unknown): unknown {
-  return codeOf(error) === 'EIO' ? corruptionError(`${file} is damaged: the disk cannot read it (EIO)`) : error;
+  return systemErrorCode(error) === 'EIO'
+    ? corruptionError(`${file} is damaged: the disk cannot read it (EIO)`)
+    : error;
 }
 
 export function corruptionError(what: string): EngineError {

@@ -119,7 +119,7 @@ function takeField(draft: Draft, edit: WireReader): boolean {
 function takeNewFile({ tables }: Draft, edit: WireReader, hasDetails: boolean): void {
   edit.varint(); // The table's level.
   const number = edit.varint();
-  tables.set(number, { size: edit.varint(), firstKey: keyOf(edit.bytes()), lastKey: keyOf(edit.bytes()) });
+  tables.set(number, { size: edit.varint(), firstKey: copyUserKey(edit.bytes()), lastKey: copyUserKey(edit.bytes()) });
   if (!hasDetails) return;
   edit.varint(); // Skip the table's smallest sequence number.
   edit.varint(); // Skip the table's largest sequence number.
@@ -127,6 +127,6 @@ function takeNewFile({ tables }: Draft, edit: WireReader, hasDetails: boolean): 
 }
 
 /** Strips the 8-byte sequence number and type from an internal key. Copies, because the edit's buffer is reused. */
-function keyOf(stored: Buffer): Buffer {
+function copyUserKey(stored: Buffer): Buffer {
   return Buffer.from(stored.subarray(0, -8));
 }

@@ -44,7 +44,7 @@ export class SyncMark {
   set(synced: Synced): void {
     const isFirst = this.#descriptor === undefined;
     this.#descriptor ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
-    writeSync(this.#descriptor, textOf(synced), 0);
+    writeSync(this.#descriptor, formatSyncMark(synced), 0);
     // Fsync this file on its first write after the engine opens. Otherwise a power failure could bring back its old
     // content, which may state that an engine write failed and that nothing later was acknowledged.
     if (isFirst) fdatasyncSync(this.#descriptor);
@@ -64,11 +64,11 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
   const text = await ifExists(readFile(join(folder, FILE), 'latin1'));
   const [, digits, end] = TEXT.exec(text ?? '') ?? [];
   const synced = { operation: Number(digits), isLast: end === LAST };
-  return text === textOf(synced) ? synced : undefined;
+  return text === formatSyncMark(synced) ? synced : undefined;
 }
 
 /** Formats the file that holds the last fsynced sequence number. With `isLast`, older releases treat it as missing. */
-function textOf({ operation, isLast }: Synced): string {
+function formatSyncMark({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');
   const checked = isLast ? digits + LAST : digits;
   return `${digits}${isLast ? LAST : ' '}${crc32(checked).toString(16).padStart(8, '0')}\n`;

@@ -24,7 +24,7 @@ export async function readBlock(file: FileWindow, { at, size }: BlockHandle): Pr
 }
 
 /** Returns the uncompressed content of a table block with a verified checksum, in a buffer from `allocate`. */
-export function contentOf(block: Buffer, allocate: (bytes: number) => Buffer): Buffer {
+export function decompressBlock(block: Buffer, allocate: (bytes: number) => Buffer): Buffer {
   const size = block.length - TRAILER_BYTES;
   const stored = block.subarray(0, size);
   const header = new WireReader(stored);
@@ -50,7 +50,7 @@ export async function readIndex(
 ): Promise<Iterable<IndexEntry> | undefined> {
   const block = await readBlock(file, index);
   if (block === undefined) return undefined;
-  const content = contentOf(block, (bytes) => Buffer.allocUnsafeSlow(bytes));
+  const content = decompressBlock(block, (bytes) => Buffer.allocUnsafeSlow(bytes));
   return indexEntries(content, hasLengths);
 }
 

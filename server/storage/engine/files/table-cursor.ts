@@ -4,7 +4,7 @@ import type { BlockMemory } from './block-memory.js';
 import { corruptFile, readFailure } from './corruption.js';
 import { FileWindow } from './file-window.js';
 import type { Table } from './manifest.js';
-import { contentOf, type IndexEntry, readBlock, readIndex } from './table-block.js';
+import { decompressBlock, type IndexEntry, readBlock, readIndex } from './table-block.js';
 import { EntryReader, type TableEntry } from './table-entries.js';
 import { readFooter } from './table-footer.js';
 
@@ -87,7 +87,7 @@ export class TableCursor {
       const { handle } = next.value;
       const block = await readBlock(this.#file, handle);
       if (block === undefined) throw corruptFile(this.#path, handle.at);
-      blocks.push(contentOf(block, (size) => this.#allocate(size)));
+      blocks.push(decompressBlock(block, (size) => this.#allocate(size)));
       bytes += handle.size;
     }
     return blocks;

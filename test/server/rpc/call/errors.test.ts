@@ -2,7 +2,7 @@ import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../server/lib/assert.js';
 import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import { failureOf } from '../../../../server/rpc/session/session-failure.js';
+import { toSessionFailure } from '../../../../server/rpc/session/session-failure.js';
 import { MalformedMessage } from '../../../../server/rpc/framing/codec.js';
 import {
   codeTrailer,
@@ -142,7 +142,7 @@ describe('the mapping of errors to gRPC statuses', () => {
   ])('formats lease IDs in a %s detail in hex, like etcdctl, but not inside quoted names', (code, detail, expected) => {
     const error = new QuorateError(code, detail);
     expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(expected);
-    expect(failureOf(error, true).detail).toBe(expected);
+    expect(toSessionFailure(error, true).detail).toBe(expected);
   });
 
   it('percent-encodes the detail trailer', () => {

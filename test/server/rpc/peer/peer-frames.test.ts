@@ -8,7 +8,7 @@ import {
   encodeFrames as encodePieces,
   channelOf,
   messagesFrom,
-  sizeOf,
+  estimateMessageBytes,
 } from '../../../../server/rpc/peer/peer-frames.js';
 
 const safe = fc.maxSafeNat();
@@ -122,10 +122,10 @@ describe('peer encoding of lease messages', () => {
     const ask = { number: 1, id: 1n, renew: true };
     const many: PeerMessage = { kind: 'leaseQuestions', boot: 1, asks: Array.from({ length: 1000 }, () => ask) };
     const bytes = encodeFrames([many]).reduce((sum, frame) => sum + frame.length, 0);
-    expect(sizeOf(many)).toBeGreaterThan(bytes);
+    expect(estimateMessageBytes(many)).toBeGreaterThan(bytes);
     const answer = { number: 1, ttlMs: 1, leftMs: 1 };
     const some: PeerMessage = { kind: 'leaseAnswers', boot: 1, answers: [answer], refused: [1, 2] };
-    expect(sizeOf(some) - sizeOf({ ...some, refused: [] })).toBe(48);
+    expect(estimateMessageBytes(some) - estimateMessageBytes({ ...some, refused: [] })).toBe(48);
   });
 
   it('rounds the remaining TTL down to whole milliseconds', () => {

@@ -2,7 +2,7 @@ import { Outcome } from '@quorate/proto/quorate/v1/session.js';
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
 import { wireErrors } from '../../../../server/rpc/call/errors.js';
-import { failureOf } from '../../../../server/rpc/session/session-failure.js';
+import { toSessionFailure } from '../../../../server/rpc/session/session-failure.js';
 
 function codesOf(outcome: Outcome): string[] {
   return Object.entries(wireErrors)
@@ -29,11 +29,11 @@ describe('the error reply to a session request', () => {
     ['OUTCOME_UNKNOWN', true],
     ['STOPPED', true],
   ])('marks %s as retryable: %s', (code, retryable) => {
-    expect(failureOf(new QuorateError(code), true).retryable).toBe(retryable);
+    expect(toSessionFailure(new QuorateError(code), true).retryable).toBe(retryable);
   });
 
   it('marks a failed read as not applied, with the same message as a unary call', () => {
-    const failure = failureOf(new QuorateError('RESPONSE_TOO_LARGE', '9 bytes, at most 8'), false);
+    const failure = toSessionFailure(new QuorateError('RESPONSE_TOO_LARGE', '9 bytes, at most 8'), false);
     expect(failure).toEqual({
       code: 'RESPONSE_TOO_LARGE',
       message: 'quorate: response is too large',

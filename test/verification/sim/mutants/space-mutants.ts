@@ -37,8 +37,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ALARMS,
-        find: 'return kindOf(action).needsSpace;',
-        replace: "return kindOf(action).needsSpace || action.kind === 'deleteRange';",
+        find: 'return lookUpOpKind(action).needsSpace;',
+        replace: "return lookUpOpKind(action).needsSpace || action.kind === 'deleteRange';",
       },
     ],
   },

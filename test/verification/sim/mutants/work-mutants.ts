@@ -67,7 +67,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
         file: QUEUE,
         find: 'const { key: prefix, lease } = op;',
         replace:
-          'const prefix = op.key, lease = op.token > 0 && writer.live(keysOf(op).active) === undefined ? 0n : op.lease;',
+          'const prefix = op.key, lease = op.token > 0 && writer.live(slotKeys(op).active) === undefined ? 0n : op.lease;',
       },
     ],
   },
