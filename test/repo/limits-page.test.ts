@@ -142,9 +142,7 @@ const expected: Record<string, () => number[]> = {
   '`status` iterators per client': () => [SUBSCRIBERS_MAX],
   'Watches per client, including those of recipes': () => [WATCHES_MAX],
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
-  'Address and metadata of an instance': () => [
-    constant('recipes/registry/records', 'RECORD_BYTES_MAX', 'client'),
-  ],
+  'Address and metadata of an instance': () => [constant('recipes/registry/records', 'RECORD_BYTES_MAX', 'client')],
   'Partitions per name': () => [constant('recipes/partitions/records', 'PARTITIONS_MAX', 'client')],
   'Size of a job': () => [constant('recipes/queue/records', 'PAYLOAD_BYTES_MAX', 'client')],
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
