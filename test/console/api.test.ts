@@ -38,7 +38,7 @@ async function start(flags = {}) {
 }
 
 describe.runIf(requirePeer('quorate'))('the web console', () => {
-  it('serves its page with a strict policy, in at most 150 KB', async () => {
+  it('serves its page with a strict Content-Security-Policy, in at most 150 KB', async () => {
     const { base } = await start();
     const redirect = await fetch(base, { redirect: 'manual' });
     expect([redirect.status, redirect.headers.get('location')]).toEqual([308, 'console/']);
@@ -61,7 +61,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     expect([failed.status, (await fetch(`${base}/`)).status]).toEqual([500, 200]);
   });
 
-  it('rejects requests that another site can make, even with --cors', async () => {
+  it('rejects cross-site requests, even with --cors', async () => {
     const { base, deleteKey } = await start({ cors: '*' });
     const origin = 'https://other.example';
     expect((await deleteKey({ origin })).status).toBe(403);
@@ -87,7 +87,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     },
   );
 
-  it('names bad input, and changes nothing', async () => {
+  it('rejects invalid input with a descriptive error, and changes no data', async () => {
     const { call, deleteKey } = await start();
     for (const [path, body, status, message] of [
       ['view/keys', { search: 1 }, 400, 'a JSON object of at most 16 strings'],
@@ -106,7 +106,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     expect((await deleteKey()).status).toBe(200);
   });
 
-  it('names the target in the audit log, whatever else the request contains', async () => {
+  it('logs the target key of an action in the audit log, without values or extra fields', async () => {
     const { call, audits } = await start();
     await call('action/edit-key', { padding: 'p'.repeat(5_000), key: 'new\n', revision: '0', value: 'secret' });
     expect(audits).toMatchObject([
@@ -127,7 +127,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     await client.close();
   });
 
-  it('takes no structure from stored records, and does not indent deeply nested JSON', async () => {
+  it('ignores UI elements forged in stored records, and does not indent deeply nested JSON', async () => {
     const { server, call } = await start();
     const client = await connect(server);
     const schedule = await client.cron('job', { rule: '0 3 1 1 *', timezone: 'UTC' }, () => undefined);
@@ -150,7 +150,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     await client.close();
   });
 
-  it('stops a screen that would read too much', async () => {
+  it('responds 422 if a view would read more than 64 MiB', async () => {
     const { server, call } = await start();
     const client = await connect(server);
     const record = JSON.stringify({ address: 'a', state: 'ready', metadata: { text: 'x'.repeat(1_000_000) } });

@@ -142,7 +142,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     lease: /presence\/api-1/,
   };
 
-  it('explains every empty screen', async () => {
+  it('shows an empty-state message on every list of a new cluster', async () => {
     const texts = await check(LISTS.map((screen) => [screen]));
     expect(texts['overview']).toContain('3 of 3 members reachable');
     for (const screen of LISTS.slice(2, -1)) expect(texts[screen], screen).toMatch(/No |has no keys/);
@@ -184,7 +184,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     for (const lock of held) await lock.release();
   });
 
-  it('keeps hostile names as text, at the width of a phone and in the dark theme', async () => {
+  it('renders names with markup as plain text, at phone width and in the dark theme', async () => {
     const hostile = await startDemo(endpoints(), HOSTILE);
     const key = Buffer.from([0x21, 0xff, 0x25, 0x34, 0x31, 0x00]);
     await hostile.first.kv.put(key, Buffer.from([0xfe, 0x0d]));

@@ -28,7 +28,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-it('a certificate without its key makes no sense', async () => {
+it('quoratectl rejects --cert without --key, and --key without --cert', async () => {
   const secure = { ...environment, QUORATE_ENDPOINTS: (server.clientUrls[0] ?? '').replace('http:', 'https:') };
   for (const option of ['--cert', '--key']) {
     const { code, errors } = await runCtl(['get', 'x', option, 'file'], { environment: secure });
@@ -36,7 +36,7 @@ it('a certificate without its key makes no sense', async () => {
   }
 });
 
-describe('where users count', () => {
+describe('quoratectl with authentication enabled', () => {
   const passwordFile = join(folder, 'root');
   const as = (...args: readonly string[]): Promise<number> => runCtl(args, { environment }).then(({ code }) => code);
 
@@ -52,7 +52,7 @@ describe('where users count', () => {
     }
   });
 
-  it('whoever does not log in is denied, and so is a wrong password', async () => {
+  it('exits with 6 for missing credentials, a wrong password or a missing permission', async () => {
     expect(await as('get', 'x')).toBe(6);
     expect(await as('put', 'x', 'y')).toBe(6);
     expect(await as('status')).toBe(6);
@@ -60,7 +60,7 @@ describe('where users count', () => {
     expect(await as('get', 'x', '--user', "alice:alice's")).toBe(6);
   });
 
-  it('a login comes from a file, a variable or the command line, and single calls and the client use it', async () => {
+  it('reads credentials from flags, a password file or the environment', async () => {
     expect(await as('put', 'x', 'y', '--user', 'root', '--password-file', passwordFile)).toBe(0);
     expect(await as('get', 'x', '--user', 'root:secret')).toBe(0);
     const login = { ...environment, QUORATE_USER: 'root', QUORATE_PASSWORD_FILE: passwordFile };
@@ -71,14 +71,14 @@ describe('where users count', () => {
     );
   });
 
-  it('says where the password can come from', async () => {
+  it('names the missing flag if only the user or only the password is given', async () => {
     const { code, errors } = await runCtl(['get', 'x', '--user', 'root'], { environment });
     expect([code, errors]).toEqual([2, expect.stringContaining('--password-file')]);
     const alone = await runCtl(['get', 'x', '--password-file', passwordFile], { environment });
     expect([alone.code, alone.errors]).toEqual([2, expect.stringContaining('--user')]);
   });
 
-  it('the login of a context goes to its own endpoints alone', async () => {
+  it('does not send the credentials of a saved context to other endpoints', async () => {
     const context = ['--endpoints', 'other:2379', '--user', 'root', '--password-file', passwordFile];
     expect(await as('context', 'set', 'elsewhere', ...context)).toBe(0);
     expect(await as('get', 'x')).toBe(6);

@@ -33,7 +33,7 @@ const ctl = (...args: readonly string[]) =>
     environment: { QUORATE_ENDPOINTS: server.clientUrls.join(), XDG_CONFIG_HOME: folder },
   });
 
-it('save writes to stdout, a pipe and a gzip file, and check reads each result from a pipe', async () => {
+it('quoratectl backup save writes to stdout, a pipe or a gzip file, and backup check reads each', async () => {
   const { bytes } = await ctl('save', '-');
   const [piped, saved] = await Promise.all([readFile(pipe), ctl('save', pipe)]);
   expect(saved.code).toBe(0);
@@ -45,7 +45,7 @@ it('save writes to stdout, a pipe and a gzip file, and check reads each result f
   }
 });
 
-it('restore reads gzip from a pipe', async () => {
+it('quorate restore reads gzip from a pipe', async () => {
   const restoring = runRestore(pipe, '--data-dir', join(folder, 'piped'));
   await writeFile(pipe, gzipSync(backup));
   expect(await restoring).toMatchObject({ reason: 'stopped', error: '' });
@@ -60,7 +60,7 @@ it.each<[string, () => Buffer]>([
   ['member/snap/db', () => backup.subarray(0, -32)],
   ['truncated', () => backup.subarray(0, 8_192)],
   ['unexpected end of file', () => gzipSync(backup).subarray(0, -20)],
-])('check and restore report "%s" and leave nothing behind', async (cause, content) => {
+])('backup check and restore reject an unusable file with "%s", and create no files', async (cause, content) => {
   const file = join(folder, 'other');
   writeFileSync(file, content());
   const before = readdirSync(folder);

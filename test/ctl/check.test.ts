@@ -13,8 +13,8 @@ import { runCtl } from './fake-host.js';
 
 const never = new AbortController().signal;
 
-describe('check load', () => {
-  it('writes for as long as it is told, says whether the cluster kept up, and leaves no key behind', async () => {
+describe('quoratectl check load', () => {
+  it('writes for the given time, reports whether the cluster kept up, and deletes its keys', async () => {
     const config = { 'data-dir': ':memory:', 'listen-client-urls': 'http://127.0.0.1:0' };
     const server = await startServer(createConfig({ ...config, 'listen-peer-urls': 'http://127.0.0.1:0' }));
     try {
@@ -36,7 +36,7 @@ describe('check load', () => {
     }
   });
 
-  it('counts the time for which a write waits for its turn', async () => {
+  it('reports the achieved rate and the latency when the writers cannot keep up', async () => {
     const slow = (): Promise<unknown> => delay(50);
     const result = await applyLoad({ perSecond: 1_000, writers: 2, ms: 300 }, slow, never);
     expect(result.perSecond).toBeLessThan(45);
@@ -44,7 +44,7 @@ describe('check load', () => {
     expect(result.maxMs).toBeGreaterThanOrEqual(50);
   });
 
-  it('counts writes that fail, and ends when it is told to', async () => {
+  it('counts failed writes, and rejects when aborted', async () => {
     const fails = (number: number): Promise<void> =>
       number % 2 === 0 ? Promise.resolve() : Promise.reject(new Error());
     // Each takes one write, and all do so at once: how long this process stands still changes nothing.
@@ -54,15 +54,15 @@ describe('check load', () => {
     await expect(applyLoad(load, fails, ended)).rejects.toThrow('aborted');
   });
 
-  it('says how long most took', () => {
+  it('reports the p50, p99 and maximum latency', () => {
     const times = summarizeLatencies(Array.from({ length: 200 }, (_, place) => 200 - place));
     expect(times).toEqual({ p50Ms: 100, p99Ms: 198, maxMs: 200 });
     expect(timesText(times)).toBe('p50 100ms, p99 198ms, max 200ms');
   });
 });
 
-describe('check disk', () => {
-  it('says whether a folder is fast enough, and leaves nothing there', async () => {
+describe('quoratectl check disk', () => {
+  it('reports whether fsync in a directory is fast enough, and deletes its files', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-disk-'));
     try {
       const { output, code } = await runCtl(['check', 'disk', folder, '--time', '1s', '-o', 'json']);
@@ -75,7 +75,7 @@ describe('check disk', () => {
     }
   });
 
-  it('names a folder in which it cannot write', async () => {
+  it('exits with 1 and prints the path if it cannot write to the directory', async () => {
     const { errors, code } = await runCtl(['check', 'disk', '/nonexistent']);
     expect([errors, code]).toEqual([expect.stringContaining("'/nonexistent/"), 1]);
   });

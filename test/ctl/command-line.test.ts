@@ -8,11 +8,11 @@ it.each([
   ['--key-only', 'did you mean --keys-only?'],
   ['--foo', '`quoratectl help get` lists them'],
   ['-x', '`quoratectl help get` lists them'],
-])('get does not know %s: %s', (option, hint) => {
+])('quoratectl get rejects the unknown option %s with the hint: %s', (option, hint) => {
   const line = readCommandLine(['get', 'a', option], commands);
   expect(() => checkCommandLine(line, commands)).toThrow(expect.objectContaining({ hint }));
 });
 
-it.each(['--key-prefix', '--folder'])('check load takes its key prefix from %s', (option) => {
+it.each(['--key-prefix', '--folder'])('quoratectl check load takes its key prefix from %s', (option) => {
   expect(readCommandLine(['check', 'load', option, '/probe'], commands).values.get('key-prefix')).toBe('/probe');
 });

@@ -23,7 +23,7 @@ async function transcriptOf(fakes: readonly FakeMember[]): Promise<Transcript> {
   return new Transcript({ environment }, { known });
 }
 
-it('a healthy cluster, in every form', async () => {
+it('quoratectl status, doctor and top show a healthy cluster in every output format', async () => {
   const text = await transcriptOf(three());
   await text.all('status');
   await text.all('doctor');
@@ -31,7 +31,7 @@ it('a healthy cluster, in every form', async () => {
   await text.matches('healthy');
 });
 
-it('asks members where they are, and not only through what balances calls between them', async () => {
+it('quoratectl status queries each member directly if the endpoint is a load balancer', async () => {
   const balancer = { id: 0xan, name: 'a', isBalancer: true, look: { role: MemberRole.FOLLOWER } };
   members = await FakeMembers.start([...three(), balancer]);
   const [address = '', , , front = ''] = members.addresses;
@@ -39,7 +39,7 @@ it('asks members where they are, and not only through what balances calls betwee
   expect(JSON.parse(output).members[0]).toMatchObject({ name: 'a', role: 'leader', address });
 });
 
-describe('top', () => {
+describe('quoratectl top', () => {
   const total = (name: string, ended: bigint, ms: number, more = {}) => ({ name, ended, timed: ended, ms, ...more });
   const busy = three({
     a: {
@@ -59,7 +59,7 @@ describe('top', () => {
     return (await runCtl(['top', '--times', '1', '--interval', '100ms', '-o', format], { environment })).output;
   };
 
-  it('names the busiest requests first, and who was asked for them', async () => {
+  it('sorts request types by rate, and shows the rate of each member', async () => {
     const [, shown = ''] = (await asked('table')).split('Busiest requests:\n');
     const lines = shown.trimEnd().split('\n');
     expect(lines.map((line) => line.replace(/\d+\.\d\b/g, 'N').replace(/ +/g, ' '))).toEqual([
@@ -69,7 +69,7 @@ describe('top', () => {
     ]);
   });
 
-  it('names the busiest folders, of all members together', async () => {
+  it('lists the busiest key prefixes, summed over all members', async () => {
     const folder = (name: string, reads: bigint, writes: bigint) => ({ folder: Buffer.from(name), reads, writes });
     const looks = {
       a: { look: { upMs: 600_000n, folders: [folder('/app/', 60n, 0n), folder('', 6n, 0n)] } },
@@ -93,7 +93,7 @@ describe('top', () => {
     ]);
   });
 
-  it('tells programs all of them, member by member', async () => {
+  it('-o json lists all request types for each member', async () => {
     const [a, b, c] = JSON.parse(await asked('json'));
     expect(a.requests).toMatchObject([{ name: 'put', averageMs: 3 }, { name: '/v3lockpb.Lock/Lock' }]);
     expect(a.requests[1].averageMs).toBeUndefined();
@@ -103,8 +103,8 @@ describe('top', () => {
   });
 });
 
-describe('doctor', () => {
-  it.each(Object.entries(cases))('%s', async (name, fakes) => {
+describe('quoratectl status and doctor', () => {
+  it.each(Object.entries(cases))('print the expected diagnosis for: %s', async (name, fakes) => {
     const text = await transcriptOf(fakes);
     await text.one('status');
     await text.one('doctor -o raw');
@@ -113,7 +113,7 @@ describe('doctor', () => {
   });
 });
 
-it('a terminal gets colours, and the same content as a pipe', async () => {
+it('quoratectl status and doctor print the same text to a pipe and, in color, to a terminal', async () => {
   members = await FakeMembers.start(three({ a: { look: { syncs: slow } } }));
   const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
   for (const command of ['status', 'doctor']) {
@@ -130,7 +130,7 @@ it('a terminal gets colours, and the same content as a pipe', async () => {
   }
 });
 
-it('a learner answers, though it does not list the members', async () => {
+it('quoratectl status counts a learner as reachable, although it rejects MemberList', async () => {
   members = await FakeMembers.start(three({ c: { isLearner: true } }));
   const [a = '', , c = ''] = members.addresses;
   const { output, code } = await runCtl(['status'], { environment: { QUORATE_ENDPOINTS: a } });
@@ -143,7 +143,7 @@ it('a learner answers, though it does not list the members', async () => {
   expect(alone.errors).toContain('--endpoints');
 });
 
-it('asks many members at once without a warning of Node.js', async () => {
+it('quoratectl status queries several endpoints without a Node.js process warning', async () => {
   members = await FakeMembers.start(three());
   const warnings: string[] = [];
   const note = ({ name }: Error): void => void warnings.push(name);
@@ -156,13 +156,13 @@ it('asks many members at once without a warning of Node.js', async () => {
   expect(warnings).toEqual([]);
 });
 
-it('nobody answers', async () => {
+it('quoratectl status prints an error in every format if no endpoint is reachable', async () => {
   const text = await transcriptOf(three({ a: { isDown: true } }));
   await text.all('status');
   await text.matches('doctor/nobody-answers');
 });
 
-it('one endpoint of another cluster', async () => {
+it('quoratectl doctor reports an endpoint of another cluster as critical', async () => {
   const text = await transcriptOf(three());
   const others = await FakeMembers.start([{ id: 1n, name: 'x', status: { header: { clusterId: 7n, memberId: 1n } } }]);
   const outcome = await text.one(`doctor -o raw --endpoints ${[members?.addresses[0], ...others.addresses].join(',')}`);
@@ -170,13 +170,13 @@ it('one endpoint of another cluster', async () => {
   expect(outcome).toMatchObject({ code: 1, output: 'critical other-cluster\n' });
 });
 
-it("doctor shows a member's warning that quotes a certificate error", async () => {
+it("quoratectl doctor shows a member's warning that quotes a certificate error", async () => {
   const warning = 'the restored cluster is provisional (failed probes: b: self-signed certificate)';
   const text = await transcriptOf(three({ a: { look: { warnings: [warning] } } }));
   expect((await text.one('doctor -o json')).output).toContain(warning);
 });
 
-describe('locks', () => {
+describe('the lock checks of quoratectl doctor', () => {
   const who = (metadata: string, more: object = {}) => ({ metadata: Buffer.from(metadata), owner: metadata, ...more });
   const queue = (name: string, holder: string, waiter: string) => ({
     name: Buffer.from(name),
@@ -190,15 +190,15 @@ describe('locks', () => {
     return JSON.parse((await runCtl(['doctor', '-o', 'json'], { environment })).output).findings;
   };
 
-  it('does not mind candidates, who wait for as long as somebody leads', async () => {
+  it('do not report waiting election candidates as blocked', async () => {
     expect(await doctor([queue('election/one', 'alpha', 'beta'), queue('election/two', 'beta', 'alpha')])).toEqual([]);
   });
 
-  it('does not report the standby consumers of feeds as blocked', async () => {
+  it('do not report the standby consumers of change feeds as blocked', async () => {
     expect(await doctor([queue('feed/one', 'alpha', 'beta'), queue('feed/two', 'beta', 'alpha')])).toEqual([]);
   });
 
-  it('advises commands that can be typed as they stand', async () => {
+  it('suggest commands that are correctly quoted for a shell', async () => {
     const [held] = await doctor([queue("mutex/bob's report", 'alpha', 'beta')]);
     expect(held).toMatchObject({ code: 'long-hold' });
     expect(held?.advice).toContain("`quoratectl locks show 'bob'\\''s report'`");
@@ -209,7 +209,7 @@ describe('locks', () => {
   });
 });
 
-it('tells times by one clock, whatever those of the members say', async () => {
+it('quoratectl corrects displayed times for the clock skew of each member', async () => {
   const hour = 3_600_000;
   const lost = { kind: 'leader-lost', text: 'a leads no more' };
   members = await FakeMembers.start(
@@ -237,7 +237,7 @@ it('tells times by one clock, whatever those of the members say', async () => {
   expect(Math.abs(Date.parse(ended) - Date.now())).toBeLessThan(MINUTE_MS);
 });
 
-it('a write that gets no answer does not claim that nobody is there', async () => {
+it('quoratectl put suggests doctor, and reports no unreachable member, when a request times out', async () => {
   // As a member without a leader, which has no session to give.
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   await once(silent, 'listening');

@@ -12,7 +12,7 @@ import { secureArgs } from '../harness/secure-members.js';
 import { runCtl } from './fake-host.js';
 import { RunningCommand } from './running-command.js';
 
-describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
+describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
   const proxies: FaultProxy[] = [];
   const clients: Client[] = [];
   let root = '';
@@ -47,7 +47,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
     await rm(root, { recursive: true, force: true });
   });
 
-  it.sequential('names locks that wait in a circle', async ({ expect }) => {
+  it.sequential('reports a deadlock between two lock holders', async ({ expect }) => {
     const [one, two] = (await Promise.all([0, 1].map((place) => connect(at(place).spec.endpoint)))) as [Client, Client];
     clients.push(one, two);
     await one.mutex('x').acquire({ metadata: 'one' });
@@ -62,7 +62,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
     await Promise.all(waits);
   });
 
-  it.sequential('names a holder that is stopped while others wait for its lock', async ({ expect }) => {
+  it.sequential('reports a paused lock holder that blocks other clients', async ({ expect }) => {
     const client = await connect(at(0).spec.endpoint);
     clients.push(client);
     const holder = new RunningCommand(
@@ -78,7 +78,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
     await (await waiting).release();
   });
 
-  it.sequential('names a member whose process is blocked again and again', async ({ expect }) => {
+  it.sequential('reports a member whose event loop is repeatedly blocked', async ({ expect }) => {
     for (let times = 0; times < 8; times += 1) {
       at(2).process.signal('SIGSTOP');
       await delay(300);
@@ -89,7 +89,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
     expect(await says()).toContain('the event loop of m3 is repeatedly blocked');
   });
 
-  it.sequential('names a member that the others do not reach, although it answers', async ({ expect }) => {
+  it.sequential('reports a member that responds to clients but is unreachable for its peers', async ({ expect }) => {
     const leader = await leaderPlace();
     const cut = (leader + 1) % 3;
     // Nothing that its peers say reaches it, and what it says itself goes unanswered.
@@ -104,7 +104,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
     await expect.poll(() => findings(leader)).not.toContain('warning link-broken');
   });
 
-  it.sequential('names the member that is down, and then why there is no leader', async ({ expect }) => {
+  it.sequential('reports a member that is down, and the lost quorum after a second one fails', async ({ expect }) => {
     at(1).process.signal('SIGKILL');
     await at(1).process.exited;
     await expect.poll(() => findings()).toContain('warning member-silent');
@@ -126,8 +126,8 @@ describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
   }
 });
 
-describe.skipIf(!requirePeer('quorate')).concurrent('doctor, with certificates', () => {
-  it('names one that ends soon, and one that has expired', async ({ expect }) => {
+describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor with TLS', () => {
+  it('reports a certificate that expires soon, and an expired certificate', async ({ expect }) => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-doctor-tls-'));
     const authority = new Authority();
     authority.issue('member', { toDays: 5 });

@@ -29,14 +29,14 @@ function ctl(line: string, input = ''): Promise<Outcome> {
   return runCtl(line.split(' '), { environment, input });
 }
 
-it('txn keeps quotes inside a word and honours --prefix=false', async () => {
+it('quoratectl txn keeps quotes inside a word and honours --prefix=false', async () => {
   await ctl('txn', '\nput json {"port":80}\n\n\n');
   expect((await ctl('txn', '\ndel j --prefix=false\n\n\n')).code).toBe(0);
   expect((await ctl('get json -o raw')).output).toBe('{"port":80}');
 });
 
 it.each(['value("a") == "0"\n\n\nput no 1\n', 'value("a") >= "0"\n\n\nput no 1\n', '\nput no "1\n'])(
-  'txn refuses %j and changes nothing',
+  'quoratectl txn refuses %j and changes nothing',
   async (script) => {
     expect((await ctl('txn', script)).code).toBe(2);
     expect((await ctl('get no')).code).toBe(3);
@@ -44,28 +44,28 @@ it.each(['value("a") == "0"\n\n\nput no 1\n', 'value("a") >= "0"\n\n\nput no 1\n
 );
 
 it.each(['--password hunter2 get a', 'get a --endpoints http://root:hunter2@127.0.0.1:1'])(
-  '%s hides the password',
+  'quoratectl %s hides the password',
   async (line) => {
     const { code, errors } = await ctl(line);
     expect([code, errors]).toEqual([2, expect.not.stringContaining('hunter2')]);
   },
 );
 
-it('repeated --endpoints add up', async () => {
+it('quoratectl combines repeated --endpoints flags', async () => {
   expect((await ctl('context show -o raw --endpoints a:1 --endpoints b:1')).output).toContain('endpoints=a:1,b:1\n');
 });
 
-it('user add --no-password keeps a colon in the name', async () => {
+it('quoratectl user add --no-password keeps a colon in the name', async () => {
   await ctl('user add system:node --no-password');
   expect((await ctl('user list -o raw')).output).toContain('system:node\n');
 });
 
-it.each(['json', 'jsonl'])('-o %s escapes control and bidirectional characters', async (format) => {
+it.each(['json', 'jsonl'])('quoratectl -o %s escapes control and bidirectional characters', async (format) => {
   await ctl('put odd \u009b\u202e');
   expect((await ctl(`get odd -o ${format}`)).output).toContain('\\u009b\\u202e');
 });
 
-it('reads password and contexts files in UTF-16, and stores absolute paths', async () => {
+it('quoratectl reads password and contexts files in UTF-16, and stores absolute paths', async () => {
   expect((await ctl('context set a --cacert ca.pem -o json')).output).toContain(JSON.stringify(resolve('ca.pem')));
   writeFileSync(join(folder, 'quorate/contexts.json'), '\ufeff{"version":1}\r\n', 'utf16le');
   writeFileSync(join(folder, 'password'), '\ufeffsecret\r\n\r\n', 'utf16le');

@@ -40,7 +40,7 @@ it.each([
   ['watch a -- true', 'cannot run a program after --'],
   ['watch a --allow-future', 'needs --rev'],
   ['--data-dir=d snapshot restore missing', '--data-dir must come after'],
-])('refuses %s', async (line, reason) => {
+])('quoratectl rejects `%s` without printing a password', async (line, reason) => {
   const { code, errors } = await ctl(line);
   expect(code).not.toBe(0);
   expect(errors).toContain(reason);
@@ -48,7 +48,7 @@ it.each([
 });
 
 it.each(['context ls', 'context ls -o json', 'context show --context a', '__complete context use '])(
-  '%s masks credentials in a stored URL',
+  'quoratectl %s masks credentials in a stored URL',
   async (line) => {
     const contexts = { a: { endpoints: 'http://root:hunter2@127.0.0.1:1' } };
     mkdirSync(join(folder, 'quorate'), { recursive: true });
@@ -57,7 +57,7 @@ it.each(['context ls', 'context ls -o json', 'context show --context a', '__comp
   },
 );
 
-it('get --rev reads every page at that revision', async () => {
+it('quoratectl get --rev reads every page at that revision', async () => {
   const client = await connect(server.clientUrls[0] ?? '', { timeout: 60_000 });
   for (let batch = 0; batch < 10; batch += 1) {
     const puts = Array.from({ length: 100 }, (_, index) => put(`p/${batch}-${index}`, ''));
@@ -72,21 +72,21 @@ it('get --rev reads every page at that revision', async () => {
   expect((await ctl(`get p/ --prefix --rev ${revision} --print-value-only -o raw`)).output.trim()).toBe('old');
 });
 
-it('watch --allow-future waits for the revision', async () => {
+it('quoratectl watch --allow-future waits for the revision', async () => {
   const revision = Number((await ctl('put w 0 -o raw')).output) + 3;
   const watching = ctl(`watch w --rev ${revision} --allow-future --events 1 -o raw`);
   for (const value of [1, 2, 3]) await ctl(`put w ${value}`);
   expect(await watching).toMatchObject({ output: '3\n', errors: '' });
 });
 
-it('user passwd keeps a colon in the name, and auth enable grants the root role', async () => {
+it('quoratectl user passwd keeps a colon in the name, and auth enable grants the root role', async () => {
   for (const line of ['user add root:secret', 'user add root:node --no-password']) await ctl(line);
   expect((await ctl('user passwd root:node', 'other')).output).toBe('user root:node has a new password\n');
   expect((await ctl('auth enable')).code).toBe(0);
   expect((await ctl('auth disable --user root:secret')).code).toBe(0);
 });
 
-it('user passwd takes NAME:PASSWORD if no user has that whole name', async () => {
+it('quoratectl user passwd takes NAME:PASSWORD if no user has that whole name', async () => {
   for (const line of ['user add root:secret', 'user add app:first', 'user grant-role app root']) await ctl(line);
   expect(await ctl('user passwd app:se:cond')).toMatchObject({ code: 0, output: 'user app has a new password\n' });
   expect((await ctl('auth enable')).code).toBe(0);
@@ -94,14 +94,14 @@ it('user passwd takes NAME:PASSWORD if no user has that whole name', async () =>
 });
 
 it.each(['endpoints', 'user', 'password-file', 'cacert', 'cert', 'key', 'timeout', 'output'])(
-  'an empty --%s counts as absent',
+  'quoratectl treats an empty --%s as absent',
   async (name) => {
     expect(await ctl(`context show --${name}= --${name}=`)).toEqual(await ctl('context show'));
     expect(await ctl(`put a 1 --${name}=`)).toMatchObject({ code: 0, errors: '' });
   },
 );
 
-it('prints the previous value of a conditional put or delete', async () => {
+it('quoratectl prints the previous value of a conditional put or delete', async () => {
   const json = async (line: string) => JSON.parse((await ctl(`${line} -o json`)).output);
   const first = await json('put conditional one --if-absent');
   expect(first).toEqual({ revision: expect.any(Number) });

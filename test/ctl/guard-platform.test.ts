@@ -9,7 +9,7 @@ afterEach(() => setPlatform(platform));
 it.each([
   ['locks', 125],
   ['cron', 1],
-])('%s run refuses to start on Windows', async (group, code) => {
+])('quoratectl %s run refuses to start on Windows', async (group, code) => {
   setPlatform('win32');
   expect(await runCtl([group, 'run', 'job', '--', 'true'])).toMatchObject({
     code,
@@ -17,7 +17,7 @@ it.each([
   });
 });
 
-it('a deadline does not pass early where uptime counts whole seconds', () => {
+it('the lease deadline of quoratectl locks run does not pass early on macOS, whose uptime is in seconds', () => {
   setPlatform('darwin');
   const deadline = { awakeMs: 600, bootMs: 600 };
   expect(isPast(deadline, { awakeMs: 10, bootMs: 1_000 })).toBe(false);

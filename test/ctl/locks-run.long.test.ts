@@ -20,7 +20,7 @@ import { isExploring, runs } from '../harness/seed.js';
 import { childrenOf, type CommandEnd, ctlMain, RunningCommand } from './running-command.js';
 
 /** Each in turn. */
-const faults = ['stopped', 'killed', 'cut off', 'without its watchdog', 'left by its child'] as const;
+const faults = ['stopped', 'killed', 'partitioned', 'watchdog killed', 'child killed'] as const;
 type Fault = (typeof faults)[number];
 
 const TRIALS = runs({ always: faults.length, exploring: 200 });
@@ -31,7 +31,7 @@ const QUIET_MS = 150;
 
 const needsScript = (): boolean => needs('script from util-linux', spawnSync('script', ['--version']).status === 0);
 
-describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring }, () => {
+describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !isExploring }, () => {
   // Whoever is cut off must not find the member by another way.
   const cluster = useMembers('quorate', 1, ['--advertise-client-urls', 'http://127.0.0.1:1']);
   const folder = mkdtempSync(join(tmpdir(), 'quorate-locks-run-'));
@@ -54,9 +54,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it('does not say that somebody else has the lock when the cluster was away at the end of the wait', async ({
-    expect,
-  }) => {
+  it('reports an unreachable cluster instead of a held lock if --wait ends during an outage', async ({ expect }) => {
     const proxy = await FaultProxy.start(endpoint);
     const holding = await client.mutex('away').acquire();
     const patience = ['--wait', '12s', '--timeout', '5s'];
@@ -77,35 +75,38 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     return [`trial ${place + 1}`, faults[place % faults.length] ?? 'killed'] as const;
   });
 
-  it.for(trials)('%s: a holder that is %s never overlaps the next one', async ([name, fault], { expect }) => {
-    const file = join(folder, name);
-    const beats = (): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
-    const proxy = await FaultProxy.start(endpoint);
-    const worker = `while :; do echo $EPOCHREALTIME >> '${file}'; sleep 0.01; done`;
-    // It does not end when it is asked to.
-    const script = `trap '' TERM; (${worker}) & wait; wait`;
-    const holder = run(proxy.endpoint, name, '--ttl', `${TTL_MS}ms`, '--', 'bash', '-c', script);
-    try {
-      await expect.poll(() => beats().length, { interval: 20 }).toBeGreaterThan(3);
-      const next = client.mutex(name).acquire({ ttl: 10_000 });
-      await happens(fault, holder, proxy);
-      const grant = await next;
-      const grantedAt = Date.now() / 1_000;
-      const last = Number(beats().at(-1));
-      expect(last, `seconds between the last beat and the next holder`).toBeLessThan(grantedAt);
-      const { length } = beats();
-      await delay(QUIET_MS);
-      expect(beats().length).toBe(length);
-      await grant.release();
-      holder.signal('SIGCONT');
-      expect(await holder.ended).toEqual(endOf(fault));
-    } finally {
-      holder.signal('SIGKILL');
-      await proxy.stop();
-    }
-  });
+  it.for(trials)(
+    '%s: the command ends before the next holder starts (holder: %s)',
+    async ([name, fault], { expect }) => {
+      const file = join(folder, name);
+      const beats = (): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
+      const proxy = await FaultProxy.start(endpoint);
+      const worker = `while :; do echo $EPOCHREALTIME >> '${file}'; sleep 0.01; done`;
+      // It does not end when it is asked to.
+      const script = `trap '' TERM; (${worker}) & wait; wait`;
+      const holder = run(proxy.endpoint, name, '--ttl', `${TTL_MS}ms`, '--', 'bash', '-c', script);
+      try {
+        await expect.poll(() => beats().length, { interval: 20 }).toBeGreaterThan(3);
+        const next = client.mutex(name).acquire({ ttl: 10_000 });
+        await happens(fault, holder, proxy);
+        const grant = await next;
+        const grantedAt = Date.now() / 1_000;
+        const last = Number(beats().at(-1));
+        expect(last, `seconds between the last beat and the next holder`).toBeLessThan(grantedAt);
+        const { length } = beats();
+        await delay(QUIET_MS);
+        expect(beats().length).toBe(length);
+        await grant.release();
+        holder.signal('SIGCONT');
+        expect(await holder.ended).toEqual(endOf(fault));
+      } finally {
+        holder.signal('SIGKILL');
+        await proxy.stop();
+      }
+    },
+  );
 
-  it('gives the command its token, and ends as the command does', async ({ expect }) => {
+  it('passes the fencing token to the command, and exits with the exit code of the command', async ({ expect }) => {
     const script = 'echo $QUORATE_LOCK $QUORATE_TOKEN $QUORATE_LEASE; exit 7';
     const first = run(endpoint, 'a lock', '--', 'sh', '-c', script);
     expect(await first.ended).toEqual({ code: 7, signal: null });
@@ -116,7 +117,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     expect(Number(second.output.split(' ')[2])).toBeGreaterThan(Number(token));
   });
 
-  it('passes signals on, and its command may take its time', async ({ expect }) => {
+  it('forwards signals to the command, and waits for it to exit', async ({ expect }) => {
     const file = join(folder, 'signals');
     const script = `trap 'echo TERM >> ${file}; exit 3' TERM; trap 'echo HUP >> ${file}' HUP; echo ready >> ${file}; while :; do sleep 0.05; done`;
     const holder = run(endpoint, 'signalled', '--', 'bash', '-c', script);
@@ -132,7 +133,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
   describe.for<[string, string[]]>([
     ['locks', []],
     ['cron', ['--rule', '* * * * * *', '--timezone', 'UTC']],
-  ])('HUP in %s run', ([group, options]) => {
+  ])('SIGHUP to quoratectl %s run', ([group, options]) => {
     const argsFor = (name: string, script: string): readonly string[] => [
       group,
       'run',
@@ -190,7 +191,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     expect(await holder.ended).toEqual({ code: 1, signal: null });
   });
 
-  it('releases the lock only when nothing is left of what the command has started', async ({ expect }) => {
+  it('releases the lock only after all child processes of the command have exited', async ({ expect }) => {
     const file = join(folder, 'left-behind');
     const script = `(trap 'sleep 0.3; echo ended >> ${file}; exit' TERM; echo begun >> ${file}; while :; do sleep 0.05; done) & sleep 0.5`;
     const holder = run(endpoint, 'left', '--', 'bash', '-c', script);
@@ -201,7 +202,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     expect(await holder.ended).toEqual({ code: 0, signal: null });
   });
 
-  it('ends at once when it is asked to while no member answers', async ({ expect }) => {
+  it('exits promptly on SIGINT while no member responds', async ({ expect }) => {
     const silent = createServer().listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const waiting = run(`127.0.0.1:${(silent.address() as AddressInfo).port}`, 'any', '--', 'true');
@@ -214,7 +215,9 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     silent.close();
   });
 
-  it('says with its exit code why there was nothing to run, or no lock', async ({ expect }) => {
+  it('has distinct exit codes for a held lock and for a missing, unexecutable or killed command', async ({
+    expect,
+  }) => {
     const holding = await client.mutex('held').acquire();
     const codeOf = async (...args: readonly string[]): Promise<number | null> =>
       (await run(endpoint, ...args).ended).code;
@@ -233,7 +236,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     expect(await codeOf('held', '--', 'sh', '-c', 'kill -9 $$')).toBe(137);
   });
 
-  it('ends the command when an operator takes the lock away', async ({ expect }) => {
+  it('terminates the command when an operator force-releases the lock', async ({ expect }) => {
     const file = join(folder, 'forced');
     const holder = run(endpoint, 'forced', '--', 'sh', '-c', `touch ${file}; exec sleep 60`);
     await expect.poll(() => existsSync(file)).toBe(true);
@@ -252,7 +255,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     expect(await holder.ended).toEqual({ code: 123, signal: null });
   });
 
-  it.sequential('ends a command whose watchdog dies before it can say that it has started it', async ({ expect }) => {
+  it.sequential('kills the command if the watchdog process dies before reporting its start', async ({ expect }) => {
     const file = join(folder, 'unannounced');
     // With this many processes at once, some watchdogs are scheduled too late.
     const holders = Array.from({ length: 16 }, (_, place) => {
@@ -274,12 +277,12 @@ async function happens(fault: Fault, holder: RunningCommand, proxy: FaultProxy):
       return holder.signal('SIGSTOP');
     case 'killed':
       return holder.signal('SIGKILL');
-    case 'cut off':
+    case 'partitioned':
       return proxy.refuse();
-    case 'without its watchdog':
+    case 'watchdog killed':
       process.kill(watchdog, 'SIGKILL');
       return;
-    case 'left by its child':
+    case 'child killed':
       // The shell ends, its grandchild goes on.
       for (const shell of childrenOf(watchdog)) process.kill(shell, 'SIGKILL');
   }
@@ -288,13 +291,13 @@ async function happens(fault: Fault, holder: RunningCommand, proxy: FaultProxy):
 function endOf(fault: Fault): CommandEnd {
   switch (fault) {
     case 'stopped':
-    case 'cut off':
+    case 'partitioned':
       return { code: 123, signal: null };
     case 'killed':
       return { code: null, signal: 'SIGKILL' };
-    case 'without its watchdog':
+    case 'watchdog killed':
       return { code: 125, signal: null };
-    case 'left by its child':
+    case 'child killed':
       return { code: 137, signal: null };
   }
 }

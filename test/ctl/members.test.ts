@@ -6,7 +6,7 @@ import { FakeMembers } from './fake-members.js';
 let members: FakeMembers | undefined;
 afterEach(() => members?.stop());
 
-it('replaces the member through which it was asked', async () => {
+it('quoratectl members replace can replace the member that it is connected to', async () => {
   members = await FakeMembers.start([
     { id: 0xan, name: 'a' },
     { id: 0xbn, name: 'b' },
@@ -17,7 +17,7 @@ it('replaces the member through which it was asked', async () => {
   expect(output).toMatch(/^removed member a \(0{15}a\)\.\nadded member 0{14}dd\./);
 });
 
-it('says who does not vote yet', async () => {
+it('quoratectl members ls shows a learner that has not started as not yet voting', async () => {
   const learning = { id: 0xbn, name: 'b', isConnected: true, isLearner: true };
   members = await FakeMembers.start([
     { id: 0xan, name: 'a', look: { peers: [learning] } },

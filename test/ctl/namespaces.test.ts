@@ -33,7 +33,7 @@ function ctl(line: string): Promise<Outcome> {
 
 const raw = async (line: string): Promise<string> => (await ctl(`${line} -o raw`)).output;
 
-it('lists and addresses schedules by full name or with --namespace', async () => {
+it('quoratectl lists and addresses schedules by full name or with --namespace', async () => {
   expect(await raw('cron ls')).toBe('orders/cron/report\n');
   expect(await raw('cron ls --namespace orders/')).toBe('report\n');
   expect((await ctl('cron trigger report')).code).toBe(3);
@@ -41,7 +41,7 @@ it('lists and addresses schedules by full name or with --namespace', async () =>
   expect((await ctl('cron trigger orders/cron/report')).code).toBe(0);
 });
 
-it('lists and addresses locks and elections by full name or with --namespace', async () => {
+it('quoratectl lists and addresses locks and elections by full name or with --namespace', async () => {
   const { token } = await orders.mutex('stock').acquire();
   let resign: (() => void) | undefined;
   const leading = orders
@@ -61,14 +61,14 @@ it('lists and addresses locks and elections by full name or with --namespace', a
   expect((await ctl(`locks force stock --token ${token} --namespace orders/`)).code).toBe(0);
 });
 
-it('locks ls does not take a namespace that ends in feed/ for the lock of a feed', async () => {
+it('quoratectl locks ls lists a mutex in the namespace newsfeed/ as a mutex, not as a feed', async () => {
   const news = await connect(server.clientUrls[0] ?? '', { namespace: 'newsfeed/', timeout: 60_000 });
   onTestFinished(() => news.close());
   await news.mutex('stock').acquire();
   expect(JSON.parse((await ctl('locks ls news -o json')).output)).toMatchObject([{ kind: 'mutex' }]);
 });
 
-it('keeps key commands inside the namespace', async () => {
+it('quoratectl --namespace confines key commands to the namespace', async () => {
   for (const line of ['put z outside', 'put a/b 1 --namespace n/']) await ctl(line);
   expect(await raw('get n/a/b')).toBe('1');
   expect(await raw('get a --from-key --namespace n/')).toBe('a/b\n');
@@ -80,17 +80,17 @@ it('keeps key commands inside the namespace', async () => {
   expect(await raw('get z')).toBe('outside');
 });
 
-it('grants permissions inside the namespace', async () => {
+it('quoratectl role grant-permission prefixes the key with --namespace', async () => {
   await ctl('role add r');
   await ctl('role grant-permission r read a --prefix --namespace n/');
   expect(await raw('role get r')).toBe('read n/a*\n');
 });
 
-it.each(['members ls', 'leases ls'])('%s refuses --namespace', async (command) => {
+it.each(['members ls', 'leases ls'])('quoratectl %s refuses --namespace', async (command) => {
   expect((await ctl(`${command} --namespace n/`)).errors).toContain(`${command} does not take --namespace`);
 });
 
-it('finds a namespace with a folder that is larger than the scan, and reports the limit', async () => {
+it('scanNamespaces finds a namespace with more keys than it may scan, and reports its page limit', async () => {
   const puts = Array.from({ length: 120 }, (_, index) => put(`archive/${index}`, ''));
   await orders
     .txn()
@@ -101,7 +101,7 @@ it('finds a namespace with a folder that is larger than the scan, and reports th
   expect(scan).toEqual({ namespaces: ['orders/'], gap: 'the search stops after 50 pages of 2 keys' });
 });
 
-it('cron rm accepts a full name', async () => {
+it('quoratectl cron rm accepts a schedule name that includes its namespace', async () => {
   await orders.close();
   expect((await ctl('cron rm orders/cron/report')).code).toBe(0);
   expect(await raw('cron ls')).toBe('');

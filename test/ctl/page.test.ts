@@ -8,13 +8,13 @@ import { commands, groups } from '../../ctl/spec/commands.js';
 import { globalOptions, watchOption } from '../../ctl/spec/global-options.js';
 import { withReference } from '../../scripts/command-reference.js';
 
-describe('the page about quoratectl', () => {
+describe('the quoratectl reference page', () => {
   let page = '';
   beforeAll(async () => {
     page = await readFile(resolve(import.meta.dirname, '../../docs/reference/quoratectl.md'), 'utf8');
   });
 
-  it('has every command, as the command table knows it (npm run docs:commands)', () => {
+  it('matches the command definitions (npm run docs:commands)', () => {
     expect(page).toBe(withReference(page));
   });
 
@@ -26,15 +26,15 @@ describe('the page about quoratectl', () => {
   });
 });
 
-describe('the command table', () => {
+describe('the quoratectl command definitions', () => {
   const options = [...globalOptions, watchOption, ...commands.flatMap((command) => command.options ?? [])];
 
-  it('gives each name to one command', () => {
+  it('have no duplicate names or aliases', () => {
     const names = commands.flatMap(({ name, aliases = [] }) => [name, ...aliases]);
     expect(names.filter((name, place) => names.indexOf(name) !== place)).toEqual([]);
   });
 
-  it('gives an option a value everywhere or nowhere, so that a line can be read before its command is known', () => {
+  it('agree on whether an option takes a value, so parsing does not depend on the command', () => {
     const takes = new Map<string, boolean>();
     for (const { name, value, aliases = [] } of options) {
       for (const known of [name, ...aliases]) {
@@ -44,7 +44,7 @@ describe('the command table', () => {
     }
   });
 
-  it('makes help that fits into a terminal', async () => {
+  it('generate the expected help text, at most 130 columns wide', async () => {
     const help = [overview(groups), ...commands.map(commandHelp)].join('\n\n----\n\n');
     expect(help.split('\n').filter((line) => line.length > 130)).toEqual([]);
     await expect(`${help}\n`).toMatchFileSnapshot(resolve(import.meta.dirname, '../testdata/ctl/help.txt'));

@@ -26,7 +26,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
 
   const shell = async (script: string): Promise<string> => (await run('bash', ['-c', script], { env })).stdout;
 
-  it('loads the client only for commands that ask the cluster', async () => {
+  it('loads the SDK only for commands that contact the cluster', async () => {
     // Tells the address of each module that is loaded.
     const hooks = 'export const load = (url, context, next) => (process._rawDebug(url), next(url, context));';
     const hooked = `import { register } from 'node:module'; register('data:text/javascript,${encodeURIComponent(hooks)}');`;
@@ -40,18 +40,18 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     expect(await loadedBy('members', 'ls')).toContain('client/dist/index.js');
   });
 
-  it('stores no empty value because stdin is closed', async () => {
+  it('put fails instead of storing an empty value if stdin is closed', async () => {
     const refused = { code: 2, stderr: expect.stringContaining('stdin is closed') };
     await expect(shell('quoratectl put closed <&-')).rejects.toMatchObject(refused);
     await expect(shell('quoratectl put closed </dev/null')).rejects.toMatchObject(refused);
     expect(await shell("printf '' | quoratectl put empty && quoratectl ls -o raw")).toBe('revision 2\nempty\n');
   });
 
-  it('does not mind a reader that has read enough', async () => {
+  it('exits with 0 if the reader closes the pipe early', async () => {
     expect(await shell('set -o pipefail; quoratectl help | head -1')).toMatch(/^quoratectl inspects/);
   });
 
-  it('says that its output has no room, and fails', async () => {
+  it('reports ENOSPC on stdout and exits with 1', async () => {
     const failed = { code: 1, stderr: expect.stringMatching(/^quoratectl: cannot write to stdout: ENOSPC.*\n$/) };
     await expect(shell('quoratectl help > /dev/full')).rejects.toMatchObject(failed);
     await expect(shell('quoratectl put k v -o json > /dev/full')).rejects.toMatchObject({
@@ -60,14 +60,14 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     });
   });
 
-  it('ends with a code of its own when nobody types the password', async () => {
+  it('exits with 2 on Ctrl-D at the password prompt', async () => {
     // Ctrl-D, once the question is there.
     const typing = `(while ! grep -q Password '${folder}/asked'; do sleep 0.1; done; printf '\\004'; sleep 1)`;
     const asking = `${typing} | script -qefc 'quoratectl get k --user root' '${folder}/asked'`;
     await expect(shell(`touch '${folder}/asked'; ${asking}`)).rejects.toMatchObject({ code: 2 });
   });
 
-  it('completes commands, options and names in bash, and quotes what a shell would read otherwise', async () => {
+  it('completes commands, options and keys in bash, and quotes shell metacharacters', async () => {
     await shell("quoratectl put 'a $(touch hacked) key' x; quoratectl put 'plain' y");
     const complete = async (...words: readonly string[]): Promise<readonly string[]> => {
       const typed = ['quoratectl', ...words].map((word) => `'${word}'`).join(' ');
@@ -86,7 +86,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     expect(await shell(`quoratectl get ${quoted}`)).toBe('x\n');
   });
 
-  it('restores a backup with the command of the members', async () => {
+  it('backup restore creates a data directory, and exits with 12 for a missing file', async () => {
     const data = join(folder, 'restored');
     await shell(`quoratectl backup save ${folder}/b.db && quoratectl backup restore ${folder}/b.db --data-dir ${data}`);
     expect(existsSync(join(data, 'identity.json'))).toBe(true);
@@ -100,7 +100,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     await expect(shell('set -o pipefail; quoratectl backup save - | true')).rejects.toMatchObject({ code: 1 });
   });
 
-  it('runs a command at the times of a rule, under a lock', async () => {
+  it('cron run executes a command once per scheduled time across several processes', async () => {
     const file = join(folder, 'runs');
     const rule = ['--rule', '* * * * * *', '--timezone', 'UTC'];
     const script = `echo $QUORATE_SCHEDULED_AT $QUORATE_TOKEN >> ${file}`;
@@ -121,7 +121,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
   });
 });
 
-describe.skipIf(!requirePeer('quorate', 'etcd 3.4', 'etcdctl'))('quoratectl with members of etcd', () => {
+describe.skipIf(!requirePeer('quorate', 'etcd 3.4', 'etcdctl'))('quoratectl against etcd', () => {
   const cluster = useMembers('etcd 3.4', 3);
   const ctl = async (...args: readonly string[]): Promise<string> => {
     const command = new RunningCommand(args, { QUORATE_ENDPOINTS: cluster().endpoints[0] ?? '' });
@@ -129,7 +129,7 @@ describe.skipIf(!requirePeer('quorate', 'etcd 3.4', 'etcdctl'))('quoratectl with
     return `${command.output}${command.errors}${code === 0 ? '' : `exit code ${code}\n`}`;
   };
 
-  it('reads, writes, and tells all that a key was', async () => {
+  it('puts, gets and deletes a key, and prints its history', async () => {
     await ctl('put', 'k', 'one');
     await ctl('put', 'k', 'two');
     expect(await ctl('get', 'k')).toBe('two\n');
@@ -142,13 +142,13 @@ describe.skipIf(!requirePeer('quorate', 'etcd 3.4', 'etcdctl'))('quoratectl with
     expect(await ctl('history', 'nothing')).toContain('exit code 3');
   });
 
-  it('finds all members from one endpoint, and what is wrong', async () => {
+  it('discovers all members from one endpoint, and reports their health', async () => {
     expect(await ctl('status')).toMatch(/^Healthy: 3 of 3 members reachable, m\d is the leader\n/);
     expect((await ctl('members', 'ls', '-o', 'raw')).split('\n')).toHaveLength(4);
     expect(await ctl('health', '--cluster', '-o', 'raw')).toMatch(/^(\S+ true\n){3}$/);
   });
 
-  it('shows who has a lock of etcd', async () => {
+  it('locks show prints the holder of a lock taken by etcdctl', async () => {
     const [endpoint = ''] = cluster().endpoints;
     const holder = spawn('etcdctl', [`--endpoints=${endpoint}`, 'lock', 'printer'], {
       env: { PATH: process.env['PATH'], ETCDCTL_API: '3' },

@@ -55,7 +55,7 @@ async function diagnose(command: string, ...args: string[]) {
 
 const HEALTHY = { code: 0, findings: ['client-urls-unreachable'], reports: ['a', 'b', 'c'] };
 
-it('status and doctor query the other members through the reachable one, and still detect a stopped member', async () => {
+it('quoratectl status and doctor query members through the reachable one, and detect a stopped member', async () => {
   const endpoint = `--endpoints=${await startThree(unreachable)}`;
   await expect.poll(() => diagnose('doctor', endpoint), { interval: 300 }).toEqual(HEALTHY);
   expect((await runCtl(['status', endpoint])).output).toContain('cannot be reached from here: b at 127.0.0.2:');
@@ -65,7 +65,7 @@ it('status and doctor query the other members through the reachable one, and sti
     .toEqual({ code: 0, findings: ['member-silent', 'client-urls-unreachable'], reports: ['a', 'b', undefined] });
 });
 
-it('a certificate that is not valid for the advertised name counts as a URL that cannot be dialed', async () => {
+it('quoratectl doctor treats a certificate name mismatch as an unreachable URL, not as a failed member', async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('member', { san: 'IP:127.0.0.1' });
   const url = await startThree((port) => ({
@@ -78,7 +78,7 @@ it('a certificate that is not valid for the advertised name counts as a URL that
   await expect.poll(() => diagnose('doctor', ...args), { interval: 300 }).toEqual(HEALTHY);
 });
 
-it('collect requires a user, shows names only to root, and works without a quorum', async () => {
+it('admin.diagnosis.collect requires a user, shows names only to root, and works without a quorum', async () => {
   const url = await startThree(unreachable);
   const adminOf = (user?: string) => {
     const admin = createAdmin(url, {

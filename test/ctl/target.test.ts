@@ -16,13 +16,13 @@ async function select(environment: Environment, current?: string) {
 it.each([
   [{ ETCDCTL_ENDPOINTS: 'etcd', QUORATE_USER: 'u:p' }, 'ETCDCTL_ENDPOINTS is ignored'],
   [{ ETCDCTL_DISCOVERY_SRV: 'example.test' }, 'is not supported'],
-])('%j keeps the default endpoint, with a warning', async (environment, text) => {
+])('quoratectl warns and keeps the default endpoint with the environment %j', async (environment, text) => {
   expect(await select(environment)).toMatchObject({
     addresses: ['127.0.0.1:2379'],
     warnings: [expect.stringContaining(text)],
   });
 });
 
-it("etcdctl's variable does not disable TLS verification for a context", async () => {
+it('ETCDCTL_INSECURE_SKIP_TLS_VERIFY does not disable verification for a saved quoratectl context', async () => {
   expect((await select({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'true' }, 'prod')).tls).toEqual({});
 });

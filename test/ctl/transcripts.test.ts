@@ -61,7 +61,7 @@ function transcript(isMeasured = false, more: Readonly<Record<string, string>> =
 }
 
 // First, while no lock of another test has a lease.
-it('leases', async () => {
+it('quoratectl leases commands match their output snapshots', async () => {
   const text = transcript();
   await text.all('leases grant 600');
   const { output } = await runCtl(['leases', 'grant', '600', '-o', 'raw'], {
@@ -81,7 +81,7 @@ it('leases', async () => {
   await measured.matches('leases-left');
 });
 
-it('keys', async () => {
+it('quoratectl key-value commands match their output snapshot', async () => {
   const text = transcript();
   await text.all("put greeting 'hello there'");
   await text.all('get greeting');
@@ -112,7 +112,7 @@ it('keys', async () => {
   await text.matches('keys');
 });
 
-it('what happens to keys', async () => {
+it('quoratectl watch, history and compact match their output snapshot', async () => {
   const text = transcript();
   const { revision } = await client.kv.put('seen', 'one');
   await client.kv.put('seen', 'two');
@@ -126,7 +126,7 @@ it('what happens to keys', async () => {
   await text.matches('changes');
 });
 
-it('locks and elections', async () => {
+it('quoratectl locks and elections commands match their output snapshot', async () => {
   const text = transcript(true);
   const held = await client.mutex('stock/17').acquire({ ...unrenewed, metadata: 'alpha' });
   const waiting = client.mutex('stock/17').acquire({ ...unrenewed, metadata: 'beta' });
@@ -180,7 +180,7 @@ async function learnerBeside(own: string): Promise<string> {
   return output.split('\n').find((id) => id !== '' && id !== own) ?? '';
 }
 
-it('members', async () => {
+it('quoratectl members commands match their output snapshot', async () => {
   const text = transcript();
   await text.all('members ls');
   await text.all('members update m1 http://127.0.0.1:PEERS'.replace('PEERS', `${peerPort}`));
@@ -200,7 +200,7 @@ it('members', async () => {
   await text.matches('members');
 });
 
-it('users and roles', async () => {
+it('quoratectl user, role and auth commands match their output snapshot', async () => {
   const text = transcript();
   for (const command of ['user add u{}', 'user passwd u{}']) await text.all(command, 'a password\n');
   await text.all('role add r{}');
@@ -222,7 +222,7 @@ it('users and roles', async () => {
   await text.matches('access');
 });
 
-it('backups', async () => {
+it('quoratectl backup commands match their output snapshot', async () => {
   const text = transcript(true);
   await text.all(`backup save ${join(folder, 'backup-{}.db')}`);
   await text.one(`backup check ${join(folder, 'backup-1.db')} -o raw`);
@@ -232,7 +232,7 @@ it('backups', async () => {
   await text.matches('backups');
 });
 
-it('schedules', async () => {
+it('quoratectl cron commands match their output snapshots', async () => {
   await storeSchedules(client);
   const text = transcript();
   await text.all('cron history report');
@@ -250,7 +250,7 @@ it('schedules', async () => {
   await removal.matches('schedules-remove');
 });
 
-it('contexts', async () => {
+it('quoratectl context commands match their output snapshot', async () => {
   const text = transcript(false, { QUORATE_TIMEOUT: '' });
   await text.all('context ls');
   await text.one('context set prod --endpoints a:2379,b:2379 --user root --password-file /secrets/root');
@@ -268,7 +268,7 @@ it('contexts', async () => {
   await text.matches('contexts');
 });
 
-it('how the cluster is', async () => {
+it('quoratectl health, alarms, hashes and version match their output snapshot', async () => {
   const text = transcript(true);
   await text.all('health');
   await text.all('alarms');
@@ -277,13 +277,13 @@ it('how the cluster is', async () => {
   await text.matches('health');
 });
 
-it('completion, for each shell', async () => {
+it('quoratectl completion matches its output snapshot for each shell', async () => {
   const text = transcript();
   for (const shell of ['bash', 'zsh', 'fish', 'tcsh', 'constructor']) await text.one(`completion ${shell}`);
   await text.matches('completion');
 });
 
-it('a tree of a key that is nothing but slashes', async () => {
+it('quoratectl tree limits its depth for a key with 50,000 path segments', async () => {
   const hostOptions = { environment: { QUORATE_ENDPOINTS: endpoint } };
   await client.kv.put(`deep${'/x'.repeat(50_000)}`, '');
   const { output, code } = await runCtl(['tree', 'deep'], hostOptions);
@@ -292,7 +292,7 @@ it('a tree of a key that is nothing but slashes', async () => {
   expect(output).toContain('x/ (1 key)');
 });
 
-it('names and values that are no text, byte by byte', async () => {
+it('quoratectl -o raw prints binary keys and values unchanged', async () => {
   const environment = { QUORATE_ENDPOINTS: endpoint };
   const [key, value] = [Buffer.from('bytes/\xff', 'latin1'), Buffer.from([0x61, 0xff, 0xfe])];
   await client.kv.put(key, value);
@@ -305,7 +305,7 @@ it('names and values that are no text, byte by byte', async () => {
   expect(await raw('tree', 'bytes')).toEqual(Buffer.concat([key, line]));
 });
 
-it('says who holds a lock that was taken away, and that nobody does while its lock-delay runs', async () => {
+it('quoratectl locks force reports that the lock has no new holder during its lock delay', async () => {
   const environment = { QUORATE_ENDPOINTS: endpoint };
   const held = await client.mutex('delayed').acquire({ ...unrenewed, lockDelay: 600_000 });
   const giveUp = new AbortController();
@@ -319,19 +319,19 @@ it('says who holds a lock that was taken away, and that nobody does while its lo
   await waiting.catch(() => 0);
 });
 
-it('a quote that stands alone in a transaction is a character like others', async () => {
+it('quoratectl txn treats an unpaired quote inside a word as a literal character', async () => {
   const environment = { QUORATE_ENDPOINTS: endpoint };
   expect((await runCtl(['txn'], { environment, input: '\nput size 5"\nput whose it\'s\n' })).code).toBe(0);
   expect((await runCtl(['get', 'size'], { environment })).output).toBe('5"\n');
   expect((await runCtl(['get', 'whose'], { environment })).output).toBe("it's\n");
 });
 
-it('renewing a lease once ends where nobody answers', async () => {
+it('quoratectl leases keep-alive --once exits with 4 if no member is reachable', async () => {
   const environment = { QUORATE_ENDPOINTS: '127.0.0.1:1', QUORATE_TIMEOUT: '500ms' };
   expect((await runCtl(['leases', 'keep-alive', '5', '--once'], { environment })).code).toBe(4);
 });
 
-it('add, append and --ttl', async () => {
+it('quoratectl add, append and put --ttl match their output snapshot', async () => {
   const text = transcript();
   await text.all('add visits');
   await text.one('add --min 0 -- visits -4');
@@ -345,7 +345,7 @@ it('add, append and --ttl', async () => {
 });
 
 // The next tests write the records of workers by hand, so that the revisions are fixed. work.test.ts runs real workers.
-it('services', async () => {
+it('quoratectl services commands match their output snapshot', async () => {
   await storeServices(client);
   const text = transcript();
   await text.all('services list');
@@ -360,7 +360,7 @@ it('services', async () => {
   await text.matches('services');
 });
 
-it('partitions', async () => {
+it('quoratectl partitions commands match their output snapshot', async () => {
   await storePartitions(client);
   const text = transcript();
   await text.all('partitions list');
@@ -374,7 +374,7 @@ it('partitions', async () => {
   await text.matches('partitions');
 });
 
-it('queues', async () => {
+it('quoratectl queues commands match their output snapshot', async () => {
   await storeQueues(client);
   const text = transcript();
   await text.all('queues remove old{}');
@@ -394,7 +394,7 @@ it('queues', async () => {
   await text.matches('queues');
 });
 
-it('feeds', async () => {
+it('quoratectl feeds commands match their output snapshot', async () => {
   await startFeeds(client, server);
   const text = transcript();
   await text.all('feeds list');
@@ -405,7 +405,7 @@ it('feeds', async () => {
   await text.matches('feeds');
 });
 
-it('leaves no command out', () => {
+it('every quoratectl command has an output snapshot or its own test suite', () => {
   // Their own suites run them as processes.
   const others = ['locks run', 'cron run', 'backup restore', 'status', 'doctor', 'top', 'check load', 'check disk'];
   const untried = commands.filter(({ name }) => !others.includes(name) && !typed.some((line) => line.startsWith(name)));

@@ -16,11 +16,11 @@ it.each([
   ['put k "-----BEGIN X"', 'k', '-----BEGIN X'],
   [String.raw`put 'a b' 'c\n "d"'`, 'a b', String.raw`c\n "d"`],
   [String.raw`put k "\/\ud83d\ude00"`, 'k', '/😀'],
-])('parses %s as a last line without a newline', (line, key, value) => {
+])('quoratectl txn parses %s as a last line without a newline', (line, key, value) => {
   expect(parse(`\n${line}`).success).toMatchObject([{ wire: { key: bytes(key), value: bytes(value) } }]);
 });
 
-it('accepts keys that begin with a dash, and a quoted flag value', () => {
+it('quoratectl txn accepts keys that begin with a dash, and a quoted flag value', () => {
   expect(parse('\nget -k\ndel -1 -5\nput k v --lease="a"\n').success).toMatchObject([
     get(bytes('-k')),
     del({ start: bytes('-1'), end: bytes('-5') }),
@@ -34,21 +34,21 @@ it.each([
   ['value("k") = {"a": 1}', '{"a": 1}'],
   ['value("k") = <none>', '<none>'],
   ["value('k') = 'it's here'", "it's here"],
-])('parses the condition %s', (line, value) => {
+])('quoratectl txn parses the condition %s', (line, value) => {
   expect(parse(`${line}\n\nget k\n`).conditions).toEqual([cmp(bytes('k')).value.equals(bytes(value))]);
 });
 
-it.each(['yes', 'Y', 'on'])('reads --prefix=%s as true', (value) => {
+it.each(['yes', 'Y', 'on'])('quoratectl txn reads --prefix=%s as true', (value) => {
   expect(parse(`\nget k --prefix=${value}`).success).toMatchObject([get({ prefix: bytes('k') })]);
 });
 
-it('parses --count-only, which etcdctl 3.4 lacks', () => {
+it('quoratectl txn parses --count-only, which etcdctl 3.4 lacks', () => {
   expect(parse('\nget k --prefix --count-only\n').success).toMatchObject([
     get({ prefix: bytes('k') }, { countOnly: true }),
   ]);
 });
 
-it('parses lease conditions, where 0 means no lease', () => {
+it('quoratectl txn parses lease conditions, where 0 means no lease', () => {
   const { lease } = cmp(bytes('k'));
   expect(parse('lease("k") = "0"\nlease("k") != "1f"\n\n\n\n').conditions).toEqual([
     lease.equals(undefined),
@@ -56,7 +56,7 @@ it('parses lease conditions, where 0 means no lease', () => {
   ]);
 });
 
-it.each(['\ufeff', ''])('reads UTF-8 and UTF-16 with CRLF and the byte order mark %j', (mark) => {
+it.each(['\ufeff', ''])('quoratectl txn reads UTF-8 and UTF-16 with CRLF and the byte order mark %j', (mark) => {
   const script = 'value("é") = "1"\n\nput é 😀\n\nget é\n';
   const saved = mark + script.replaceAll('\n', '\r\n');
   for (const input of [bytes(saved), Buffer.from(saved, 'utf16le'), Buffer.from(saved, 'utf16le').swap16()]) {
@@ -64,7 +64,7 @@ it.each(['\ufeff', ''])('reads UTF-8 and UTF-16 with CRLF and the byte order mar
   }
 });
 
-it('refuses invalid UTF-8 and names the line', () => {
+it('quoratectl txn refuses invalid UTF-8 and names the line', () => {
   expect(() => parseTxn(Buffer.from('\nput k \xe9\n', 'latin1'))).toThrow(/^line 2, .*neither UTF-8 nor UTF-16/);
 });
 
@@ -96,12 +96,15 @@ it.each([
   ['\nget k --prefix --sort-by value --limit 1', 'needs --order'],
   ['\nget k --rev 010', 'leading zero'],
   ['\n\n\nput k v', 'three parts'],
-])('refuses %j and names the line', (script, reason) => {
+])('quoratectl txn refuses %j and names the line', (script, reason) => {
   const lines = script.split('\n');
   expect(() => parse(script)).toThrow(`line ${lines.length}, ${JSON.stringify(lines.at(-1))}: `);
   expect(() => parse(script)).toThrow(reason);
 });
 
-it.each(['', 'value("k") = "1"\n', 'value("k") = "1"\n\n\n'])('refuses %j, which ends before any request', (script) => {
-  expect(() => parse(script)).toThrow('does nothing');
-});
+it.each(['', 'value("k") = "1"\n', 'value("k") = "1"\n\n\n'])(
+  'quoratectl txn refuses %j, which ends before any request',
+  (script) => {
+    expect(() => parse(script)).toThrow('does nothing');
+  },
+);

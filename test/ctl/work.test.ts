@@ -62,7 +62,7 @@ beforeEach(async () => {
 });
 afterEach(() => client.close());
 
-it('services drain takes a running instance out of rotation, and keeps its lease', async () => {
+it('quoratectl services drain takes a running instance out of rotation, and keeps its lease', async () => {
   const registry = client.registry('api');
   const registration = await registry.register({ id: 'one', address: 'a:1', metadata: { zone: 'west' } });
   await registry.register({ id: 'two', address: 'b:1' });
@@ -81,7 +81,7 @@ it('services drain takes a running instance out of rotation, and keeps its lease
   ]);
 });
 
-it('services drain keeps the lease of an instance whose owner does not respond', async () => {
+it('quoratectl services drain keeps the lease of an instance whose owner does not respond', async () => {
   const lease = await client.lease.grant({ ttl: 900_000 });
   await client.kv.put('registry/api/one', '{"address":"a:1","state":"ready","owner":"x"}', { lease });
   await json('services drain api one');
@@ -89,7 +89,7 @@ it('services drain keeps the lease of an instance whose owner does not respond',
   expect([kv?.text(), kv?.lease]).toEqual(['{"address":"a:1","state":"ready","owner":"x","drain":true}', lease.id]);
 });
 
-it('partitions release fences the owner, and the partition starts again with a higher token', async () => {
+it('quoratectl partitions release fences the owner, and the partition starts again with a higher token', async () => {
   const started: Partition[] = [];
   void client.partitions('mail', { count: 2 }).run((partition) => void started.push(partition));
   await expect.poll(() => started.length).toBe(2);
@@ -107,7 +107,7 @@ it('partitions release fences the owner, and the partition starts again with a h
   ]);
 });
 
-it('queues retry gives dead letters to a running consumer, and queues discard frees their IDs', async () => {
+it('quoratectl queues retry gives dead letters to a running consumer, and queues discard frees their IDs', async () => {
   const queue = client.queue('mail', { value });
   const done: string[] = [];
   let isBroken = true;
@@ -132,7 +132,7 @@ it('queues retry gives dead letters to a running consumer, and queues discard fr
   await expect.poll(() => done).toEqual(['c', 'a', 'd', 'b']);
 });
 
-it('queues retry --all ends although the retried jobs become dead letters again', async () => {
+it('quoratectl queues retry --all ends although the retried jobs become dead letters again', async () => {
   const queue = client.queue('mail', { value });
   void queue.process(() => Promise.reject(new Error('mailbox full')), { attempts: 1 });
   for (const id of ['a', 'b']) await queue.add(id, { id });
@@ -143,7 +143,7 @@ it('queues retry --all ends although the retried jobs become dead letters again'
   expect((await client.kv.get('queue/mail/depth'))?.text()).toBe('0');
 });
 
-it('queues remove drops the jobs of one queue, and its running consumer takes new jobs', async () => {
+it('quoratectl queues remove drops the jobs of one queue, and its running consumer takes new jobs', async () => {
   const queue = client.queue('mail', { value });
   const started: Job<string>[] = [];
   void queue.process(
@@ -166,7 +166,7 @@ it('queues remove drops the jobs of one queue, and its running consumer takes ne
   expect(await json('queues show mail2')).toMatchObject({ stats: { ready: 1 } });
 });
 
-it('feeds reset makes a running consumer start again with a snapshot', async () => {
+it('quoratectl feeds reset makes a running consumer start again with a snapshot', async () => {
   let snapshots = 0;
   void client
     .feed('search', { prefix: 'products/' })
@@ -181,7 +181,7 @@ it('feeds reset makes a running consumer start again with a snapshot', async () 
   await expect.poll(() => json('feeds show search')).toMatchObject(synced);
 });
 
-it('feeds show reports a stopped feed once a compaction has removed its next revision', async () => {
+it('quoratectl feeds show reports a stopped feed once a compaction has removed its next revision', async () => {
   const { revision } = await client.kv.put('products/1', 'new');
   await client.kv.put('feed/stopped/cursor', JSON.stringify({ revision, synced: true, prefix: 'products/' }));
   await client.kv.put('products/2', 'new');
@@ -191,7 +191,7 @@ it('feeds show reports a stopped feed once a compaction has removed its next rev
   }
 });
 
-it('lists show full names without --namespace, and the other commands accept them', async () => {
+it('quoratectl list commands print names with their namespace, and show commands accept them', async () => {
   await client.registry('api').register({ address: 'a:1' });
   await client.queue('mail', { value }).add('job');
   await new Promise((resolve) => void client.partitions('mail', { count: 1 }).run(resolve));
@@ -204,7 +204,7 @@ it('lists show full names without --namespace, and the other commands accept the
   }
 });
 
-it('a listing skips the jobs of a deep queue', async () => {
+it('quoratectl lists queues without reading all jobs of a long queue', async () => {
   for (let batch = 0; batch < 30; batch += 1) {
     const puts = Array.from({ length: 100 }, (_, index) => put(`queue/deep/ready/${batch}-${index}`, ''));
     await client
@@ -229,7 +229,7 @@ it('a listing skips the jobs of a deep queue', async () => {
   expect(keys).toBeLessThan(1_200);
 });
 
-it('commands ignore foreign keys, survive malformed records, and escape control characters', async () => {
+it('quoratectl ignores unrelated keys, tolerates malformed records, and escapes control characters', async () => {
   const red = '\x1b[31m';
   const lease = await client.lease.grant({ ttl: 900_000 });
   const values = [

@@ -76,12 +76,12 @@ describe.skipIf(tools === undefined)('chart value bootstrapSize', () => {
   });
 });
 
-describe.skipIf(tools === undefined)('deploy/', () => {
-  it('has a chart that helm finds in order', async () => {
+describe.skipIf(tools === undefined)('the Helm chart', () => {
+  it('passes helm lint --strict', async () => {
     expect(await tools?.helm('lint', '--strict', ownChart)).toContain('0 chart(s) failed');
   });
 
-  it('has a chart that Kubernetes understands, with few values and with all', async () => {
+  it('renders valid Kubernetes objects with the default values and with every value set', async () => {
     const values = join(scratch, 'values.yaml');
     await writeFile(values, everyValue);
     // `helm upgrade --reuse-values` can pass the values of an older chart that had no `tls` key.
@@ -92,12 +92,12 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     }
   });
 
-  it('has equal objects for kubectl and for helm', async () => {
+  it('renders the same objects as the Kustomize manifests', async () => {
     const byKubectl = objectsIn(await tools?.kubectl('kustomize', join(deploy, 'kubernetes')));
     expect(comparable(await render(ownChart, '--skip-tests'))).toEqual(comparable(byKubectl));
   });
 
-  it('has equal objects with TLS, for the overlay of the guide and for helm', async () => {
+  it('renders the same objects with TLS as the Kustomize TLS overlay', async () => {
     await cp(join(deploy, 'kubernetes'), join(scratch, 'deploy/kubernetes'), { recursive: true });
     await mkdir(join(scratch, 'overlay'));
     const overlay = 'resources: [../deploy/kubernetes]\ncomponents: [../deploy/kubernetes/tls]';
@@ -133,7 +133,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     expect(JSON.stringify(withPasswords)).not.toContain('--trusted-ca-file');
   });
 
-  it('has its members scraped as those of etcd, where that is wanted', async () => {
+  it('renders a ServiceMonitor with the job label quorate-etcd if enabled', async () => {
     const wanted = ['--set', 'serviceMonitor.enabled=true,serviceMonitor.labels.release=prometheus'];
     const before = await render(ownChart);
     const [monitor, ...others] = (await render(ownChart, ...wanted)).filter(
@@ -151,7 +151,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     });
   });
 
-  it('has the alerts of deploy/monitoring, where they are wanted', async () => {
+  it('renders a PrometheusRule with the alerts of deploy/monitoring if enabled', async () => {
     const wanted = ['--set', 'prometheusRule.enabled=true,prometheusRule.labels.release=prometheus'];
     const rules = (await render(ownChart, ...wanted)).filter(({ kind }) => String(kind) === 'PrometheusRule');
     const [spec] = objectsIn(await readFile(join(deploy, 'monitoring/quorate-alerts.yaml'), 'utf8'));
@@ -170,7 +170,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     }
   });
 
-  it('can be updated to a new release: only the image changes', async () => {
+  it('changes only the image of the StatefulSet when appVersion changes', async () => {
     const first = await setOf(ownChart);
     const next = await setOf(await chartWith(/^appVersion: .*$/m, 'appVersion: 7.0.0'));
     expect(JSON.stringify(next)).toContain('quorate:7.0.0');
@@ -190,7 +190,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     'restore.bumpRevision=-1',
     'restore.file=--help',
     'fullnameOverride=Locks',
-  ])('has a chart that refuses the value %s', async (value) => {
+  ])('rejects the invalid value %s', async (value) => {
     await expect(render(ownChart, '--set', value)).rejects.toThrow("values don't meet the specifications");
   });
 
@@ -201,7 +201,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     ['"whenUnsatisfiable":"ScheduleAnyway",', '', 'whenUnsatisfiable'],
     ['"storage":"8Gi"', '"storage":"8 GB"', 'storage'],
     ['"readOnlyRootFilesystem"', '"readonlyRootFilesystem"', 'readonlyRootFilesystem'],
-  ])('would not pass with a mistake in %s', async (right, wrong, finding) => {
+  ])('fails schema validation if an error is injected into %s', async (right, wrong, finding) => {
     const text = JSON.stringify(await render(ownChart));
     const mistaken = text.replace(right, wrong);
     expect(mistaken).not.toBe(text);
@@ -214,7 +214,7 @@ async function renderKind(kind: string, values: string, chart = ownChart): Promi
   return (await render(chart, '--set', values)).filter((object) => String(object.kind) === kind);
 }
 
-describe.skipIf(tools === undefined)('the chart', () => {
+describe.skipIf(tools === undefined)('the Helm chart', () => {
   it('renders the same objects with the values of the first release, as --reuse-values passes them', async () => {
     const added = `smallRevisions selectorName commonLabels
       fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
@@ -226,7 +226,7 @@ describe.skipIf(tools === undefined)('the chart', () => {
     expect(await render(ownChart, ...backups, ...without(defaults))).toEqual(await render(ownChart, ...backups));
   });
 
-  it('starts members with small revisions on request', async () => {
+  it('starts members with --small-revisions if smallRevisions is set', async () => {
     const { template } = await setOf(ownChart, '--set', 'smallRevisions=true');
     expect(configOf(...startedAs('quorate-0', template.spec.containers[0])).smallRevisions).toBe(true);
   });
@@ -312,7 +312,7 @@ describe.skipIf(tools === undefined)('the chart', () => {
     ['not yet due', { created: 3_600 }, false],
     ['overdue', { created: 0 }, true],
     ['without metrics', {}, true],
-  ])('with a backup that is %s, alerts accordingly', async (_, metrics, fires) => {
+  ])('fires QuorateBackupMissing only if a backup is missing (backup: %s)', async (_, metrics, fires) => {
     const values =
       'backup.claimName=b,backup.alertAfterHours=1,prometheusRule.enabled=true,prometheusRule.backupOnly=true';
     const [rule, ...others] = await renderKind('PrometheusRule', values);
@@ -364,7 +364,7 @@ async function renderRestore(given: LiveObjects, ...args: readonly string[]): Pr
   return render(chart, '--skip-tests', '--set', defaults, '--set', values, ...args);
 }
 
-describe.skipIf(tools === undefined)('a name that both the chart and the values define', () => {
+describe.skipIf(tools === undefined)('a name that both the Helm chart and the user define', () => {
   const json = (values: object) =>
     Object.entries(values).map(([key, value]) => `--set-json=${key}=${JSON.stringify(value)}`);
   const variables = (...pairs: string[]) =>
@@ -376,7 +376,7 @@ describe.skipIf(tools === undefined)('a name that both the chart and the values 
     ['a reference to an extra variable', variables('A=a', 'QUORATE_ENDPOINTS=$(A):1')],
     ['references to the replaced value', variables('A=$(QUORATE_NAME)', 'QUORATE_NAME=x-$(QUORATE_NAME)')],
     ['repeated and empty values', variables('A=1', 'A=$(A)2', 'A=$(A)2', 'QUORATE_ADVERTISE_CLIENT_DOMAIN=')],
-  ])('is one variable, with the value of the last definition: %s', async (_, extraEnv) => {
+  ])('yields one environment variable, with the last value: %s', async (_, extraEnv) => {
     const [own] = (await setOf(ownChart)).template.spec.containers;
     const [merged] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
     const [, environment] = startedAs('quorate-0', merged);
@@ -384,13 +384,13 @@ describe.skipIf(tools === undefined)('a name that both the chart and the values 
     expect(environment).toMatchObject(startedAs('quorate-0', { env: [...own.env, ...extraEnv] })[1]);
   });
 
-  it('stays unchanged in an escaped reference', async () => {
+  it('is not expanded in an escaped $$(NAME) reference', async () => {
     const extraEnv = variables('QUORATE_NAME=$$(QUORATE_NAME)');
     const [{ env }] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
     expect(env.filter(({ name }) => name.endsWith('QUORATE_NAME'))).toEqual(extraEnv);
   });
 
-  it("is the user's volume or mount", async () => {
+  it("resolves to the user's volume or mount", async () => {
     const extraVolumes = [{ name: 'peer-certificate', emptyDir: {} }];
     const mount = { name: 'peer-certificate', mountPath: '/etc/quorate/peer', subPath: 'a' };
     const extraVolumeMounts = [mount, { name: 'data', mountPath: '/tmp', subPath: 'tmp' }];
@@ -399,7 +399,7 @@ describe.skipIf(tools === undefined)('a name that both the chart and the values 
     expect(template.spec.containers[0].volumeMounts.slice(1)).toEqual(extraVolumeMounts);
   });
 
-  it("is the user's label", async () => {
+  it("resolves to the user's label", async () => {
     const labels = { 'app.kubernetes.io/version': 'mine' };
     const monitoring = { enabled: true, labels };
     const values = {
@@ -413,7 +413,7 @@ describe.skipIf(tools === undefined)('a name that both the chart and the values 
     expect(kinds.toSorted().join(' ')).toBe('CronJob Pod PrometheusRule PrometheusRule ServiceMonitor StatefulSet');
   });
 
-  it('occurs once in the restore job, which keeps its two claims', async () => {
+  it('occurs once in the restore Job, which keeps its two volume claims', async () => {
     const values = [
       'extraEnv[0].name=QUORATE_DATA_DIR,extraEnv[0].value=/mine,podLabels.helm\\.sh/chart=mine',
       'extraVolumes[0].name=data,extraVolumes[1].name=backups,extraVolumes[2].name=other',
@@ -427,7 +427,7 @@ describe.skipIf(tools === undefined)('a name that both the chart and the values 
   });
 });
 
-describe.skipIf(tools === undefined)('restore.file', () => {
+describe.skipIf(tools === undefined)('a restore through the Helm value restore.file', () => {
   const hooksOf = (objects: Rendered[]) => objects.filter((object) => JSON.stringify(object).includes('helm.sh/hook'));
   const first = ['backups', 'data-quorate-0'];
   const all = [...first, 'data-quorate-1', 'data-quorate-4', 'data-quorate-other-1'];
@@ -440,7 +440,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     ['are recorded by the restore', { ...stopped, values: 'replicaCount=0' }, JSON.stringify(before)],
     ['stay recorded without the file', { ...restored, values: 'replicaCount=0,restore.file=' }, JSON.stringify(before)],
     ['are forgotten when the members start', { ...restored, claims: first }, undefined],
-  ])('the old claims %s', async (_, live, recorded) => {
+  ])('the old PersistentVolumeClaims %s', async (_, live, recorded) => {
     const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
     const { annotations } = (set?.metadata ?? {}) as { readonly annotations?: Readonly<Record<string, string>> };
     expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
@@ -515,7 +515,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
     ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],
     ['in a restored cluster that was scaled to 0', { claims: all, replicas: 0, restored: 'a.db' }, []],
-  ])('runs the right hooks %s', async (_, live, kinds) => {
+  ])('renders the restore Job only if needed: %s', async (_, live, kinds) => {
     expect(hooksOf(await renderRestore(live)).map(({ kind }) => kind)).toEqual(kinds);
   });
 
@@ -534,7 +534,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     [{ claims: first, replicas: 0, restored: 'a.db' }, 'a.db was restored before'],
     [{ claims: all, replicas: 3, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],
     [{ claims: [] }, 'the claim backups was not found'],
-  ])('is refused with %j', async (live, message) => {
+  ])('fails with instructions in the cluster state %j', async (live, message) => {
     await expect(renderRestore(live)).rejects.toThrow(message);
   });
 });

@@ -75,42 +75,46 @@ async function createMachine(member: MemberSpec): Promise<void> {
 
 const hasPackage = needsInstalled("Debian's etcd-server", existsSync(ETCD_UNIT)) && requirePeer('etcdctl', 'quorate');
 
-it.runIf(hasPackage).each([1, 3])('a cluster of %i keeps its data, names and addresses', async (size) => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-debian-'));
-  const running: RunningProcess[] = [];
-  const stopAll = (): Promise<unknown> => Promise.all(running.splice(0).map((each) => each.stop()));
-  onTestFinished(async () => {
-    await stopAll();
-    await rm(folder, { recursive: true, force: true });
-  });
-  await writeFile(join(folder, 'quorate'), `#!/bin/sh\nexec '${process.execPath}' '${quorateMain}' "$@"\n`, {
-    mode: 0o755,
-  });
-  const members = await planMembers(size, folder);
-  const PATH = `${folder}${delimiter}${process.env['PATH']}`;
-  const shell = async (script: string, member = members[0]): Promise<string> => {
-    const env = { PATH, ETCDCTL_ENDPOINTS: `http://${member?.endpoint}` };
-    return (await promisify(execFile)('sh', ['-ec', script], { cwd: folder, env })).stdout;
-  };
+it.runIf(hasPackage).each([1, 3])(
+  "a migration of %i members from Debian's etcd package keeps data, names and addresses",
+  async (size) => {
+    const folder = await mkdtemp(join(tmpdir(), 'quorate-debian-'));
+    const running: RunningProcess[] = [];
+    const stopAll = (): Promise<unknown> => Promise.all(running.splice(0).map((each) => each.stop()));
+    onTestFinished(async () => {
+      await stopAll();
+      await rm(folder, { recursive: true, force: true });
+    });
+    await writeFile(join(folder, 'quorate'), `#!/bin/sh\nexec '${process.execPath}' '${quorateMain}' "$@"\n`, {
+      mode: 0o755,
+    });
+    const members = await planMembers(size, folder);
+    const PATH = `${folder}${delimiter}${process.env['PATH']}`;
+    const shell = async (script: string, member = members[0]): Promise<string> => {
+      const env = { PATH, ETCDCTL_ENDPOINTS: `http://${member?.endpoint}` };
+      return (await promisify(execFile)('sh', ['-ec', script], { cwd: folder, env })).stdout;
+    };
 
-  async function startUnits(...files: readonly string[]): Promise<void> {
-    for (const { dataDir, logFile } of members) {
-      const service = await serviceOf(files.map((file) => join(dataDir, file)));
-      running.push(await startProcess({ ...service, env: { ...service.env, PATH }, logFile }));
+    async function startUnits(...files: readonly string[]): Promise<void> {
+      for (const { dataDir, logFile } of members) {
+        const service = await serviceOf(files.map((file) => join(dataDir, file)));
+        running.push(await startProcess({ ...service, env: { ...service.env, PATH }, logFile }));
+      }
+      const listed = async (): Promise<unknown> =>
+        (await shell(guideBlock('check'))).match(/(?<=started, ).*/g)?.sort();
+      const voters = members.map(
+        ({ name, peerUrl, endpoint }) => `${name === 'm1' ? hostname() : name}, ${peerUrl}, http://${endpoint}, false`,
+      );
+      await expect.poll(listed, PATIENCE).toEqual(voters.sort());
     }
-    const listed = async (): Promise<unknown> => (await shell(guideBlock('check'))).match(/(?<=started, ).*/g)?.sort();
-    const voters = members.map(
-      ({ name, peerUrl, endpoint }) => `${name === 'm1' ? hostname() : name}, ${peerUrl}, http://${endpoint}, false`,
-    );
-    await expect.poll(listed, PATIENCE).toEqual(voters.sort());
-  }
 
-  await Promise.all(members.map(createMachine));
-  await startUnits(ETCD_UNIT);
-  await shell(`etcdctl put key migrated; ${guideBlock('save')}`);
-  for (const member of members)
-    await shell(confine(guideBlock('systemd-settings') + guideBlock('systemd-import'), member.dataDir), member);
-  await stopAll();
-  await startUnits(OWN_UNIT, `${OWN_UNIT}.d/debian-etcd.conf`);
-  for (const member of members) expect(await shell('etcdctl get key', member)).toBe('key\nmigrated\n');
-});
+    await Promise.all(members.map(createMachine));
+    await startUnits(ETCD_UNIT);
+    await shell(`etcdctl put key migrated; ${guideBlock('save')}`);
+    for (const member of members)
+      await shell(confine(guideBlock('systemd-settings') + guideBlock('systemd-import'), member.dataDir), member);
+    await stopAll();
+    await startUnits(OWN_UNIT, `${OWN_UNIT}.d/debian-etcd.conf`);
+    for (const member of members) expect(await shell('etcdctl get key', member)).toBe('key\nmigrated\n');
+  },
+);

@@ -100,27 +100,35 @@ function withoutCheckout(): string {
     .join(delimiter);
 }
 
-it.skipIf(node === undefined)('the image builds from its context, serves clients and has both commands', async () => {
-  const { folder, env, entryPoint } = await build(node ?? '');
-  const [program = '', ...args] = entryPoint;
-  const [spec] = await planMembers(1, scratch);
-  if (spec === undefined) throw new Error('one member was planned');
-  const command = join(folder, 'usr/local/bin', program);
-  const member = await startProcess({ command, args: [...args, ...memberArguments(spec)], logFile: spec.logFile, env });
-  onTestFinished(async () => void (await member.stop()));
-  await untilServing(member, spec.endpoint);
-  const client = await connect(spec.endpoint);
-  await client.kv.put('greeting', 'hello');
-  expect((await client.kv.get('greeting'))?.text()).toBe('hello');
-  await client.close();
-  const request = { method: 'POST', headers: { 'quorate-console': '1' }, body: '{}' };
-  expect(await (await fetch(`http://${spec.endpoint}/console/api/view/keys`, request)).text()).toContain('greeting');
-  // The backup runs in a worker thread, which loads its own files.
-  // The PATH has only the image's folder, so the commands also find `node` there.
-  const inImage = { env: { PATH: join(folder, 'usr/local/bin'), QUORATE_ENDPOINTS: spec.endpoint } };
-  const backup = join(scratch, 'backup.db');
-  await run('quoratectl', ['backup', 'save', backup, '--timeout', '60s'], inImage);
-  const restored = join(scratch, 'restored');
-  await run('quorate', ['restore', backup, `--data-dir=${restored}`], inImage);
-  expect(await readdir(restored)).toContain('classic-level');
-});
+it.skipIf(node === undefined)(
+  'the container image builds, serves clients, and contains quorate and quoratectl',
+  async () => {
+    const { folder, env, entryPoint } = await build(node ?? '');
+    const [program = '', ...args] = entryPoint;
+    const [spec] = await planMembers(1, scratch);
+    if (spec === undefined) throw new Error('one member was planned');
+    const command = join(folder, 'usr/local/bin', program);
+    const member = await startProcess({
+      command,
+      args: [...args, ...memberArguments(spec)],
+      logFile: spec.logFile,
+      env,
+    });
+    onTestFinished(async () => void (await member.stop()));
+    await untilServing(member, spec.endpoint);
+    const client = await connect(spec.endpoint);
+    await client.kv.put('greeting', 'hello');
+    expect((await client.kv.get('greeting'))?.text()).toBe('hello');
+    await client.close();
+    const request = { method: 'POST', headers: { 'quorate-console': '1' }, body: '{}' };
+    expect(await (await fetch(`http://${spec.endpoint}/console/api/view/keys`, request)).text()).toContain('greeting');
+    // The backup runs in a worker thread, which loads its own files.
+    // The PATH has only the image's folder, so the commands also find `node` there.
+    const inImage = { env: { PATH: join(folder, 'usr/local/bin'), QUORATE_ENDPOINTS: spec.endpoint } };
+    const backup = join(scratch, 'backup.db');
+    await run('quoratectl', ['backup', 'save', backup, '--timeout', '60s'], inImage);
+    const restored = join(scratch, 'restored');
+    await run('quorate', ['restore', backup, `--data-dir=${restored}`], inImage);
+    expect(await readdir(restored)).toContain('classic-level');
+  },
+);

@@ -30,7 +30,7 @@ function runJob(script: string, stub: string, ...args: string[]) {
   return { status, lines: stdout.trim().split('\n'), files: readdirSync(volume).toSorted() };
 }
 
-describe.runIf(needsLinux())('the jobs of the chart', () => {
+describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
   it('a backup deletes the oldest backups and partial files, and prints the rest oldest first', () => {
     const { status, lines, files } = runJob('backup.sh', 'touch "$3"');
     const kept = [backups[2], expect.stringMatching(/^quorate-\d{8}T\d{6}Z\.db$/)];

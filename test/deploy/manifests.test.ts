@@ -24,7 +24,7 @@ function objectsIn(text: string): KubernetesObject[] {
   });
 }
 
-it('a backup is restored as the first member, into its volume', async () => {
+it('the restore pod has the name, volume and initial cluster of the first StatefulSet pod', async () => {
   const { spec: own }: Restoring = parse(await read('kubernetes/restore-pod.yaml'));
   const set: { spec: { template: Restoring } } = parse(await read('kubernetes/statefulset.yaml'));
   const first = set.spec.template.spec;
@@ -68,7 +68,7 @@ it.runIf(requirePeer('actionlint'))('actionlint accepts every workflow', async (
   expect(stdout).toBe('');
 });
 
-it('a backup is restored by the image that was pushed', async () => {
+it('the Kubernetes guide runs the restore pod with the image that it pushed', async () => {
   const guide = await read('../docs/operations/kubernetes.md');
   const [, from = '', to = ''] = /sed 's\|(.+)\|(.+)\|' deploy\/kubernetes\/restore-pod.yaml/.exec(guide) ?? [];
   const [, pushed] = /docker push (\S+)/.exec(guide) ?? [];
@@ -92,8 +92,8 @@ interface Restoring {
   };
 }
 
-describe('the manifests for Kubernetes', () => {
-  it('fit together', () => {
+describe('the Kubernetes manifests', () => {
+  it('have consistent names, selectors, ports and flags', () => {
     expect(brokenRules(objectsIn(manifests))).toEqual([]);
   });
 
@@ -120,13 +120,13 @@ describe('the manifests for Kubernetes', () => {
     ['resourceNames: [quorate]', 'resourceNames: [other]', 'members cannot read the StatefulSet "quorate"'],
     ['            - --leave-on-scale-down\n', '', 'pods have rights for nothing'],
     ['--data-dir=/var/lib/quorate/data', '--data-dir=/data', '"/data" is in no volume'],
-  ])('would not with a mistake in %s', (right, wrong, finding) => {
+  ])('fail the consistency check if an error is injected into %s', (right, wrong, finding) => {
     const mistaken = manifests.replace(right, wrong);
     expect(mistaken).not.toBe(manifests);
     expect(brokenRules(objectsIn(mistaken)).join('\n')).toContain(finding);
   });
 
-  it.each([0, 3])('start a member that finds the others in pod %i', (number) => {
+  it.each([0, 3])('give pod %i the correct advertised URLs and initial cluster', (number) => {
     const set = objectsIn(manifests).find(({ kind }) => kind === 'StatefulSet');
     if (set?.kind !== 'StatefulSet') throw new Error('there is no StatefulSet');
     const { containers } = set.spec.template.spec;
@@ -142,7 +142,7 @@ describe('the manifests for Kubernetes', () => {
   });
 });
 
-it('compose starts three members that know each other', async () => {
+it('compose.yaml configures three members with the same initial cluster', async () => {
   const { services } = parse(await read('compose.yaml'), { merge: true });
   const members = Object.entries<{ readonly environment: Record<string, string> }>(services);
   expect(members.map(([name]) => name)).toEqual(['quorate-0', 'quorate-1', 'quorate-2']);
@@ -167,7 +167,7 @@ it('the systemd unit waits without a timeout for a notification from a child pro
   }
 });
 
-it('systemd restarts a member only where that can help', async () => {
+it('the systemd unit does not restart a member after the exit codes of permanent errors', async () => {
   const unit = await read('systemd/quorate.service');
   const codes = /^RestartPreventExitStatus=(.*)$/m.exec(unit)?.[1]?.split(' ').map(Number);
   const { badConfig, badDataDir, storageUnavailable, newerRelease, removed } = exitCodes;

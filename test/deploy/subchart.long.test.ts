@@ -52,12 +52,12 @@ function valuesOf(key: string, objects: readonly Rendered[]): string[] {
   return [...new Set(JSON.stringify(objects).match(new RegExp(`(?<="${key}":")[^"]*`, 'g')))];
 }
 
-describe.skipIf(tools === undefined)('the chart as a dependency', () => {
+describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
   beforeAll(async () => {
     parent = await createParent();
   });
 
-  it('is switched by enabled, which is refused without a condition', async () => {
+  it('honors `enabled`, and rejects enabled=false without a dependency condition', async () => {
     expect(valuesOf('serviceName', await render([]))).toEqual(['shop-locks-headless']);
     await expect(tools?.helm('template', join(parent, '../quorate'), '--set=enabled=false')).rejects.toThrow(
       'condition: quorate.enabled',
@@ -68,7 +68,7 @@ describe.skipIf(tools === undefined)('the chart as a dependency', () => {
     ['the released name under an alias', ALL_OBJECTS, 'quorate'],
     ['the released name without an alias', ['quorate.enabled=true', 'locks.enabled=false'], 'quorate'],
     ['selectorName', [...ALL_OBJECTS, 'locks.selectorName=locks'], 'locks'],
-  ])('labels and selects by %s', async (_, values, name) => {
+  ])('sets app.kubernetes.io/name to %s', async (_, values, name) => {
     expect(valuesOf('app.kubernetes.io/name', await render(values))).toEqual([name]);
   });
 
@@ -96,7 +96,7 @@ describe.skipIf(tools === undefined)('the chart as a dependency', () => {
   it.each([
     ['helm template', undefined],
     ['helm upgrade', ['shop-locks', 'shop-quorate']],
-  ])('keeps the shared selector of released values under %s, with a warning', async (_, installed) => {
+  ])('keeps a selector that two existing clusters share under %s, with a warning', async (_, installed) => {
     const objects = objectsIn(await tools?.helm('template', 'shop', await createParent(installed)));
     expect(valuesOf('app.kubernetes.io/name', objects)).toEqual(['quorate']);
     expect(valuesOf('quorate/warning', objects)).toEqual([expect.stringContaining(SAME_SELECTOR)]);

@@ -30,8 +30,8 @@ async function analyze(text: string, ...args: readonly string[]): Promise<string
   return stderr + stdout;
 }
 
-describe.runIf(needs('systemd-analyze', hasSystemd()))('the unit for systemd', () => {
-  it('has no key that systemd does not know', async () => {
+describe.runIf(needs('systemd-analyze', hasSystemd()))('the systemd unit', () => {
+  it('passes systemd-analyze verify', async () => {
     expect(await analyze(unit, 'verify')).toBe('');
     expect(await analyze(unit.replace('RestartSec', 'RestartSecs'), 'verify')).toContain('RestartSecs');
   });
@@ -41,7 +41,7 @@ describe.runIf(needs('systemd-analyze', hasSystemd()))('the unit for systemd', (
     expect(await analyze(unit + dropIn, 'verify')).toBe('');
   });
 
-  it('leaves the process little that it could do to the machine', async () => {
+  it('has an exposure score of at most 2.0 in systemd-analyze security', async () => {
     // The threshold is an exposure score from 0 to 100. A service without sandboxing scores 96.
     const limit = '--threshold=20';
     expect(await analyze(unit, 'security', '--offline=true', limit)).toContain('Overall exposure level');

@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { requirePeer, startMembers, useMembers } from './etcd.js';
 import { RawClient } from './raw-client.js';
 
-describe.skipIf(!requirePeer('etcd'))('harness: three real members', () => {
+describe.skipIf(!requirePeer('etcd'))('the test harness for etcd processes', () => {
   const cluster = useMembers('etcd', 3);
 
-  it('serves at every endpoint', async () => {
+  it('starts a cluster that serves at every endpoint', async () => {
     for (const endpoint of cluster().endpoints) {
       const client = new RawClient(endpoint);
       expect(await client.call('/etcdserverpb.KV/Range', Buffer.from('\x0a\x01a', 'latin1'))).toMatchObject({
@@ -16,7 +16,7 @@ describe.skipIf(!requirePeer('etcd'))('harness: three real members', () => {
     }
   });
 
-  it('gives a refusal as an answer', async () => {
+  it('returns a gRPC error as a value instead of throwing', async () => {
     const client = new RawClient(cluster().endpoints[0] ?? '');
     expect(await client.call('/etcdserverpb.KV/Range', Buffer.alloc(0))).toEqual({
       ok: false,
@@ -34,7 +34,7 @@ describe.skipIf(!requirePeer('etcd'))('harness: three real members', () => {
     expect(cluster().members[1]?.process.exit()).toBeUndefined();
   });
 
-  it('leaves nothing behind', async () => {
+  it('stops the processes and deletes their data directories', async () => {
     const single = await startMembers('etcd', 1);
     await single.stop();
     expect(single.members.map((member) => member.process.exit())).toEqual([{ code: null, signal: 'SIGTERM' }]);

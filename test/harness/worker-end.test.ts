@@ -10,7 +10,7 @@ const worker = `
   setInterval(() => undefined, 60_000);
 `;
 
-it('removes the files of a test process that is ended as Vitest does it', async () => {
+it('a test worker removes its temporary files on SIGTERM', async () => {
   const child = spawn(process.execPath, ['--import', 'tsx', '--input-type=module', '--eval', worker]);
   const ended = once(child, 'exit');
   const [line] = (await Promise.race([once(child.stdout, 'data'), ended])) as [Buffer];

@@ -39,7 +39,7 @@ it.each([
   ['the variable', { ETCD_ROOT_PASSWORD: PASSWORD, ALLOW_NONE_AUTHENTICATION: 'yes' }, false],
   ['the _FILE form', { ETCD_ROOT_PASSWORD: 'other-s3cret', ETCD_ROOT_PASSWORD_FILE: file }, true],
   ["Quorate's option", { ETCD_ROOT_PASSWORD_FILE: missing, QUORATE_INITIAL_ROOT_PASSWORD_FILE: file }, true],
-])('a new cluster requires the password from %s, and never prints it', async (_, environment, overrides) => {
+])('a new cluster requires the root password from %s, and never prints it', async (_, environment, overrides) => {
   const output = await start(environment);
   expect(await post('kv/put', { key: 'aw==' })).toContain('user name is empty');
   expect(await post('auth/authenticate', { name: 'root', password: PASSWORD })).toContain('"token"');
@@ -50,7 +50,7 @@ it.each([
 it.each([
   [`ETCD_ROOT_PASSWORD_FILE: ${missing}: does not exist`, { ETCD_ROOT_PASSWORD_FILE: missing }],
   ['ETCD_ROOT_PASSWORD: the password has 4097 bytes, at most 4096', { ETCD_ROOT_PASSWORD: 'x'.repeat(4_097) }],
-])('an unusable password stops a bootstrap, but no join or restore (%#)', (problem, environment) => {
+])('an unusable ETCD_ROOT_PASSWORD fails a bootstrap, but not a join or restore (%#)', (problem, environment) => {
   const flags = ['--data-dir=:memory:'];
   expect(() => loadConfig(flags, environment)).toThrow(problem);
   expect(loadConfig(flags, environment, 'restore')).toMatchObject({ warnings: [] });
@@ -59,7 +59,7 @@ it.each([
   });
 });
 
-it('an existing cluster without authentication keeps serving, and warns', async () => {
+it('an existing cluster without authentication ignores ETCD_ROOT_PASSWORD with a warning', async () => {
   const dataDir = join(folder, 'data');
   expect(await start({ ALLOW_NONE_AUTHENTICATION: 'no' }, dataDir)).toContain('ALLOW_NONE_AUTHENTICATION is ignored');
   await post('kv/put', { key: 'aw==' });

@@ -34,7 +34,7 @@ function start(name: string, url: string, others: readonly string[]): Promise<Ru
   return server;
 }
 
-it('the member does not bootstrap a second cluster, and rejoins as a new member', async () => {
+it('the first member of a grown cluster rejoins after a disk loss instead of bootstrapping again', async () => {
   const urlOf = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
   const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
   const first = await start('a', a, []);

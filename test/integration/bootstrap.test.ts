@@ -63,7 +63,7 @@ describe('the bootstrap decision, given the responses of two peers', () => {
     ['one was restored from a backup, without this member', restored, about(3n), 'lost'],
     ['one belongs to another cluster, which has added this member', letIn, about(3n), 'lost'],
     ['one has another list of members', about(2n, 'd2', 5n), about(3n), 'wait'],
-  ])('%s', (_, second, third, kind) => {
+  ])('is correct if %s', (_, second, third, kind) => {
     const answers: Responses = new Map([
       ['m2', second],
       ['m3', third],
@@ -75,7 +75,7 @@ describe('the bootstrap decision, given the responses of two peers', () => {
 it.each([
   ['is waiting to join a cluster', new Map<bigint, string>()],
   ['was restored from a backup', new Map([[8n, 'restore-1']])],
-])('the reason to wait names a peer that %s', (reason, bootstrapDisks) => {
+])('a member that cannot bootstrap yet reports a peer that %s', (reason, bootstrapDisks) => {
   const answers: Responses = new Map([
     ['m2', { clusterId: 5n, members: [], bootstrapDisks }],
     ['m3', about(3n)],
@@ -91,7 +91,7 @@ it('a pod whose peers have no DNS name logs which setting may be missing', () =>
   expect([podAdvice(false, nowhere), podAdvice(true, ['q-0: no answer'])]).toEqual([{}, {}]);
 });
 
-describe('three members', () => {
+describe('three initial members', () => {
   let folder: string;
   let urls: Readonly<Record<string, string>>;
   const running = new Map<string, Promise<RunningServer>>();
@@ -143,7 +143,7 @@ describe('three members', () => {
     await client.close();
   }
 
-  it('wait for each other, and can be stopped while waiting', async () => {
+  it('wait for each other to bootstrap, and can be stopped while waiting', async () => {
     const stopping = new AbortController();
     const first = start('a', stopping.signal);
     running.delete('a');
@@ -158,7 +158,7 @@ describe('three members', () => {
     await write('a', 'v');
   });
 
-  it('keep a write that two have acknowledged when one of these loses its disk, and the others start first', async () => {
+  it('keep a committed write if one of its two replicas is wiped and the other restarts last', async () => {
     await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
     await write('a', 'first');
     await stop('c');

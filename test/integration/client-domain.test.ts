@@ -47,7 +47,7 @@ async function expectPublished(url: string): Promise<void> {
   await expect.poll(published, { timeout: 20_000 }).toEqual([url]);
 }
 
-it('publishes the changed client URL after each restart, and prefers an explicit URL', async () => {
+it('--advertise-client-domain updates the client URL on restart, unless --advertise-client-urls is set', async () => {
   await expectPublished(`http://q-0.localhost:${await start('plain', 'http', {})}`);
   await expectPublished(`http://q-0.localhost.shop.svc.cluster.local:${await start('plain', 'http', DOMAIN)}`);
   await start('plain', 'http', { ...DOMAIN, 'advertise-client-urls': 'http://q.example:1' });
@@ -55,7 +55,7 @@ it('publishes the changed client URL after each restart, and prefers an explicit
   expect(warnings).toContainEqual(expect.stringContaining('--advertise-client-domain is ignored'));
 }, 60_000);
 
-it('publishes the short name until the certificate covers the qualified name', async () => {
+it('--advertise-client-domain takes effect only once the certificate covers the qualified name', async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('short', { san: 'DNS:q,DNS:*.localhost' });
   const port = await start('secure', 'https', { ...DOMAIN, 'cert-file': certFile, 'key-file': keyFile });

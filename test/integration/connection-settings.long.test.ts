@@ -34,7 +34,7 @@ async function useSdk(environment: Variables, connectTimeout = 30_000): Promise<
   }
 }
 
-describe.skipIf(!requirePeer('etcd'))('connection settings', () => {
+describe.skipIf(!requirePeer('etcd'))('connection settings from environment variables', () => {
   let folder = '';
   let etcd: RunningProcess | undefined;
   let places: Variables = {};
@@ -92,7 +92,7 @@ describe.skipIf(!requirePeer('etcd'))('connection settings', () => {
     'ENDPOINTS=<tls> INSECURE_TRANSPORT=false INSECURE_SKIP_TLS_VERIFY=1',
   ])('all clients connect with %s', expectAllConnect);
 
-  it('certificates are verified unless the variable is true', async () => {
+  it('certificates are verified if INSECURE_SKIP_TLS_VERIFY is false', async () => {
     const environment = expand('ENDPOINTS=https://<tls> INSECURE_SKIP_TLS_VERIFY=false');
     await expect(useSdk(environment, 500)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
     expect((await useImport(environment)).error).toContain('certificate');
@@ -126,7 +126,7 @@ describe.skipIf(!requirePeer('etcd'))('connection settings', () => {
       expect(await useCtl(environment)).toMatchObject({ code: 0, errors: '' });
     });
 
-    it('a login fails if both of its readings are wrong', async () => {
+    it('a login fails if USER=a:b is valid neither as a user name nor as user:password', async () => {
       const environment = expand('ENDPOINTS=<plain> USER=system:node PASSWORD=wrong');
       await expect(useSdk(environment)).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
       expect((await useCtl(environment)).code).toBe(6);

@@ -79,7 +79,7 @@ async function startedAnyhow(name: string): Promise<RunningServer | undefined> {
   return undefined;
 }
 
-it(`${TRIALS} flipped bits are never served`, async () => {
+it(`a member never serves corrupt data after a bit flip on disk (${TRIALS} trials)`, async () => {
   const seed = firstSeed();
   const random = seededRandom(seed);
   const [a] = await Promise.all(names.map(start));
@@ -106,7 +106,7 @@ it(`${TRIALS} flipped bits are never served`, async () => {
   await client.close();
 }, 1_800_000);
 
-it(`${RUNNING_TRIALS} bits that flip while the member runs are found within a minute, and not served until then`, async () => {
+it(`a running member detects a bit flip on disk within a minute, and serves no corrupt data (${RUNNING_TRIALS} trials)`, async () => {
   const random = seededRandom(firstSeed());
   const [a] = await Promise.all(names.map(async (name) => running.get(name) ?? start(name)));
   if (a === undefined) throw new Error('no member was started');

@@ -49,7 +49,7 @@ function connect(server: RunningServer | undefined): Client {
   return client;
 }
 
-it('the last of three members reports why it has no leader', async () => {
+it('the Diagnosis service of the only survivor of three members reports why it has no leader', async () => {
   await startThree();
   const client = connect(running[2]);
   const getReport = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});

@@ -95,7 +95,7 @@ it('a diverged member stops, and restarts with the state of the leader', async (
   for (const [at, server] of servers.entries()) if (at !== place) expect(await valueAt(server)).toBe('right');
 });
 
-it('if two members disagree, neither serves until --force-new-cluster selects one', async () => {
+it('if the states of two members diverge, neither serves until --force-new-cluster selects one', async () => {
   const members = await membersOf(['a', 'b']);
   const servers = await Promise.all(members.map((options) => start(options)));
   await misapply(servers);

@@ -30,7 +30,7 @@ function http2(url: string) {
   return session;
 }
 
-describe.each(['builtin', 'grpc-js'])('with the %s server', (kind) => {
+describe.each(['builtin', 'grpc-js'])('a member with --grpc-server=%s', (kind) => {
   it.each([
     [7, 7],
     [2 ** 32 - 1, 16_384],
@@ -55,7 +55,7 @@ describe.each(['builtin', 'grpc-js'])('with the %s server', (kind) => {
   });
 });
 
-it('0.0.0.0 accepts IPv6 where the machine has it, and leaves a listed IPv6 address its port', async () => {
+it('a listener on 0.0.0.0 also accepts IPv6, and can share its port with an explicit IPv6 listener', async () => {
   const [client, shared, metrics] = [await freePort(), await freePort(), await freePort()];
   await start({
     'listen-client-urls': [client, shared]

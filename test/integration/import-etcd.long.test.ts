@@ -123,7 +123,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
   });
 });
 
-describe.skipIf(!requirePeer('etcd'))('an import from three members', () => {
+describe.skipIf(!requirePeer('etcd'))('quorate import-etcd from a three-member cluster', () => {
   const source = useMembers('etcd', 3);
   const pathOf = (name: string): string => `${source().members[0]?.spec.dataDir}-${name}`;
   const runImport = (name: string, ...args: readonly string[]) =>

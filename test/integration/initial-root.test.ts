@@ -53,7 +53,7 @@ async function expectNoAnonymousRead(server: RunningServer): Promise<void> {
   expect(await read()).toContain('user name is empty');
 }
 
-it('serves no anonymous request on three members that start at once, or on a learner that joins', async () => {
+it('with an initial root password, neither new members nor a joining learner serve anonymous requests', async () => {
   const urls = await Promise.all([0, 1, 2, 3].map(async () => `http://127.0.0.1:${await freePort()}`));
   const member = (place: number, size: number) => ({
     name: `m${place}`,
@@ -77,7 +77,7 @@ it('serves no anonymous request on three members that start at once, or on a lea
   expect(response).toContain('user name is empty');
 }, 60_000);
 
-it('rejects calls, streams and logins, and is not ready, until authentication is enabled', async () => {
+it('with an initial root password, a member rejects requests and is not ready until auth is enabled', async () => {
   const hashed = createDeferred<string>();
   const hash = vi.spyOn(nodeSecrets, 'hash').mockReturnValueOnce(hashed.promise);
   const server = await start({});
@@ -99,7 +99,7 @@ it('rejects calls, streams and logins, and is not ready, until authentication is
 }, 60_000);
 
 it.each(['stranger', 'root'])(
-  'lets a login override the client certificate of %s',
+  'a password login overrides the client certificate of the user %s',
   async (name) => {
     const authority = new Authority();
     const { certFile, keyFile } = authority.issue(name);

@@ -29,7 +29,7 @@ async function listen(methods: MethodRegistry, port: number): Promise<void> {
   });
 }
 
-it('logs the peer URL of the added member if it differs from its own', async () => {
+it('a joining member logs the peer URL that the cluster expects if its own URL differs', async () => {
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const awaited = { id: 5n, name: '', peerUrls: ['http://10.0.0.4:2380'], clientUrls: [] };
   const methods = new MethodRegistry();
@@ -50,7 +50,7 @@ it('logs the peer URL of the added member if it differs from its own', async () 
   asked.abort();
 });
 
-it('reads the member list of a possibly stale peer only after the admission request', async () => {
+it('a joining member requests admission first, so it takes no old ID from a stale member list', async () => {
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const own = `http://127.0.0.1:${ownPort}`;
   const recordOf = (id: bigint) => ({ id, name: '', peerUrls: [own], clientUrls: [] });

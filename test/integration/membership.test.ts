@@ -79,8 +79,8 @@ const refusalOf = (work: Promise<unknown>): Promise<unknown> =>
     (error: { readonly details: string }) => error.details,
   );
 
-describe('a single member', () => {
-  it('grows to three, of which two go on when the first one is gone', async () => {
+describe('a single-member cluster', () => {
+  it('grows to three members, and keeps serving after the first member stops', async () => {
     const [[a], [first]] = (await startCluster(1)) as [[MemberSpec], [RunningServer]];
     const client = await sdkOf(first);
     await client.kv.put('k', 'before');
@@ -103,7 +103,7 @@ describe('a single member', () => {
 });
 
 describe('three members', () => {
-  it('replace one that has died, and the newcomer has all data', async () => {
+  it('replace a dead member, and the new member receives all data', async () => {
     const [places, servers] = await startCluster(3);
     const [first, , third] = servers as [RunningServer, RunningServer, RunningServer];
     await (await sdkOf(first)).kv.put('k', 'v');
@@ -135,7 +135,7 @@ describe('three members', () => {
     expect(await namesAt(first)).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  it('move to three other machines one by one, and a client that writes all the while follows them', async () => {
+  it('are replaced one by one while a client keeps writing and discovers the new endpoints', async () => {
     const [places, servers] = await startCluster(3);
     const endpoints = servers.flatMap(({ clientUrls }) => clientUrls);
     const client = await connect(endpoints, { timeout: 60_000 });

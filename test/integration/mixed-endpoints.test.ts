@@ -75,7 +75,7 @@ it.each([
   ['without authentication', undefined],
   ['with the same password', 'secret'],
   ['with different passwords', 'other'],
-])('connect, status and doctor name both clusters %s', async (_, password) => {
+])('connect(), status and doctor report endpoints of two different clusters %s', async (_, password) => {
   const [a, b] = [await start(await plan('a')), await start(await plan('b'))];
   if (password !== undefined) await Promise.all([enableAuth(a.address, 'secret'), enableAuth(b.address, password)]);
   await expectRefusal([a.address, b.address], password === undefined ? {} : { auth: AUTH }, b.label);
@@ -93,8 +93,8 @@ it.each([
 });
 
 for (const program of ['etcd', 'etcd 3.4'] as const) {
-  describe.runIf(requirePeer(program))(program, () => {
-    it('connect refuses two clusters, with and without authentication', async () => {
+  describe.runIf(requirePeer(program))(`the SDK against ${program}`, () => {
+    it('connect() rejects endpoints of two different clusters, with and without authentication', async () => {
       const clusters = await Promise.all([startMembers(program, 1), startMembers(program, 1)]);
       for (const cluster of clusters) onTestFinished(() => cluster.stop());
       const addresses = clusters.flatMap(({ endpoints }) => endpoints);
@@ -107,29 +107,32 @@ for (const program of ['etcd', 'etcd 3.4'] as const) {
   });
 }
 
-describe.runIf(requirePeer('quorate'))('a second cluster that starts later', () => {
+describe.runIf(requirePeer('quorate'))('a second cluster that appears among the endpoints of a client', () => {
   it.each([
     ['loop', 'second', 'events'],
     ['worker', 'first', 'resync'],
-  ] as const)('stops calls and %s keepalives until the %s cluster stops', async (leaseRenewer, stopped, kind) => {
-    const [first, place] = [await start(await plan('a')), await plan('b')];
-    const client = await connected([first.address, place.address], { leaseRenewer });
-    const lease = await client.lease.grant({ ttl: 3_000 });
-    const watch = client.watch('k')[Symbol.asyncIterator]();
-    await watch.next();
-    const second = await start(place);
+  ] as const)(
+    'suspends requests and keepalives (renewer: %s) until the %s cluster stops',
+    async (leaseRenewer, stopped, kind) => {
+      const [first, place] = [await start(await plan('a')), await plan('b')];
+      const client = await connected([first.address, place.address], { leaseRenewer });
+      const lease = await client.lease.grant({ ttl: 3_000 });
+      const watch = client.watch('k')[Symbol.asyncIterator]();
+      await watch.next();
+      const second = await start(place);
 
-    await expect.poll(() => errorOf(client.kv.get('k'))).toMatchObject(REFUSED);
-    await expect(client.kv.put('k', 'refused')).rejects.toMatchObject(REFUSED);
-    const acquired = client.mutex('m').acquire();
-    await expect.poll(() => lease.signal.aborted).toBe(true);
+      await expect.poll(() => errorOf(client.kv.get('k'))).toMatchObject(REFUSED);
+      await expect(client.kv.put('k', 'refused')).rejects.toMatchObject(REFUSED);
+      const acquired = client.mutex('m').acquire();
+      await expect.poll(() => lease.signal.aborted).toBe(true);
 
-    await { first, second }[stopped].server.stop();
-    await (await acquired).release();
-    expect(await client.kv.get('k')).toBeNull();
-    await client.kv.put('k', 'v');
-    expect((await watch.next()).value).toMatchObject({ kind });
-  });
+      await { first, second }[stopped].server.stop();
+      await (await acquired).release();
+      expect(await client.kv.get('k')).toBeNull();
+      await client.kv.put('k', 'v');
+      expect((await watch.next()).value).toMatchObject({ kind });
+    },
+  );
 
   it('is reported by doctor with one endpoint, and by the console, if it has the address of a member', async () => {
     const places = [await plan('a'), await plan('b'), await plan('c')] as const;

@@ -79,7 +79,7 @@ it('a single member keeps its data when its peer URLs, its token and its initial
   expect(lines.filter((line) => line === IGNORED)).toHaveLength(1);
 });
 
-it('the members of a cluster keep their data when all of them move', async () => {
+it('the members of a cluster keep their data when all peer URLs change at once', async () => {
   const names = ['a', 'b'];
   const startAll = async (ports: readonly number[]): Promise<RunningServer | undefined> => {
     const urls = ports.map((port) => `http://127.0.0.1:${port}`);
@@ -95,7 +95,7 @@ it('the members of a cluster keep their data when all of them move', async () =>
   expect(after && (await valueAt(after))).toBe('v');
 });
 
-it('the members of a cluster move one by one, each with a list of where all of them will be', async () => {
+it('members change their peer URLs one by one, each started with the final --initial-cluster', async () => {
   const names = ['a', 'b', 'c'];
   const urls = async () => Promise.all(names.map(async () => `http://127.0.0.1:${await freePort()}`));
   const [before, after] = [await urls(), await urls()];
@@ -133,7 +133,7 @@ it('a member with --peer-service updates its peer URL in the cluster', async () 
     .toEqual([url]);
 });
 
-it("another member's directory is refused, with both names", async () => {
+it("a member rejects another member's data directory, and the error names both members", async () => {
   const port = await freePort();
   await start({ name: 'a', 'listen-peer-urls': 'http://127.0.0.1:0' });
   await stopAll();

@@ -61,7 +61,7 @@ async function statusOf(place: number, path: string): Promise<number> {
   );
 }
 
-it('a member lives while it waits for the others, is ready with them, and lives on without them', async () => {
+it('/livez passes with or without a quorum, and /readyz passes only with a quorum', async () => {
   const first = start(0);
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
   expect(await Promise.race([first, Promise.resolve('waits')])).toBe('waits');
@@ -80,7 +80,7 @@ it('a member lives while it waits for the others, is ready with them, and lives 
   expect(body).toMatch(/\[\+\]voter ok\n[^]*\[-\]quorum failed: no majority for \d+ s/);
 });
 
-it('a member that still waits for the others has no leader, for the alerts of etcd', async () => {
+it('a member exports etcd_server_has_leader 0 while it waits to bootstrap', async () => {
   void start(0);
   await expect.poll(() => statusOf(0, '/livez')).toBe(200);
   const metrics = await (await fetch(`${probeUrls[0]}/metrics`)).text();
@@ -88,7 +88,7 @@ it('a member that still waits for the others has no leader, for the alerts of et
   expect(metrics).toContain('\netcd_server_has_leader 0\n');
 });
 
-it('a member is not ready from the moment in which it is asked to stop', async () => {
+it('/readyz fails as soon as the shutdown begins', async () => {
   const server = await start(0, 1);
   await expect.poll(() => statusOf(0, '/readyz')).toBe(200);
   const { host, port } = parseEndpointUrl(probeUrls[0] ?? '');
@@ -103,7 +103,7 @@ it('a member is not ready from the moment in which it is asked to stop', async (
   await stopped;
 });
 
-it('a member whose disk does not finish a write is not alive after a minute', async () => {
+it('/livez fails after a disk write has hung for a minute', async () => {
   // Opening a FIFO for writing blocks until it has a reader, which simulates a hung disk.
   const pipe = join(folder, '0', 'identity.json.tmp');
   mkdirSync(dirname(pipe));
@@ -128,7 +128,7 @@ it('a member whose disk does not finish a write is not alive after a minute', as
   await reader.close();
 });
 
-it('a taken port keeps a member from starting, before it touches its disk', async () => {
+it('a member whose metrics port is in use fails to start before it creates its data directory', async () => {
   await start(0, 1);
   probeUrls = [probeUrls[0] ?? '', probeUrls[0] ?? ''];
   const second = start(1);

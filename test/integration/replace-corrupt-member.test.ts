@@ -71,7 +71,7 @@ async function corrupt(name: Name): Promise<void> {
   await writeFile(join(engine, file), bytes);
 }
 
-it('joins again with the data of the others, and keeps what was damaged until it votes', async () => {
+it('a corrupt member rejoins under a new ID, and deletes its corrupt data once it is a voter', async () => {
   const [a] = await Promise.all(NAMES.map(start));
   if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
@@ -100,7 +100,7 @@ it('joins again with the data of the others, and keeps what was damaged until it
   await Promise.all([client.close(), own.close()]);
 });
 
-it('stays as it is when the others are no majority, or damaged as well', async () => {
+it('a corrupt member keeps its data and fails to start if the healthy members have no quorum', async () => {
   const [a] = await Promise.all(NAMES.map(start));
   if (a === undefined) throw new Error('no member was started');
   const client = await connect(a);
@@ -115,7 +115,7 @@ it('stays as it is when the others are no majority, or damaged as well', async (
   expect(lines).toContain('the data is corrupt, and the cluster cannot replace this member now');
 }, 60_000);
 
-it('joins again also as the first member of a restored cluster, which no flag names', async () => {
+it('the first member of a restored cluster also rejoins after data corruption', async () => {
   const [first] = await Promise.all(NAMES.map(start));
   if (first === undefined) throw new Error('no member was started');
   const file = join(folder, 'backup.db');

@@ -108,7 +108,7 @@ beforeAll(async () => {
 afterEach(stopAll);
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-it('the members form one cluster with higher revisions and tokens, also when the file is restored again', async () => {
+it('members restored from one backup form one cluster, with higher revisions and fencing tokens each time', async () => {
   for (const run of ['once', 'again']) {
     for (const name of ['b', 'a', 'c'] as const) await restore(name, run);
     const [c, b, a] = await Promise.all([start('c', run), start('b', run), start('a', run)]);
@@ -127,7 +127,7 @@ it('the members form one cluster with higher revisions and tokens, also when the
   }
 });
 
-it('--small-revisions keeps revisions at 14 digits, and rising when the file is restored again', async () => {
+it('restore --small-revisions keeps revisions within 14 digits, and higher on each restore', async () => {
   let before = { revision: 0, token: last.token };
   for (const run of ['small', 'small-again']) {
     await restore('a', run, backup, '--small-revisions', '--initial-cluster=');
@@ -140,12 +140,12 @@ it('--small-revisions keeps revisions at 14 digits, and rising when the file is 
   }
 });
 
-it('--small-revisions warns if the revision is already too long', async () => {
+it('restore --small-revisions warns if the revision already has more than 14 digits', async () => {
   const flags = [`--data-dir=${join(folder, 'long')}`, '--small-revisions', `--bump-revision=${1e14}`];
   expect((await runRestore(backup, ...flags)).out).toContain('warning: --small-revisions has no effect');
 });
 
-it('a member first waits for the first member, and does not join one that restored something else', async () => {
+it('a restored member waits for the first member, and joins only if backup and --bump-revision match', async () => {
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);
   await restore('c', 'mixed', backup, '--bump-revision=0');
@@ -156,7 +156,7 @@ it('a member first waits for the first member, and does not join one that restor
   expect((await callMember(a, memberList, { linearizable: false })).members).toHaveLength(1);
 });
 
-it('a member does not join an old cluster, even one from the same backup', async () => {
+it('a restored member does not join an older cluster, even one from the same backup', async () => {
   for (const name of ['a', 'b'] as const) await restore(name, 'old');
   await restore('b', 'new');
   await start('a', 'source');
@@ -169,7 +169,7 @@ it('a member does not join an old cluster, even one from the same backup', async
   expect(await reasonToWait('b', 'new')).toContain('from an earlier restore');
 });
 
-it('a member joins with the name and peer URLs of the restore, whatever its start flags advertise', async () => {
+it('a restored member joins with the name and peer URLs of the restore, whatever its flags advertise', async () => {
   for (const name of ['a', 'b'] as const) await restore(name, 'bare');
   const flags = { 'initial-cluster': undefined, 'initial-advertise-peer-urls': await url() };
   const a = await start('a', 'bare');
@@ -179,7 +179,7 @@ it('a member joins with the name and peer URLs of the restore, whatever its star
   expect(members.flatMap(({ peerURLs }) => peerURLs)).toContain(urls.b);
 });
 
-it('the first member does not serve while another initial member runs another cluster', async () => {
+it('the first restored member does not serve while another initial member runs another cluster', async () => {
   await restore('a', 'beside');
   await start('b', 'source');
   expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
@@ -189,18 +189,21 @@ it('the first member does not serve while another initial member runs another cl
   expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
 });
 
-it.each(['new', 'existing'])('the only restored member serves once the earlier ones are empty (%s)', async (state) => {
-  const run = `only-${state}`;
-  await restore('b', run);
-  const empty = start('a', run, {}, { 'initial-cluster-state': state });
-  const b = await start('b', run);
-  await callMember(b, memberAdd, { peerURLs: [urls.a], isLearner: false });
-  const client = await connect(await empty);
-  expect(Buffer.from((await client.kv.get('k'))?.value ?? []).toString()).toBe('saved');
-  await client.close();
-});
+it.each(['new', 'existing'])(
+  'the only restored member serves if the members listed before it are empty (cluster state: %s)',
+  async (state) => {
+    const run = `only-${state}`;
+    await restore('b', run);
+    const empty = start('a', run, {}, { 'initial-cluster-state': state });
+    const b = await start('b', run);
+    await callMember(b, memberAdd, { peerURLs: [urls.a], isLearner: false });
+    const client = await connect(await empty);
+    expect(Buffer.from((await client.kv.get('k'))?.value ?? []).toString()).toBe('saved');
+    await client.close();
+  },
+);
 
-it('a member that has begun to join keeps that identity if its first write fails, and founds no cluster', async () => {
+it('a restored member whose join is interrupted by a power loss does not bootstrap its own cluster', async () => {
   await restore('a', 'crash');
   const path = join(folder, 'crash', 'a', 'identity.json');
   const joining = (await readFile(path, 'utf8')).replace('"ready"', '"joining"');
@@ -217,7 +220,7 @@ it('a member that has begun to join keeps that identity if its first write fails
   expect(await identityFile.read()).toContain('"joining"');
 });
 
-it('a second restore advises to empty the directory, because --replace refuses while peers run', async () => {
+it('a restore into an already restored directory suggests emptying it, and not --replace', async () => {
   await restore('b', 'twice', backup, '--initial-memory-map-size', '1024');
   const { error } = await runRestore(backup, `--data-dir=${join(folder, 'twice', 'b')}`);
   expect(error).toContain('empty the directory');
@@ -230,12 +233,12 @@ it('an empty member that waits to join exits when a restore fills its data direc
   expect(await outcome).toMatchObject({ reason: 'dataDirLocked' });
 });
 
-it('an empty member that waits to join does not report that to a peer that could bootstrap', async () => {
+it("an empty member that waits to join responds to a peer's bootstrap probe with an error", async () => {
   await startWaiting('b', 'silent', { 'initial-cluster-state': 'existing' });
   await expect(fetchDescription({ url: urls.b, certificates: undefined })).rejects.toThrow('is waiting to join');
 });
 
-it('the first member does not serve while a peer accepts connections without describing itself', async () => {
+it('the first restored member does not serve while a peer accepts connections but never responds', async () => {
   await restore('a', 'mute');
   const peer = createServer((socket) => socket.destroy());
   await once(peer.listen(Number(new URL(urls.c).port), '127.0.0.1'), 'listening');
@@ -246,16 +249,19 @@ it('the first member does not serve while a peer accepts connections without des
 it.each([
   ['a', 'b'],
   ['b', 'a'],
-] as const)('%s founds no cluster while %s is joining an unreachable founder', async (name, joiner) => {
-  const run = `second-${name}`;
-  for (const each of [name, joiner]) await restore(each, run);
-  const path = join(folder, run, joiner, 'identity.json');
-  await writeFile(path, (await readFile(path, 'utf8')).replace('"ready"', '"joining"'));
-  await startWaiting(joiner, run);
-  expect(await reasonToWait(name, run)).toContain(`${joiner}: has begun to join`);
-});
+] as const)(
+  'restored member %s does not bootstrap while %s is joining an unreachable cluster',
+  async (name, joiner) => {
+    const run = `second-${name}`;
+    for (const each of [name, joiner]) await restore(each, run);
+    const path = join(folder, run, joiner, 'identity.json');
+    await writeFile(path, (await readFile(path, 'utf8')).replace('"ready"', '"joining"'));
+    await startWaiting(joiner, run);
+    expect(await reasonToWait(name, run)).toContain(`${joiner}: has begun to join`);
+  },
+);
 
-it('the last member joins after the founder was removed', async () => {
+it('the last restored member joins after the member that bootstrapped the cluster was removed', async () => {
   for (const name of ['a', 'b', 'c'] as const) await restore(name, 'late');
   const [a, b] = await Promise.all([start('a', 'late'), start('b', 'late')]);
   await untilVoting(b, a);

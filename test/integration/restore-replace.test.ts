@@ -79,8 +79,8 @@ beforeAll(async () => {
 afterEach(() => Promise.all(running.splice(0).map((server) => server.stop())));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe('restore --replace', () => {
-  it('keeps only the latest former data, next to the target of a symbolic link', async () => {
+describe('quorate restore --replace', () => {
+  it('keeps one copy of the replaced data, next to the target of a symlinked data directory', async () => {
     const data = oldData('twice');
     const link = join(folder, 'link');
     symlinkSync(data, link);
@@ -165,9 +165,9 @@ describe('restore --replace', () => {
   });
 });
 
-describe('the URL scheme of a restore', () => {
+describe('quorate restore and TLS', () => {
   it.each([[[]], [['--peer-cert-file=absent.crt', '--peer-key-file=absent.key']]])(
-    'needs no certificate with https and the flags %j',
+    'a restore with https URLs needs no certificate (flags: %j)',
     async (flags) => {
       const urls = ['peer', 'client'].map((port) => `--listen-${port}-urls=https://127.0.0.1:0`);
       const result = await runRestore(backup, `--data-dir=${dataOf(`tls-${flags.length}`)}`, ...urls, ...flags);
@@ -175,7 +175,7 @@ describe('the URL scheme of a restore', () => {
     },
   );
 
-  it('does not keep the other pods from joining with https', async () => {
+  it('members can join over https after a restore with http peer URLs', async () => {
     const ports = [await freePort(), await freePort()];
     const cluster = (scheme: string): string => ports.map((port, n) => `q-${n}=${scheme}://127.0.0.1:${port}`).join();
     const flags = [`--listen-peer-urls=http://127.0.0.1:${ports[0]}`, `--initial-cluster=${cluster('http')}`];

@@ -40,8 +40,8 @@ async function start(dataDir: string): Promise<RunningServer> {
 
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
 
-describe('a cluster that is restored', () => {
-  it('has the saved data, and issues higher revisions and tokens than the old cluster', async () => {
+describe('a cluster restored from a backup', () => {
+  it('has the saved data, and issues higher revisions and fencing tokens than the old cluster', async () => {
     const former = await start('former');
     const client = await connect(former);
     first = await client.kv.put('k', 'one');
@@ -73,7 +73,7 @@ describe('a cluster that is restored', () => {
     await next.close();
   });
 
-  it('keeps all history when nothing was written after the backup', async () => {
+  it('keeps its revision history with --bump-revision=0', async () => {
     const dataDir = join(folder, 'moved');
     const result = await runRestore(backupFile(), `--data-dir=${dataDir}`, '--bump-revision=0');
     expect(result).toMatchObject({ reason: 'stopped', error: '' });
@@ -108,23 +108,23 @@ describe('a cluster that is restored', () => {
     await next.close();
   }, 60_000);
 
-  it('never overwrites the data of a member', async () => {
+  it('cannot be created in a data directory that already has data', async () => {
     const result = await runRestore(backupFile(), '--data-dir', join(folder, 'former'));
     expect(result.reason).toBe('badDataDir');
     expect(result.error).toContain('use an empty directory');
   });
 });
 
-describe('a backup that cannot be restored', () => {
+describe('quorate restore', () => {
   const target = (): string => join(folder, 'untouched');
   const cases: readonly (readonly [string, (file: Buffer) => Buffer, string])[] = [
-    ['is damaged', (file) => flipped(file, 20_000), 'it is damaged: its SHA-256 is'],
-    ['was cut short', (file) => file.subarray(0, 12_288), 'it has no checksum at its end'],
+    ['is corrupt', (file) => flipped(file, 20_000), 'it is damaged: its SHA-256 is'],
+    ['is truncated', (file) => file.subarray(0, 12_288), 'it has no checksum at its end'],
     ['is empty', () => Buffer.alloc(0), 'it has no checksum at its end'],
-    ['is something else', () => signed(Buffer.alloc(8_192, 'x')), 'it is not a backup of etcd or Quorate'],
+    ['has an unknown format', () => signed(Buffer.alloc(8_192, 'x')), 'it is not a backup of etcd or Quorate'],
   ];
 
-  it.each(cases)('because it %s leaves the data directory alone', async (_, change, message) => {
+  it.each(cases)('creates no data directory if the backup %s', async (_, change, message) => {
     const file = join(folder, 'bad.db');
     await writeFile(file, change(await readFile(backupFile())));
     const { reason, error } = await runRestore(file, '--data-dir', target());
@@ -133,7 +133,7 @@ describe('a backup that cannot be restored', () => {
     expect(existsSync(target())).toBe(false);
   });
 
-  it('is named, as are wrong options', async () => {
+  it('reports a missing backup file and invalid options', async () => {
     expect((await runRestore(join(folder, 'none.db'), '--data-dir', target())).error).toContain('no such file');
     expect((await runRestore('--data-dir', target())).error).toContain('the backup file is missing');
     const { reason, error } = await runRestore(backupFile(), '--bump-revision=-1', '--data-dir', target());
@@ -144,7 +144,7 @@ describe('a backup that cannot be restored', () => {
     expect(existsSync(target())).toBe(false);
   });
 
-  it('halfway leaves no directory from which a member starts, and the next restore makes one', async () => {
+  it('leaves no startable data directory if it fails halfway, and succeeds with a valid backup', async () => {
     const file = join(folder, 'half.db');
     // Corrupt a lock record, which is restored after all keys, and recompute the file's checksum.
     const database = (await readFile(backupFile())).subarray(0, -32);

@@ -67,14 +67,14 @@ class FakeServer implements RunningServer {
 
 const neverStarts = (): Promise<RunningServer> => Promise.reject(new Error('must not start'));
 
-describe('before anything starts', () => {
-  it('prints the version of the package', async () => {
+describe('the server command line', () => {
+  it('--version prints the package version', async () => {
     const host = new FakeProcess(['--version']);
     expect(await run(host, neverStarts)).toBe('stopped');
     expect(host.out).toMatch(/^quorate \d+\.\d+\.\d+\n$/);
   });
 
-  it('prints the flags', async () => {
+  it('--help prints the flags', async () => {
     const host = new FakeProcess(['--help']);
     expect(await run(host, neverStarts)).toBe('stopped');
     expect(host.out).toContain('--data-dir');
@@ -84,14 +84,14 @@ describe('before anything starts', () => {
     [{ ETCD_LOG_LEVEL: 'error' }, true],
     [{ ETCD_LOG_OUTPUTS: '/dev/null' }, true],
     [{ ETCD_LOG_LEVEL: 'error', QUORATE_LOG_LEVEL: 'error' }, false],
-  ])('prints warnings to stderr if etcd configures the log: %j', async (variables, isPrinted) => {
+  ])('prints warnings to stderr only if ETCD_* variables suppress the log: %j', async (variables, isPrinted) => {
     const host = new FakeProcess(['--data-dir=:memory:']);
     host.environment = { ...variables, ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379' };
     await run(host, neverStarts);
     expect(/using settings of etcd.*reachable from other machines/s.test(host.err)).toBe(isPrinted);
   });
 
-  it('refuses a wrong configuration with all its problems', async () => {
+  it('rejects an invalid configuration and lists all errors', async () => {
     const host = new FakeProcess(['--nonsense', '--max-txn-ops=0']);
     expect(await run(host, neverStarts)).toBe('badConfig');
     expect(host.err).toContain('--nonsense is unknown');
@@ -99,35 +99,38 @@ describe('before anything starts', () => {
   });
 });
 
-describe('the reason for the end', () => {
+describe('the exit reason of the server', () => {
   const failures: readonly (readonly [name: string, error: Error, reason: ExitReason])[] = [
-    ['a fatal error names its own', new FatalError('dataDirLocked', 'held by pid 7'), 'dataDirLocked'],
-    ['a broken invariant', new InvariantError('applied > commit'), 'invariantBroken'],
-    ['anything else', new TypeError('x is undefined'), 'unexpected'],
+    ['a FatalError', new FatalError('dataDirLocked', 'held by pid 7'), 'dataDirLocked'],
+    ['an InvariantError', new InvariantError('applied > commit'), 'invariantBroken'],
+    ['an unexpected error', new TypeError('x is undefined'), 'unexpected'],
   ];
 
-  it.each(failures)('%s, when the start fails', async (_, error, reason) => {
+  it.each(failures)('matches %s thrown during startup', async (_, error, reason) => {
     expect(await run(new FakeProcess(), () => Promise.reject(error))).toBe(reason);
   });
 
-  it.each(failures)('%s, when nobody caught it later: at once, without a stop', async (_, error, reason) => {
-    const host = new FakeProcess();
-    const server = new FakeServer();
-    const ended = run(host, () => Promise.resolve(server));
-    host.uncaught(error);
-    expect(await ended).toBe(reason);
-    expect(server.stops).toBe(0);
-  });
+  it.each(failures)(
+    'matches %s that is uncaught later, which skips the graceful shutdown',
+    async (_, error, reason) => {
+      const host = new FakeProcess();
+      const server = new FakeServer();
+      const ended = run(host, () => Promise.resolve(server));
+      host.uncaught(error);
+      expect(await ended).toBe(reason);
+      expect(server.stops).toBe(0);
+    },
+  );
 
-  it('is what the member says when it ends by itself', async () => {
+  it('is the reason that the member reports when it stops by itself', async () => {
     const server = new FakeServer();
     server.ended.resolve('storageWriteFailed');
     expect(await run(new FakeProcess(), () => Promise.resolve(server))).toBe('storageWriteFailed');
   });
 });
 
-describe('a signal', () => {
-  it('stops the member, then the process', async () => {
+describe('signal handling of the server', () => {
+  it('SIGTERM stops the member gracefully before the process exits', async () => {
     const host = new FakeProcess();
     const server = new FakeServer();
     const ended = run(host, () => Promise.resolve(server));
@@ -137,7 +140,7 @@ describe('a signal', () => {
     expect(server.stops).toBe(1);
   });
 
-  it('during the start takes effect when the start is over', async () => {
+  it('SIGINT during startup stops the member once it has started', async () => {
     const host = new FakeProcess();
     const started = createDeferred<RunningServer>();
     const server = new FakeServer();
@@ -148,7 +151,7 @@ describe('a signal', () => {
     expect(await ended).toBe('stopped');
   });
 
-  it('a second time leaves at once', async () => {
+  it('a second SIGINT forces an immediate exit', async () => {
     const host = new FakeProcess();
     const ended = run(host, () => Promise.resolve(new FakeServer()));
     host.signal('SIGINT');
@@ -156,7 +159,7 @@ describe('a signal', () => {
     expect(await ended).toBe('stopForced');
   });
 
-  it('leaves after five seconds when the stop hangs', async () => {
+  it('SIGTERM forces an exit after five seconds if the shutdown hangs', async () => {
     const host = new FakeProcess();
     const ended = run(host, () => Promise.resolve(new FakeServer()));
     host.signal('SIGTERM');
@@ -165,7 +168,7 @@ describe('a signal', () => {
     expect(await ended).toBe('stopForced');
   });
 
-  it('of a hangup ends only what was started in a terminal', async () => {
+  it('SIGHUP stops the member only if it runs in a terminal', async () => {
     const host = new FakeProcess();
     const server = new FakeServer();
     const ended = run(host, () => Promise.resolve(server));
@@ -177,7 +180,7 @@ describe('a signal', () => {
     expect(await ended).toBe('stopped');
   });
 
-  it('and a stop that fails is a failure', async () => {
+  it('SIGTERM exits with the storage error if the shutdown fails to write', async () => {
     const host = new FakeProcess();
     const server = new FakeServer();
     const ended = run(host, () => Promise.resolve(server));
@@ -187,13 +190,13 @@ describe('a signal', () => {
   });
 });
 
-it('exit codes are distinct, and only an orderly stop is 0', () => {
+it('the exit codes of the server are distinct, and only a graceful shutdown has code 0', () => {
   const codes = Object.values(exitCodes);
   expect(new Set(codes).size).toBe(codes.length);
   expect(Object.entries(exitCodes).filter(([, code]) => code === 0)).toEqual([['stopped', 0]]);
 });
 
-it('a start that waits for others is given up by a signal', async () => {
+it('SIGTERM aborts a startup that waits for peers, with exit code 0', async () => {
   const host = new FakeProcess();
   const ended = run(
     host,

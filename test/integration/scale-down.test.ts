@@ -79,7 +79,7 @@ async function value(write?: string): Promise<string | undefined> {
   return found?.text();
 }
 
-it('a set that shrinks to one pod and grows again has the right voters and all data', async () => {
+it('a StatefulSet that shrinks to one pod and grows again has one voter per pod and all data', async () => {
   await value('before');
   await scaleTo(1);
   expect(await voters()).toEqual(['q-0']);
@@ -92,7 +92,7 @@ it('a set that shrinks to one pod and grows again has the right voters and all d
   await expect.poll(() => existsSync(`${dataOf(1)}.removed`)).toBe(false);
 });
 
-it('a set that is scaled to zero keeps its members', async () => {
+it('a StatefulSet that is scaled to zero and back keeps its members and data', async () => {
   await value('before');
   await scaleTo(0);
   await scaleTo(BOOTSTRAP_SIZE);
@@ -100,7 +100,7 @@ it('a set that is scaled to zero keeps its members', async () => {
   expect(await value()).toBe('before');
 });
 
-it('a removed member joins as a new member at its next start', async () => {
+it('a pod whose member was removed joins as a new member at its next start', async () => {
   // Members publish their names shortly after they start.
   await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
   const first = pods.get(0) as RunningServer;
@@ -114,7 +114,7 @@ it('a removed member joins as a new member at its next start', async () => {
   expect(next.some(({ ID }) => ID === former)).toBe(false);
 });
 
-it('a set that is reinstalled with fewer pods removes the other members, and their volumes rejoin later', async () => {
+it('a StatefulSet reinstalled with fewer pods removes the extra members, which can rejoin later', async () => {
   const five = ['q-0', 'q-1', 'q-2', 'q-3', 'q-4'];
   await scaleTo(5);
   const readiness = async (number: number): Promise<string> =>

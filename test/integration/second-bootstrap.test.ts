@@ -92,7 +92,7 @@ function expectLater(later: Numbers, earlier: Numbers): void {
   expect(later.token).toBeGreaterThan(earlier.token);
 }
 
-it('three members continue at higher revisions, cancel old watches, and let a fourth catch up', async () => {
+it('a cluster that bootstraps again after total data loss has higher revisions and cancels old watches', async () => {
   await place('a', 'b', 'c', 'late');
   await Promise.all([start('a'), start('b'), start('c')]);
   const earlier = await numbersOf(await clientOf(start('late')));
@@ -115,7 +115,7 @@ it('three members continue at higher revisions, cancel old watches, and let a fo
   expectLater(await numbersOf(late), later);
 });
 
-it('small revisions have at most 14 digits, and rise with the tokens after a second bootstrap', async () => {
+it('with --small-revisions, a second bootstrap raises revisions within 14 digits, and fencing tokens too', async () => {
   await place('a', 'b', 'c', 'late');
   withSmallRevisions = ['a', 'b', 'c'];
   await Promise.all([start('a'), start('b'), start('c')]);
@@ -137,7 +137,7 @@ it('members agree on large revisions if one of them lacks --small-revisions, and
   expect((await a.admin.maintenance.status()).warnings.join()).toContain('more than 14 digits');
 });
 
-it('a single member continues at higher revisions', async () => {
+it('a single member that bootstraps again after data loss continues at higher revisions', async () => {
   await place('a');
   const earlier = await numbersOf(await clientOf(start('a')));
   await stop('a');
@@ -155,7 +155,7 @@ it('three members bootstrap again after one of them has already detected its dat
   await (await clientOf(first)).kv.put('k', 'v');
 });
 
-it('three members do not bootstrap again while a later member still has its data', async () => {
+it('three wiped initial members do not bootstrap again while a member added later has its data', async () => {
   await place('a', 'b', 'c', 'late', 'later');
   const three = await Promise.all([start('a'), start('b'), start('c')]);
   const [late, later] = [await start('late'), await start('later')];
@@ -173,7 +173,7 @@ it('three members do not bootstrap again while a later member still has its data
   await Promise.all(emptied);
 });
 
-it('three members wait for a later member whose pod exists but does not respond yet', async () => {
+it('three wiped initial members wait for a member added later whose pod exists but does not respond', async () => {
   await place('a', 'b', 'c', 'late');
   // A host name that resolves stands for a pod that exists.
   urls = { ...urls, late: urls['late']?.replace('127.0.0.1', 'localhost') ?? '' };

@@ -85,7 +85,7 @@ async function stop(name: Name): Promise<void> {
   running.delete(name);
 }
 
-it('members bootstrap, tolerate a failure, and send a snapshot to a fourth member', async () => {
+it('with peer TLS, members bootstrap, tolerate a failure, and send a snapshot to a fourth member', async () => {
   await begin();
   const short = { 'snapshot-count': 10, 'snapshot-catchup-entries': 0 };
   const initialMembers = ['a', 'b', 'c'] as const;

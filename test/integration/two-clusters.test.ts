@@ -122,8 +122,8 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
-  it('stops beside an intact majority, stays stopped, and serves its data again once it is confirmed', async (context) => {
+describe.concurrent('a restored cluster that a majority has not yet joined (provisional)', { timeout: 120_000 }, () => {
+  it('stops if a majority of the original cluster runs, and serves again only after confirmation', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
     await site.restore('a', [site.listed]);
@@ -159,7 +159,7 @@ describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
     await expect.poll(() => metrics(kept.clientUrls[0]), { timeout: 30_000 }).toContain('quorate_cluster_conflict 0');
   });
 
-  it('stops when the intact members dial it, although no flag names them, and can rejoin them', async (context) => {
+  it('stops when unlisted members of the original cluster connect, and its member can rejoin them', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
     await site.restore('a', []);
@@ -182,7 +182,7 @@ describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
     expect(await site.identity('c')).not.toHaveProperty('guard');
   });
 
-  it('is provisional on every member of a minority', async (context) => {
+  it('is reported as provisional by every member until a majority has joined', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.restore('a', [`${site.listed},d=${await url()},e=${await url()}`]);
     const a = await site.start('a');
@@ -193,8 +193,8 @@ describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
   });
 });
 
-describe.concurrent('--wait-for-majority', { timeout: 120_000 }, () => {
-  it('never serves beside an intact majority', async (context) => {
+describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 }, () => {
+  it('the restored member never serves while a majority of the original cluster runs', async (context) => {
     const site = await machines(context);
     await site.runOriginal();
     await site.restore('a', [site.listed, '--wait-for-majority']);
@@ -205,19 +205,22 @@ describe.concurrent('--wait-for-majority', { timeout: 120_000 }, () => {
     context.expect(site.logs.a).not.toContain('serving');
   });
 
-  it.for(['flags', 'DNS'])('serves with two restored members of three that %s name', async (source, context) => {
-    const [{ expect }, site] = [context, await machines(context)];
-    for (const name of ['b', 'c'] as const)
-      await site.restore(name, ['--wait-for-majority', ...(source === 'DNS' ? [] : [site.listed])]);
-    const flags = source === 'DNS' ? { ...ALONE, 'discovery-srv': 'example.test' } : {};
-    const first = site.start('b', flags);
-    await site.logged('b', 'only 1 of 3 members');
-    const [b, c] = await Promise.all([first, site.start('c', flags)]);
-    expect(await clusterOf(b)).toBe(await clusterOf(c));
-    expect(await read(c)).toBe('saved');
-  });
+  it.for(['flags', 'DNS'])(
+    'the cluster serves once two of the three members listed in %s are restored',
+    async (source, context) => {
+      const [{ expect }, site] = [context, await machines(context)];
+      for (const name of ['b', 'c'] as const)
+        await site.restore(name, ['--wait-for-majority', ...(source === 'DNS' ? [] : [site.listed])]);
+      const flags = source === 'DNS' ? { ...ALONE, 'discovery-srv': 'example.test' } : {};
+      const first = site.start('b', flags);
+      await site.logged('b', 'only 1 of 3 members');
+      const [b, c] = await Promise.all([first, site.start('c', flags)]);
+      expect(await clusterOf(b)).toBe(await clusterOf(c));
+      expect(await read(c)).toBe('saved');
+    },
+  );
 
-  it('serves with an empty member beside a stale one', async (context) => {
+  it('the restored member serves if one peer is empty and the other has the old data', async (context) => {
     const site = await machines(context);
     await site.runOriginal();
     await site.restore('a', [site.listed, '--wait-for-majority']);
@@ -230,14 +233,14 @@ describe.concurrent('--wait-for-majority', { timeout: 120_000 }, () => {
 });
 
 describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, () => {
-  it('form one cluster if each was restored alone and the start lists all', async (context) => {
+  it('form one cluster if each was restored alone and the startup flags list all of them', async (context) => {
     const site = await machines(context);
     for (const name of NAMES) await site.restore(name, []);
     const servers = await Promise.all(NAMES.map((name) => site.start(name)));
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
-  it('refuse a first start that contradicts the import, and change nothing', async (context) => {
+  it('reject startup flags that list other members than import-etcd did, and keep their data', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.restore('a', [], importEtcd);
     await expect(site.start('a')).rejects.toThrow(
@@ -246,7 +249,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     expect(await read(await site.start('a', ALONE))).toBe('saved');
   });
 
-  it('accept the stale list with which an imported member once joined', async (context) => {
+  it('accept an outdated member list after import-etcd if the cluster state is `existing`', async (context) => {
     const site = await machines(context);
     await site.restore('a', [site.listed], importEtcd);
     const stale = `a=${site.urls.a},x=${await url()},y=${await url()}`;
@@ -254,7 +257,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     context.expect(await read(a)).toBe('saved');
   });
 
-  it('get a new cluster ID after a lost disk, and stop when a member of the grown cluster returns', async (context) => {
+  it('get a new cluster ID after a disk loss, and stop when a member of their old cluster returns', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     const first = await site.start('a', ALONE);
     const earlier = await clusterOf(await site.add('b', first));
@@ -279,7 +282,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
       .toMatch(/the cluster knows this member|prevent two clusters/);
   });
 
-  it('do not bootstrap after the grown cluster has replaced them', async (context) => {
+  it('do not bootstrap after a disk loss if their cluster has removed and re-added them', async (context) => {
     const site = await machines(context);
     const a = await site.start('a', ALONE);
     const b = await site.add('b', a);
@@ -304,7 +307,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
-  it('get a new session from a client that returns from a second cluster', async (context) => {
+  it('apply the writes of a client whose endpoint switches between two clusters', async (context) => {
     const site = await machines(context);
     const endpoint = await url();
     const flags = { ...ALONE, 'listen-client-urls': endpoint };

@@ -40,7 +40,7 @@ function statusOfRequest(options: RequestOptions): Promise<number | undefined> {
   });
 }
 
-describe.each(['builtin', 'grpc-js'])('with the %s server', (kind) => {
+describe.each(['builtin', 'grpc-js'])('a member on Unix sockets with --grpc-server=%s', (kind) => {
   it('serves the SDK, quoratectl and HTTP, and removes its sockets when it stops', async () => {
     const [http, metrics] = [join(folder, 'http@1'), join(folder, 'metrics')];
     const server = await start({
@@ -84,15 +84,18 @@ describe.each(['builtin', 'grpc-js'])('with the %s server', (kind) => {
   });
 });
 
-it.runIf(requirePeer('etcd 3.5'))('serves etcdctl with absolute and relative paths', async () => {
-  await start({ 'listen-client-urls': `${url},unixs://${folder}/localhost:2379`, ...tlsFlags });
-  const etcdctl = (...args: string[]) => promisify(execFile)(join(newerEtcdFolder, 'etcdctl'), args, { cwd: folder });
-  await etcdctl('--endpoints', url, 'put', 'a', 'one');
-  const tls = ['--cacert', authority.certFile, '--cert', certFile, '--key', keyFile];
-  expect((await etcdctl('--endpoints', 'unixs://localhost:2379', ...tls, 'get', 'a')).stdout).toBe('a\none\n');
-});
+it.runIf(requirePeer('etcd 3.5'))(
+  'a member serves etcdctl on Unix sockets with absolute and relative paths',
+  async () => {
+    await start({ 'listen-client-urls': `${url},unixs://${folder}/localhost:2379`, ...tlsFlags });
+    const etcdctl = (...args: string[]) => promisify(execFile)(join(newerEtcdFolder, 'etcdctl'), args, { cwd: folder });
+    await etcdctl('--endpoints', url, 'put', 'a', 'one');
+    const tls = ['--cacert', authority.certFile, '--cert', certFile, '--key', keyFile];
+    expect((await etcdctl('--endpoints', 'unixs://localhost:2379', ...tls, 'get', 'a')).stdout).toBe('a\none\n');
+  },
+);
 
-it('replaces a stale socket file', async () => {
+it('a member replaces a stale Unix socket file', async () => {
   const crashed = createServer().listen(join(folder, 'crashed'));
   await once(crashed, 'listening');
   linkSync(join(folder, 'crashed'), path);
@@ -101,7 +104,7 @@ it('replaces a stale socket file', async () => {
   expect(await statusOf(path, '/version')).toBe(200);
 });
 
-it('keeps a live socket and a file that is not a socket', async () => {
+it('a member fails to start instead of replacing a Unix socket in use or a regular file', async () => {
   await start();
   await expect(start()).rejects.toThrow('another listener is using the socket');
   expect(await statusOf(path, '/version')).toBe(200);

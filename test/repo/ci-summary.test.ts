@@ -38,7 +38,7 @@ function summarize(...args: readonly string[]): Promise<{ readonly code: number;
   });
 }
 
-it('counts what passed, and names what was skipped', async () => {
+it('the CI summary counts passed tests and lists skipped tests', async () => {
   await report('short', { 'test/a.test.ts': { one: 'passed', two: 'skipped' } });
   const { code, lines } = await summarize(folder);
   expect(code).toBe(0);
@@ -46,7 +46,7 @@ it('counts what passed, and names what was skipped', async () => {
   expect(lines.at(-1)).toBe('1 passed, 0 failed');
 });
 
-it('fails when a test fails, and does not count its step again', async () => {
+it('the CI summary fails for a failed test, and does not count its CI step as a second failure', async () => {
   await report('long', { 'test/a.test.ts': { one: 'failed' } });
   const { code, lines } = await summarize(folder, 'long');
   expect(code).toBe(1);
@@ -54,7 +54,7 @@ it('fails when a test fails, and does not count its step again', async () => {
   expect(lines.at(-1)).toBe('0 passed, 1 failed');
 });
 
-it('fails for a step that no report explains', async () => {
+it('the CI summary fails for a failed CI step that has no failed test', async () => {
   await report('short', { 'test/a.test.ts': { one: 'passed' } });
   const { code, lines } = await summarize(folder, 'lint', 'short');
   expect(code).toBe(1);

@@ -121,7 +121,7 @@ it('every shell block in the documentation has a marker', () => {
   expect(pages[0]?.path).toBe(localClusterPage);
 });
 
-it('no command listens on a port that Linux may have given to an outgoing connection', () => {
+it('no command in the documentation uses a port in the ephemeral range of Linux', () => {
   const scripts = pages.flatMap(({ blocks }) => blocks.map(({ script }) => script)).join('\n');
   const ports = [...scripts.matchAll(/127\.0\.0\.1:(\d+)/g)].map(([, port]) => Number(port));
   expect(ports).toContain(2_379);

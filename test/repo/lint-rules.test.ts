@@ -353,7 +353,7 @@ describe.each([
   { name: 'layers', violations: importViolations, run: cruise },
   { name: 'lint', violations: lintViolations, run: lint },
   { name: 'types', violations: typeViolations, run: compile },
-])('$name', ({ violations, run }) => {
+])('the static check of $name', ({ violations, run }) => {
   let scratch = '';
   let reports: readonly Report[] = [];
 
@@ -363,7 +363,7 @@ describe.each([
   });
   afterAll(() => rm(scratch, { recursive: true }));
 
-  it.each(violations)('$rule names $file', ({ file, rule }) => {
+  it.each(violations)('reports a violation of $rule in $file', ({ file, rule }) => {
     expect(reports).toContainEqual({ file, rule });
   });
 
@@ -372,7 +372,7 @@ describe.each([
   });
 });
 
-describe('settings', () => {
+describe('the repository settings', () => {
   it('have a violation case for every import rule', async () => {
     const { forbidden }: { forbidden: readonly { name: string }[] } = JSON.parse(
       await readFile(join(root, '.dependency-cruiser.json'), 'utf8'),
@@ -397,7 +397,7 @@ describe('settings', () => {
     expect(wanted.filter((name) => !(`node_modules/${name}` in packages))).toEqual([]);
   });
 
-  it('make the formatter refuse another style', async () => {
+  it('make the formatter reject double-quoted strings', async () => {
     const scratch = await layOut([]);
     await writeFile(join(scratch, 'style.ts'), 'export const a = "double"\n');
     expect(await outputOf('biome', ['format', 'style.ts', '--reporter=summary'], scratch)).toContain('style.ts');

@@ -15,7 +15,7 @@ async function manifestOf(folder: string): Promise<Manifest> {
 
 const workspaces = await Promise.all(['proto', 'common', 'server', 'client', 'ctl'].map(manifestOf));
 
-test('quorate depends on what its parts depend on, in the same versions', async () => {
+test('the package quorate has the same dependencies and version as its workspaces', async () => {
   const { version, dependencies } = await manifestOf('.');
   const ofParts = workspaces.flatMap((workspace) => Object.entries(workspace.dependencies));
   expect(dependencies).toEqual(Object.fromEntries(ofParts.filter(([name]) => !name.startsWith('@quorate/'))));

@@ -88,38 +88,42 @@ async function everything(ask: Ask, revision: bigint): Promise<Readonly<Record<s
   return told;
 }
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('alarms', () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Maintenance.Alarm', () => {
   const reference = useMembers('etcd', 1);
   const subject = useMembers('quorate', 1);
 
   it.each([
     [AlarmType.NOSPACE, { grant: 'ok' }],
     [AlarmType.CORRUPT, {}],
-  ])('of type %i refuse what they refuse in etcd', { timeout: 60_000 }, async (type, wanted) => {
-    const run = async (members: Members): Promise<unknown> => {
-      const { client, ask } = asker(members);
-      for (const ID of [1n, 2n]) await ask(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 600n });
-      await ask(KVDefinition, put, PutRequest.fromPartial({ key, value }));
-      const { header } = await callOn(client, KVDefinition, put, PutRequest.fromPartial({ key, value }));
-      const change = async (action: AlarmAction): Promise<unknown> => {
-        const request = { action, memberID: MEMBER, alarm: type };
-        return (await callOn(client, MaintenanceDefinition, alarm, request)).alarms;
+  ])(
+    'type %i blocks the same calls as in etcd, except LeaseGrant under NOSPACE',
+    { timeout: 60_000 },
+    async (type, wanted) => {
+      const run = async (members: Members): Promise<unknown> => {
+        const { client, ask } = asker(members);
+        for (const ID of [1n, 2n]) await ask(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 600n });
+        await ask(KVDefinition, put, PutRequest.fromPartial({ key, value }));
+        const { header } = await callOn(client, KVDefinition, put, PutRequest.fromPartial({ key, value }));
+        const change = async (action: AlarmAction): Promise<unknown> => {
+          const request = { action, memberID: MEMBER, alarm: type };
+          return (await callOn(client, MaintenanceDefinition, alarm, request)).alarms;
+        };
+        const raised = [await change(AlarmAction.ACTIVATE), await change(AlarmAction.ACTIVATE)];
+        const listed = await change(AlarmAction.GET);
+        const { errors } = await callOn(client, MaintenanceDefinition, status, {});
+        const refused = await everything(ask, header?.revision ?? 0n);
+        const cleared = [await change(AlarmAction.DEACTIVATE), await change(AlarmAction.DEACTIVATE)];
+        const after = await ask(KVDefinition, put, PutRequest.fromPartial({ key, value }));
+        return { raised, listed, errors, refused, cleared, after };
       };
-      const raised = [await change(AlarmAction.ACTIVATE), await change(AlarmAction.ACTIVATE)];
-      const listed = await change(AlarmAction.GET);
-      const { errors } = await callOn(client, MaintenanceDefinition, status, {});
-      const refused = await everything(ask, header?.revision ?? 0n);
-      const cleared = [await change(AlarmAction.DEACTIVATE), await change(AlarmAction.DEACTIVATE)];
-      const after = await ask(KVDefinition, put, PutRequest.fromPartial({ key, value }));
-      return { raised, listed, errors, refused, cleared, after };
-    };
-    const [expected, actual] = await Promise.all([run(reference()), run(subject())]);
-    const { refused } = expected as { readonly refused: object };
-    expect(actual).toEqual({ ...(expected as object), refused: { ...refused, ...wanted } });
-  });
+      const [expected, actual] = await Promise.all([run(reference()), run(subject())]);
+      const { refused } = expected as { readonly refused: object };
+      expect(actual).toEqual({ ...(expected as object), refused: { ...refused, ...wanted } });
+    },
+  );
 
   it.each([undefined, newerEtcdFolder])(
-    'are listed and disarmed by etcdctl %s',
+    'etcdctl %s lists and disarms an alarm with the same output as against etcd',
     { timeout: 60_000 },
     async (folder) => {
       const run = async (members: Members): Promise<unknown> => {
@@ -143,12 +147,12 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('alarms'
   );
 });
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('a store that is full', () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('the storage quota', () => {
   const quota = [`--quota-backend-bytes=${QUOTA_BYTES}`];
   const reference = useMembers('etcd', 1, quota);
   const subject = useMembers('quorate', 1, quota);
 
-  it('is refused, told, emptied and used again as in etcd', { timeout: 120_000 }, async () => {
+  it('rejects puts when exceeded and accepts them after space is freed, as in etcd', { timeout: 120_000 }, async () => {
     const run = async (members: Members): Promise<readonly string[]> => {
       const { client, ask } = asker(members);
       const putLarge = (): Promise<string> => ask(KVDefinition, put, PutRequest.fromPartial({ key, value: LARGE }));

@@ -38,11 +38,13 @@ interface Answer {
   readonly TTL?: bigint;
 }
 
-describe.skipIf(!requirePeer('etcd', targetProgram))('users and their rights', () => {
+describe.skipIf(!requirePeer('etcd', targetProgram))('the Auth service', () => {
   const reference = useMembers('etcd', 1, ['--bcrypt-cost=4']);
   const subject = useMembers(targetProgram, 1);
 
-  it('are the same as those of etcd, but for the differences that are known', { timeout: 120_000 }, async () => {
+  it('returns the same responses and errors as etcd, except for the listed differences', {
+    timeout: 120_000,
+  }, async () => {
     const [etcd, quorate] = [reference(), subject()].map(({ endpoints }) => new Session(endpoints[0] ?? ''));
     if (etcd === undefined || quorate === undefined) throw new Error('two members');
     const met = new Set<Difference>();

@@ -86,7 +86,7 @@ async function seen(endpoint: string, revision: number): Promise<unknown> {
 }
 
 describe.skipIf(!requirePeer('etcd 3.4', 'etcdctl', 'quorate'))('a backup', () => {
-  it('is a cluster of etcd after `snapshot restore`, with all keys, revisions, leases, users and roles', async () => {
+  it('from Quorate restores into etcd with all keys, revisions, leases, users and roles', async () => {
     const cluster = await Cluster.start({ program: 'quorate', size: 1 });
     const endpoint = cluster.members[0]?.spec.endpoint ?? '';
     const spec = await planMember('restored');
@@ -119,7 +119,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'etcdctl', 'quorate'))('a backup', () =
   // The first test covers the snapshot stream of each gRPC server.
   if (isRepeatedOnGrpcJs) return;
 
-  it('goes from etcd to Quorate, back, and to Quorate again, with passwords, but without locks that etcd does not know', async () => {
+  it('keeps passwords but drops Quorate-only locks on a round trip through etcd', async () => {
     const cluster = await Cluster.start({ program: 'etcd 3.4', size: 1 });
     const endpoint = cluster.members[0]?.spec.endpoint ?? '';
     const moved = await Promise.all(['etcd', 'quorate', 'again'].map(planMember));

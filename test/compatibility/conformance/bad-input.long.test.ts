@@ -28,10 +28,10 @@ function expectOutcome(answer: RawAnswer, outcome: Outcome): void {
 
 const programs = new Set<Program>(isRepeatedOnGrpcJs ? [targetProgram] : ['etcd', targetProgram]);
 
-describe.each([...programs])('bad input: %s', (program) => {
+describe.each([...programs])('invalid input to %s', (program) => {
   const rows = badRequests.filter((row) => outcomeOn(program, row) !== 'its process ends');
 
-  describe.skipIf(!requirePeer(program))('one member', () => {
+  describe.skipIf(!requirePeer(program))('a single member', () => {
     const cluster = useMembers(program, 1);
     let client: RawClient;
 
@@ -43,7 +43,7 @@ describe.each([...programs])('bad input: %s', (program) => {
     });
     afterAll(() => client.close());
 
-    it.each(rows)('$title', { timeout: timeoutMs }, async (row) => {
+    it.each(rows)('returns the expected status and changes no data for $title', { timeout: timeoutMs }, async (row) => {
       const before = await state(client);
       const outcome = outcomeOn(program, row);
       if (outcome === 'its process ends') throw new Error('such rows are not sent');
@@ -51,13 +51,17 @@ describe.each([...programs])('bad input: %s', (program) => {
       expect(await state(client)).toEqual(before);
     });
 
-    it.each(hostileConnections)('connection: $title', { timeout: timeoutMs }, async ({ attack }) => {
-      const before = await state(client);
-      const outcome = await attack(cluster().endpoints[0] ?? '');
-      expect(outcome).not.toBe('served');
-      expect(await state(client)).toEqual(before);
-      expect(cluster().members[0]?.process.exit()).toBeUndefined();
-    });
+    it.each(hostileConnections)(
+      'rejects a connection with $title, and keeps serving',
+      { timeout: timeoutMs },
+      async ({ attack }) => {
+        const before = await state(client);
+        const outcome = await attack(cluster().endpoints[0] ?? '');
+        expect(outcome).not.toBe('served');
+        expect(await state(client)).toEqual(before);
+        expect(cluster().members[0]?.process.exit()).toBeUndefined();
+      },
+    );
   });
 });
 

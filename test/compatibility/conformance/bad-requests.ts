@@ -41,13 +41,13 @@ const malformedMessages: readonly (readonly [string, Buffer])[] = [
   ['a field without its value', Buffer.from([0x0a])],
   ['a length beyond the end', Buffer.from([0x0a, 0x7f, 0x61])],
   ['a length of 2^63', Buffer.concat([Buffer.from([0x0a]), varint(2n ** 63n)])],
-  ['a varint without end', Buffer.from([0x18, ...Array.from({ length: 12 }, () => 0xff)])],
-  ['a cut varint', Buffer.from([0x18, 0xff])],
+  ['an unterminated varint', Buffer.from([0x18, ...Array.from({ length: 12 }, () => 0xff)])],
+  ['a truncated varint', Buffer.from([0x18, 0xff])],
   ['wire type 6', Buffer.concat([tag(1, 6), Buffer.from('k')])],
   ['wire type 7', Buffer.concat([tag(1, 7), Buffer.from('k')])],
   ['field number 0', Buffer.from([0x02, 0x01, 0x61])],
-  ['a group that only ends', tag(5, 4)],
-  ['a group that only starts', tag(99, 3)],
+  ['an end-group tag without a start', tag(5, 4)],
+  ['a start-group tag without an end', tag(99, 3)],
 ];
 
 const malformedRows: readonly BadRequest[] = methods.flatMap((method) =>
@@ -175,7 +175,7 @@ const txnRows: readonly BadRequest[] = [
     onEtcd: { outcome: served, why: 'etcd takes up to 128 levels' },
   },
   {
-    title: 'Txn: nested as deep as the decoder goes',
+    title: 'Txn: nested to the depth limit of the decoder',
     method: kv('Txn'),
     bytes: () => nested(45, [2, 4], rangeInTxn(key)),
     outcome: tooDeep,

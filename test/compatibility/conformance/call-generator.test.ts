@@ -25,8 +25,8 @@ function depthOf(txn: TxnRequest): number {
   return 1 + Math.max(0, ...nested);
 }
 
-describe('CallGenerator', () => {
-  it('repeats a seed and differs between seeds', () => {
+describe('CallGenerator (random requests for the comparison with etcd)', () => {
+  it('generates the same calls for the same seed, and different calls for another seed', () => {
     const text = (seed: number): string =>
       generate(seed, 300)
         .map((call) => printable(call))
@@ -35,12 +35,12 @@ describe('CallGenerator', () => {
     expect(text(7)).not.toBe(text(8));
   });
 
-  it('draws every sort order with every sort target', () => {
+  it('generates every sort order with every sort target', () => {
     const drawn = new Set(ranges.map((range) => `${range.sortOrder}/${range.sortTarget}`));
     expect(drawn.size).toBe(15);
   });
 
-  it('draws every form of range', () => {
+  it('generates single-key, open-ended, bounded, empty and inverted ranges', () => {
     const forms = ranges.map(({ key, rangeEnd }) => {
       if (rangeEnd.length === 0) return 'single key';
       if (rangeEnd.equals(Buffer.from([0]))) return 'open end';
@@ -58,11 +58,11 @@ describe('CallGenerator', () => {
     ['the current one', (revision: bigint) => revision === 500n],
     ['the next one', (revision: bigint) => revision === 501n],
     ['beyond safe integers', (revision: bigint) => revision > 2n ** 53n],
-  ])('reads at a revision that is %s', (_name, matches) => {
+  ])('generates reads at a revision that is %s', (_name, matches) => {
     expect(ranges.filter((range) => matches(range.revision)).length).toBeGreaterThan(20);
   });
 
-  it('draws every combination of flags of a put', () => {
+  it('generates every combination of Put flags', () => {
     const flags = puts.map((put) => [
       put.ignoreValue,
       put.ignoreLease,
@@ -73,7 +73,7 @@ describe('CallGenerator', () => {
     expect(new Set(flags.map(String)).size).toBe(32);
   });
 
-  it('nests transactions, compares by every target and result, and leaves operations empty', () => {
+  it('generates nested transactions, every kind of compare, and empty operations', () => {
     expect(Math.max(...txns.map(depthOf))).toBeGreaterThan(8);
     const compares = txns.flatMap((txn) => txn.compare);
     expect(new Set(compares.map((compare) => `${compare.target}/${compare.result}`)).size).toBe(20);
@@ -82,14 +82,14 @@ describe('CallGenerator', () => {
     expect(txns.flatMap(opsOf).filter((op) => op.request === undefined).length).toBeGreaterThan(20);
   });
 
-  it('stands on both sides of the operation limit and of the size limits', () => {
+  it('generates requests just below and above the operation and size limits', () => {
     const lengths = new Set(txns.flatMap((txn) => [txn.compare.length, txn.success.length, txn.failure.length]));
     for (const length of [127, 128, 129]) expect(lengths).toContain(length);
     const sizes = new Set(puts.map((put) => put.value.length).filter((length) => length > 1_000_000));
     expect(sizes.size).toBe(4);
   });
 
-  it('keeps out what ends etcd: a put that keeps what an inverted delete removes', () => {
+  it('never combines an inverted delete range with ignore_value or ignore_lease, which crashes etcd', () => {
     const flat = (txn: TxnRequest): readonly RequestOp[] =>
       opsOf(txn).flatMap((op) => (op.request?.$case === 'requestTxn' ? flat(op.request.value) : [op]));
     const harmful = txns.map(flat).filter((ops) => {
@@ -110,7 +110,7 @@ describe('CallGenerator', () => {
 });
 
 describe('sweep', () => {
-  it('reads every kept revision when there are few, and a spread of them otherwise', () => {
+  it('generates a read of every uncompacted revision, or of a sample if there are many', () => {
     expect(sweep({ revision: 5, compacted: 3 }, 100)).toHaveLength(1 + 3);
     expect(sweep({ revision: 1000, compacted: -1 }, 100).length).toBeLessThanOrEqual(1 + 101);
   });

@@ -113,24 +113,24 @@ function alterations<T>(value: T, path = ''): readonly { readonly path: string; 
 const freePaths = ['clusterId', 'memberId', 'raftTerm'].map((field) => `.response.message.header.${field}`);
 const discriminants = /\.(kind|ok|\$case)$/;
 
-describe('comparable', () => {
-  it.each(answers)('%s: an answer equals itself', (_name, call, answer) => {
+describe('comparison of Quorate and etcd responses', () => {
+  it.each(answers)('%s: a response equals itself', (_name, call, answer) => {
     expect(areEqual(call, answer, answer)).toBe(true);
   });
 
-  it.each(answers)('%s: any single altered field is a difference', (_name, call, answer) => {
+  it.each(answers)('%s: detects a change in any single field', (_name, call, answer) => {
     const altered = alterations(answer).filter(({ path }) => !freePaths.includes(path) && !discriminants.test(path));
     expect(altered.length).toBeGreaterThan(0);
     expect(altered.filter((one) => areEqual(call, answer, one.altered)).map((one) => one.path)).toEqual([]);
   });
 
-  it.each(answers)('%s: ids and term of the header are free', (_name, call, answer) => {
+  it.each(answers)('%s: ignores the cluster ID, member ID and term in the header', (_name, call, answer) => {
     const free = alterations(answer).filter(({ path }) => freePaths.includes(path));
     expect(free).toHaveLength(answer.ok ? 3 : 0);
     for (const { path, altered } of free) expect(areEqual(call, answer, altered), path).toBe(true);
   });
 
-  it('a missing header is not an empty one', () => {
+  it('distinguishes a missing header from an empty header', () => {
     const message = { prevKv: undefined };
     const empty = { clusterId: 0n, memberId: 0n, revision: 0n, raftTerm: 0n };
     const missing: Answer = { ok: true, response: { kind: 'put', message: { ...message, header: undefined } } };
@@ -138,7 +138,7 @@ describe('comparable', () => {
     expect(areEqual(putCall, missing, present)).toBe(false);
   });
 
-  it('only the gRPC libraries may word a refusal differently, and only with the same sizes', () => {
+  it('ignores the wording of the gRPC message size error, but not the sizes in it', () => {
     const refusal = (text: string): Answer => ({ ok: false, code: 8, text });
     const etcd = refusal('grpc: received message larger than max (9 vs. 8)');
     expect(areEqual(putCall, etcd, refusal('Received message larger than max (9 vs 8)'))).toBe(true);
@@ -146,14 +146,14 @@ describe('comparable', () => {
     expect(areEqual(putCall, etcd, refusal('message larger than max: 9 of 8.'))).toBe(false);
   });
 
-  it('an error is not a success', () => {
+  it('distinguishes an error from a success', () => {
     for (const [, call, answer] of answers.filter(([, , one]) => one.ok)) {
       expect(areEqual(call, answer, { ok: false, code: 0, text: '' })).toBe(false);
     }
   });
 });
 
-describe('comparable: the order of ties', () => {
+describe('comparison of sorted Range responses', () => {
   const byVersion: Call = { kind: 'range', request: { ...plainRange(Buffer.from('a')), sortTarget: 1, sortOrder: 1 } };
 
   function answerOf(keys: string, versions: string, more = false, count = BigInt(keys.length)): Answer {
@@ -161,39 +161,39 @@ describe('comparable: the order of ties', () => {
     return { ok: true, response: { kind: 'range', message: { header, kvs, more, count } } };
   }
 
-  it('is open among more than twelve keys', () => {
+  it('ignores the order of ties among more than 12 keys, where etcd sorts unstably', () => {
     expect(
       areEqual(byVersion, answerOf('abcdefghijklm', '1111112222222'), answerOf('fedcbagmlkjih', '1111112222222')),
     ).toBe(true);
   });
 
-  it('is key order among up to twelve', () => {
+  it('requires ties in key order among up to 12 keys', () => {
     expect(
       areEqual(byVersion, answerOf('abcdefghijkl', '111111222222'), answerOf('bacdefghijkl', '111111222222')),
     ).toBe(false);
   });
 
-  it('does not extend to keys that differ in what they are sorted by', () => {
+  it('detects reordered keys whose sort values differ', () => {
     expect(
       areEqual(byVersion, answerOf('abcdefghijklm', '1111112222222'), answerOf('abcdeghijklmf', '1111122222221')),
     ).toBe(false);
   });
 
-  it('does not extend to another target', () => {
+  it('detects reordered keys of equal version when the sort target is the key', () => {
     const byKey: Call = { kind: 'range', request: plainRange(Buffer.from('a')) };
     expect(
       areEqual(byKey, answerOf('abcdefghijklm', '1111112222222'), answerOf('bacdefghijklm', '1111112222222')),
     ).toBe(false);
   });
 
-  it('lets the limit cut any of the last ties, but not one more or less', () => {
+  it('lets the limit drop any of the last tied keys, but requires the same key count', () => {
     const cut = answerOf('abcdef', '111222', true, 20n);
     expect(areEqual(byVersion, cut, answerOf('bacxyz', '111222', true, 20n))).toBe(true);
     expect(areEqual(byVersion, cut, answerOf('bacxy', '11122', true, 20n))).toBe(false);
     expect(areEqual(byVersion, cut, answerOf('abxdef', '111222', true, 20n))).toBe(false);
   });
 
-  it('holds inside transactions', () => {
+  it('also ignores the order of ties inside a Txn response', () => {
     const request = { ...plainRange(Buffer.from('a')), sortTarget: 1, sortOrder: 1 } as const;
     const txn: Call = {
       kind: 'txn',

@@ -93,11 +93,14 @@ async function shownOf(program: Program): Promise<Readonly<Record<string, string
   }
 }
 
-describe.skipIf(!requirePeer('etcd', 'quorate', 'etcdctl'))('why a key was deleted', () => {
-  it("is skipped by etcd's clients", { timeout: 240_000 }, async () => {
-    const [theirs, ours] = await Promise.all([shownOf('etcd'), shownOf('quorate')]);
-    expect(ours).toEqual(theirs);
-    expect(Object.keys(ours)).toHaveLength(6);
-    for (const key of deleted) expect(ours['etcdctl live']).toContain(`DELETE\n${key}\nv\n${key}\n`);
-  });
-});
+describe.skipIf(!requirePeer('etcd', 'quorate', 'etcdctl'))(
+  'the delete cause that Quorate adds to watch events',
+  () => {
+    it('does not change the output of etcdctl and the npm package etcd3', { timeout: 240_000 }, async () => {
+      const [theirs, ours] = await Promise.all([shownOf('etcd'), shownOf('quorate')]);
+      expect(ours).toEqual(theirs);
+      expect(Object.keys(ours)).toHaveLength(6);
+      for (const key of deleted) expect(ours['etcdctl live']).toContain(`DELETE\n${key}\nv\n${key}\n`);
+    });
+  },
+);

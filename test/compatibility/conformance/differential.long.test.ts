@@ -103,7 +103,7 @@ function differentialSuite(title: string, subjectProgram: Program, count: number
     const reference = useMembers('etcd', 1);
     const subject = useMembers(subjectProgram, 1);
 
-    it(`answers ${count} calls alike`, { timeout: timeoutMs }, async () => {
+    it(`returns equal responses to ${count} random requests`, { timeout: timeoutMs }, async () => {
       console.info(`seed ${seed}, ${count} calls`);
       const lockstep = await runLockstep(reference(), subject(), count, door);
       if (count >= 20_000) expect([...lockstep.tally.keys()]).toEqual(expect.arrayContaining(expectedAnswers));

@@ -44,7 +44,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       expect(await client.get('missing').string()).toBeNull();
     });
 
-    it('says whether a key exists', async () => {
+    it('reports whether a key exists', async () => {
       await client.put('here').value('');
       expect(await client.get('here').exists()).toBe(true);
       expect(await client.get('gone').exists()).toBe(false);
@@ -111,13 +111,16 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       ['Mod', '<', '1', true],
       ['Version', '!=', '0', false],
       ['Value', '==', '', false],
-    ] as const)('if on a missing key: %s %s %s is %s', async (column, comparator, value, succeeded) => {
-      const result = await client.if('new', column, comparator, value).then(client.put('new').value('made')).commit();
-      expect(result.succeeded).toBe(succeeded);
-      expect(await client.get('new').exists()).toBe(succeeded);
-    });
+    ] as const)(
+      'evaluates the compare %s %s %s on a missing key as %s',
+      async (column, comparator, value, succeeded) => {
+        const result = await client.if('new', column, comparator, value).then(client.put('new').value('made')).commit();
+        expect(result.succeeded).toBe(succeeded);
+        expect(await client.get('new').exists()).toBe(succeeded);
+      },
+    );
 
-    it('if, then, else: the branch that holds runs, in one revision', async () => {
+    it('runs the matching branch of a transaction, with all writes in one revision', async () => {
       const { header } = await client.put('lock').value('mine');
       const transact = (value: string): Promise<{ succeeded: boolean }> =>
         client
@@ -134,7 +137,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       expect(kvs[2]?.mod_revision).toBe(kvs[3]?.mod_revision);
     });
 
-    it('keeps namespaces apart', async () => {
+    it('isolates the keys of different namespaces', async () => {
       const mine = client.namespace('mine/');
       await mine.put('k').value('1');
       await client.namespace('theirs/').put('k').value('2');
@@ -144,7 +147,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       expect(await client.getAll().all().keys()).toEqual(['theirs/k']);
     });
 
-    it(`takes ${parallelPuts} parallel puts, each in its own revision`, { timeout: timeoutMs }, async () => {
+    it(`gives each of ${parallelPuts} parallel puts its own revision`, { timeout: timeoutMs }, async () => {
       const keys = Array.from({ length: parallelPuts }, (_, n) => `many/${String(n).padStart(3, '0')}`);
       const answers = await Promise.all(keys.map((key) => client.put(key).value(key)));
       expect(new Set(answers.map((answer) => answer.header.revision)).size).toBe(parallelPuts);
@@ -164,7 +167,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       expect(await client.get('counter').number()).toBe(parallelTransactions);
     });
 
-    it('meets the errors it knows', async () => {
+    it("gets etcd's errors for an unknown lease, an empty key and a future revision", async () => {
       await expect(client.put('k').value('v').lease(12_345)).rejects.toBeInstanceOf(EtcdLeaseInvalidError);
       await expect(client.put('').value('v')).rejects.toThrow('etcdserver: key is not provided');
       await expect(client.get('k').revision(2 ** 50)).rejects.toThrow('required revision is a future revision');
@@ -174,7 +177,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
 
 describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm, a member dies: ${targetProgram}`, () => {
   it.each(isRepeatedOnGrpcJs ? [1] : [1, 2, 3])(
-    'member %i is killed: reads and writes go on at the others',
+    'keeps reading and writing after member %i is killed',
     { timeout: 180_000 },
     async (number) => {
       const cluster = await startMembers(targetProgram, 3);

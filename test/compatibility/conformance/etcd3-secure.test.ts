@@ -46,7 +46,7 @@ afterAll(async () => {
   rmSync(authority.folder, { recursive: true });
 });
 
-it('reads, writes, watches and locks where the user may', async () => {
+it('the npm client etcd3 reads, writes, watches and locks permitted keys over TLS', async () => {
   const alice = as('alice', 'wonder:land');
   const watcher = await alice.watch().prefix('shop/').create();
   const seen = new Promise((resolve) => watcher.once('put', ({ key }) => resolve(key.toString())));
@@ -60,7 +60,7 @@ it('reads, writes, watches and locks where the user may', async () => {
   await watcher.cancel();
 });
 
-it('is told what it may not, and that a password is wrong', async () => {
+it("the npm client etcd3 gets etcd's errors for a forbidden key, a wrong password and no user", async () => {
   await expect(as('alice', 'wonder:land').put('bank').value('1')).rejects.toThrow('permission denied');
   await expect(as('alice', 'wonderland').get('shop/a')).rejects.toThrow('authentication failed');
   await expect(as('', '').get('shop/a')).rejects.toThrow('user name is empty');

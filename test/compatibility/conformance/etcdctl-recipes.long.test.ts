@@ -51,7 +51,7 @@ async function untilHolds(process: EtcdctlProcess, what: string): Promise<void> 
 }
 
 describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetProgram}`, () => {
-  it('hands the lock on in order while leaders are killed', { timeout: timeoutMs }, async () => {
+  it('grants the lock in arrival order while Raft leaders are killed', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const start = async (places: number): Promise<EtcdctlProcess> => {
         const lock = EtcdctlProcess.start(endpointsOf(cluster), ['lock', 'l', `--ttl=${ttlSeconds}`]);
@@ -110,7 +110,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
 });
 
 describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl elect: ${targetProgram}`, () => {
-  it('has one leader at a time, and listeners hear of each', { timeout: timeoutMs }, async () => {
+  it('elects one leader at a time, and --listen prints each leader', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const endpoints = endpointsOf(cluster);
       const listeners = endpoints.map((_, first) => {

@@ -21,7 +21,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
   describe.each(rounds)('round %i', (round) => {
     const prefix = `/m${round}/`;
 
-    it.each(stepGroups)('$title', { timeout: timeoutMs }, async ({ steps }) => {
+    it.each(stepGroups)('$title has the same output and exit codes', { timeout: timeoutMs }, async ({ steps }) => {
       for (const [place, step] of steps(prefix, await currentRevision(reference(), round)).entries()) {
         const number = 1 + ((round + place) % memberNumbers.length);
         const [expected, actual] = await Promise.all([
@@ -35,16 +35,16 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
   });
 
   describe.each(memberNumbers)('at member %i', (number) => {
-    it('endpoint health', async () => {
+    it('endpoint health has the same output', async () => {
       await expectSame(number, ['endpoint', 'health']);
       await expectSame(number, ['endpoint', 'health', '--cluster'], true);
     });
 
-    it.each(['simple', 'table', 'fields'])('member list -w %s', async (format) => {
+    it.each(['simple', 'table', 'fields'])('member list -w %s has the same output', async (format) => {
       await expectSame(number, ['member', 'list', '-w', format], true);
     });
 
-    it('member list -w json', async () => {
+    it('member list -w json has the same output', async () => {
       const [expected, actual] = await Promise.all([memberList(reference(), number), memberList(subject(), number)]);
       expect(actual).toEqual(expected);
     });
@@ -60,7 +60,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
     expect(actual).toEqual(expected);
   }
 
-  it("endpoint status: one leader, one cluster, etcd's revision", async () => {
+  it('endpoint status reports one leader, one cluster ID and the same revision as etcd', async () => {
     const expected = await statuses(reference());
     const actual = await statuses(subject());
     expect(actual.map((status) => status.Endpoint)).toEqual(subject().endpoints);
@@ -74,13 +74,13 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
     expect(actual.map(shapeOf)).toEqual(expected.map(shapeOf));
   });
 
-  it.each(['simple', 'table', 'fields'])('endpoint status -w %s', async (format) => {
+  it.each(['simple', 'table', 'fields'])('endpoint status -w %s lists every endpoint', async (format) => {
     const { exitCode, stdout, stderr } = await etcdctl(subject().endpoints, ['endpoint', 'status', '-w', format]);
     expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: '' });
     for (const endpoint of subject().endpoints) expect(stdout).toContain(endpoint);
   });
 
-  it('endpoint hashkv: equal on all members, at now and at an old revision', async () => {
+  it('endpoint hashkv is equal on all members, at the current and at a past revision', async () => {
     for (const value of ['1', '2']) await expectSame(1, ['put', 'hashed', value]);
     const revision = await currentRevision(reference(), 1);
     for (const at of [0, revision, revision - 1]) {
@@ -96,19 +96,22 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
   });
 
   // For calls that it dials by endpoint, etcdctl 3.4 sends the whole URL as :authority, which many HTTP/2 servers refuse.
-  it.each(['status', 'hashkv'])('endpoint %s at endpoints that are URLs', async (command) => {
-    const urls = subject().endpoints.map((endpoint) => `http://${endpoint}`);
-    for (const args of [[command], [command, '--cluster']]) {
-      const { exitCode, stdout, stderr } = await etcdctl(urls, ['endpoint', ...args]);
-      // The HTTP/2 server of Node.js is one of them: a documented limit of --grpc-server=grpc-js.
-      const isRefused = grpcServer === 'grpc-js';
-      const refusal = { exitCode: 1, stderr: expect.stringContaining('PROTOCOL_ERROR') };
-      expect({ exitCode, stderr }).toEqual(isRefused ? refusal : { exitCode: 0, stderr: '' });
-      for (const url of urls) expect(isRefused ? stderr : stdout).toContain(url);
-    }
-  });
+  it.each(['status', 'hashkv'])(
+    'endpoint %s accepts URLs as endpoints, except on the grpc-js server',
+    async (command) => {
+      const urls = subject().endpoints.map((endpoint) => `http://${endpoint}`);
+      for (const args of [[command], [command, '--cluster']]) {
+        const { exitCode, stdout, stderr } = await etcdctl(urls, ['endpoint', ...args]);
+        // The HTTP/2 server of Node.js is one of them: a documented limit of --grpc-server=grpc-js.
+        const isRefused = grpcServer === 'grpc-js';
+        const refusal = { exitCode: 1, stderr: expect.stringContaining('PROTOCOL_ERROR') };
+        expect({ exitCode, stderr }).toEqual(isRefused ? refusal : { exitCode: 0, stderr: '' });
+        for (const url of urls) expect(isRefused ? stderr : stdout).toContain(url);
+      }
+    },
+  );
 
-  it('endpoint hashkv refuses a revision that is compacted or not there yet', async () => {
+  it('endpoint hashkv rejects a compacted or future revision', async () => {
     const revision = await currentRevision(reference(), 1);
     for (const at of [1, revision + 1]) {
       const step = { args: ['endpoint', 'hashkv', '--rev', String(at)], exitCode: 1 };

@@ -16,7 +16,7 @@ const quorate = resolve(import.meta.dirname, '../../../server/dist/quorate.cjs')
 const script = (name: string): string => join(import.meta.dirname, 'gateway-clients', `${name}.sh`);
 const isPossible = needsExplore() && needsLinux() && needs('root', process.getuid?.() === 0) && requirePeer('quorate');
 
-describe.skipIf(!isPossible)('through the JSON gateway', () => {
+describe.skipIf(!isPossible)('the JSON gateway', () => {
   let folder = '';
 
   /** Everything that the script has started ends with it. */
@@ -32,13 +32,13 @@ describe.skipIf(!isPossible)('through the JSON gateway', () => {
   }, 600_000);
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it('the tests of etcd3gw pass', async () => {
+  it('passes the test suite of the Python client etcd3gw', async () => {
     const said = await play('etcd3gw');
     expect(said.at(-1)).toBe('OK');
     expect(said.join('\n')).toMatch(/Ran [2-9]\d tests/);
   });
 
-  it('Patroni founds, fails over and takes back', async () => {
+  it('lets Patroni bootstrap, fail over, and rejoin the old primary as a replica', async () => {
     expect(await play('patroni')).toEqual([
       'pg1 is master',
       'pg2 is replica',

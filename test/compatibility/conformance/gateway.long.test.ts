@@ -154,7 +154,7 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
   const both = (asked: Asked): Promise<readonly Heard[]> =>
     Promise.all([etcd(), quorate()].map(({ endpoints }) => ask(endpoints[0] ?? '', asked)));
 
-  it('answers as that of etcd', async () => {
+  it("returns the same status, content type and body as etcd's gateway", async () => {
     const heard: (readonly [theirs: object, ours: object])[] = [];
     for (const asked of requests) {
       const [theirs, ours] = await both(asked);
@@ -166,7 +166,7 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
     expect(heard.map(([, ours]) => ours)).toEqual(heard.map(([theirs]) => theirs));
   });
 
-  it('refuses what makes no sense with the same numbers', async () => {
+  it('rejects malformed requests with the same HTTP status and gRPC code as etcd', async () => {
     const numbers = ({ status, body }: Heard): unknown => [status, (body as { code: number }[])[0]?.code];
     for (const asked of senseless) {
       const [theirs, ours] = (await both(asked)).map(numbers);
@@ -179,10 +179,13 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
     expect(responses.map(({ status }) => status)).toEqual([200, 400]);
   });
 
-  it.each(unrouted)('rejects %j in plain text', async (asked, etcdStatus, quorateStatus, message) => {
-    expect(await both(asked)).toMatchObject([
-      { status: etcdStatus, type: 'application/json', body: [{ message }] },
-      { status: quorateStatus, type: 'text/plain; charset=utf-8', body: [message] },
-    ]);
-  });
+  it.each(unrouted)(
+    'returns a plain-text error for the unrouted request %j',
+    async (asked, etcdStatus, quorateStatus, message) => {
+      expect(await both(asked)).toMatchObject([
+        { status: etcdStatus, type: 'application/json', body: [{ message }] },
+        { status: quorateStatus, type: 'text/plain; charset=utf-8', body: [message] },
+      ]);
+    },
+  );
 });

@@ -24,11 +24,11 @@ export const hostileConnections: readonly HostileConnection[] = [
   { title: 'HTTP/1.1', attack: (endpoint) => overTcp(endpoint, Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n')) },
   { title: 'a broken frame after the HTTP/2 preface', attack: (endpoint) => overTcp(endpoint, brokenFrame()) },
   {
-    title: 'a message that ends before its length',
+    title: 'a message shorter than its length prefix',
     attack: (endpoint) => overGrpc(endpoint, grpcFrame(put, put.length + 9)),
   },
   { title: 'a message that claims 4 GiB', attack: (endpoint) => overGrpc(endpoint, grpcFrame(put, 0xffffffff)) },
-  { title: 'half a frame head', attack: (endpoint) => overGrpc(endpoint, Buffer.from([0, 0, 0])) },
+  { title: 'a truncated length prefix', attack: (endpoint) => overGrpc(endpoint, Buffer.from([0, 0, 0])) },
   { title: 'no message at all', attack: (endpoint) => overGrpc(endpoint, Buffer.alloc(0)) },
   {
     title: 'a compressed message without an encoding',

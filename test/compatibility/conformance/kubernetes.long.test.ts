@@ -17,7 +17,7 @@ function configMap(name: string, data: Readonly<Record<string, string>>): KubeOb
   return { metadata: { name, labels: { made: 'here' } }, data };
 }
 
-describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`Kubernetes: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver on ${targetProgram}`, () => {
   let cluster: Cluster;
   let folder: string;
   let server: ApiServer;
@@ -42,7 +42,7 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`Kubernetes: ${ta
     });
 
   it(
-    'makes, lists in pages, changes and deletes objects',
+    'creates, paginates, updates and deletes objects',
     async () => {
       const names = Array.from({ length: 25 }, (_, number) => `page-${String(number).padStart(2, '0')}`);
       for (const name of names) expect(await insist('POST', MAPS, configMap(name, { at: name }))).toBe(201);
@@ -71,7 +71,7 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`Kubernetes: ${ta
   );
 
   it(
-    'tells each change once and in order, also when the leader is killed',
+    'delivers each watch event once and in order while the Raft leader is killed',
     async () => {
       const { body } = await server.ask('GET', MAPS);
       const events: KubeEvent[] = [];
@@ -102,7 +102,7 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`Kubernetes: ${ta
   );
 
   it(
-    'shows a second API server the same, which compacts what nobody needs any more',
+    'shares its objects with a second API server, which compacts old revisions',
     async () => {
       const listOf = async (asked: ApiServer): Promise<unknown> => {
         const { items = [] } = (await asked.ask('GET', '/api/v1/namespaces')).body;

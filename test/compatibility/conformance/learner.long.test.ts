@@ -91,8 +91,8 @@ async function startEtcdLearner(root: string): Promise<string> {
   return second.endpoint;
 }
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl'))('a learner of Quorate and one of etcd', () => {
-  it('refuse the same calls in the same words', { timeout: 80_000 }, async () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl'))('a learner', () => {
+  it('rejects the same RPCs as an etcd learner, with the same error messages', { timeout: 80_000 }, async () => {
     const root = await mkdtemp(join(tmpdir(), 'quorate-learner-'));
     const ours = await serveMember({ voters: 2, isLearner: true });
     onTestFinished(async () => {

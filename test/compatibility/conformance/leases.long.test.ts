@@ -157,87 +157,101 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
   const reference = useMembers('etcd', 3);
   const subject = useMembers(targetProgram, 3);
 
-  it.each(memberNumbers)('a script of calls at member %i', { timeout: timeoutMs }, async (number) => {
-    const [expected, actual] = [reference(), subject()].map((cluster) =>
-      leaseCalls(cluster.endpoints[number - 1] ?? ''),
-    );
-    if (expected === undefined || actual === undefined) throw new Error('two members are needed');
-    for (const [name, make] of script(BigInt(number) * 1000n)) {
-      const [theirs, ours] = await Promise.all([make(expected), make(actual)]);
-      expect(ours, name).toEqual(theirs);
-    }
-    expect(await actual.grant(0n, 60n)).toEqual(await expected.grant(0n, 60n));
-    expected.close();
-    actual.close();
-  });
+  it.each(memberNumbers)(
+    'member %i returns equal responses to a script of Lease RPCs',
+    { timeout: timeoutMs },
+    async (number) => {
+      const [expected, actual] = [reference(), subject()].map((cluster) =>
+        leaseCalls(cluster.endpoints[number - 1] ?? ''),
+      );
+      if (expected === undefined || actual === undefined) throw new Error('two members are needed');
+      for (const [name, make] of script(BigInt(number) * 1000n)) {
+        const [theirs, ours] = await Promise.all([make(expected), make(actual)]);
+        expect(ours, name).toEqual(theirs);
+      }
+      expect(await actual.grant(0n, 60n)).toEqual(await expected.grant(0n, 60n));
+      expected.close();
+      actual.close();
+    },
+  );
 
-  it.each(memberNumbers)('a stream of renewals at member %i', { timeout: timeoutMs }, async (number) => {
-    const [expected, actual] = await Promise.all(
-      [reference(), subject()].map(async (cluster) => {
-        const calls = leaseCalls(cluster.endpoints[number - 1] ?? '');
-        const base = BigInt(number) * 1_000_000n;
-        for (const id of [base, -base]) await calls.grant(id, 300n);
-        const told = await renewalsOf(cluster.endpoints[number - 1] ?? '', base);
-        for (const id of [base, -base]) await calls.revoke(id);
-        calls.close();
-        return told;
-      }),
-    );
-    expect(expected).toHaveLength(10);
-    expect(actual).toEqual(expected);
-  });
-
-  it.each(memberNumbers)('etcdctl at member %i', { timeout: timeoutMs }, async (number) => {
-    const run = async (cluster: Members, args: readonly string[]): Promise<CommandOutput> => {
-      const endpoint = cluster.endpoints[number - 1] ?? '';
-      const output = comparableOutput(await etcdctl([endpoint], args), cluster);
-      return { ...output, stdout: output.stdout.replaceAll(/remaining\((\d)\d\ds\)/g, 'remaining($1..s)') };
-    };
-    const both = async (...args: readonly string[]): Promise<CommandOutput> => {
-      const [expected, actual] = await Promise.all([run(reference(), args), run(subject(), args)]);
-      expect(actual, `etcdctl ${args.join(' ')}`).toEqual(expected);
-      return actual;
-    };
-    const key = (name: string): string => `/leases/${number}/${name}`;
-    expect((await both('lease', 'grant', '999')).stdout).toContain('granted with TTL(999s)');
-    const ids = await Promise.all([reference(), subject()].map((cluster) => grantedBy(cluster, number)));
-    const withId = async (...args: readonly string[]): Promise<CommandOutput> => {
+  it.each(memberNumbers)(
+    'member %i returns equal responses on a LeaseKeepAlive stream',
+    { timeout: timeoutMs },
+    async (number) => {
       const [expected, actual] = await Promise.all(
-        [reference(), subject()].map((cluster, place) => {
-          return run(
-            cluster,
-            args.map((arg) => arg.replace('ID', ids[place] ?? '')),
-          );
+        [reference(), subject()].map(async (cluster) => {
+          const calls = leaseCalls(cluster.endpoints[number - 1] ?? '');
+          const base = BigInt(number) * 1_000_000n;
+          for (const id of [base, -base]) await calls.grant(id, 300n);
+          const told = await renewalsOf(cluster.endpoints[number - 1] ?? '', base);
+          for (const id of [base, -base]) await calls.revoke(id);
+          calls.close();
+          return told;
         }),
       );
-      const masked = (output: CommandOutput | undefined, id = ''): CommandOutput | undefined =>
-        output && {
-          ...output,
-          stdout: output.stdout.replaceAll(id, '<id>'),
-          stderr: output.stderr.replaceAll(id, '<id>'),
-        };
-      expect(masked(actual, ids[1]), `etcdctl ${args.join(' ')}`).toEqual(masked(expected, ids[0]));
-      if (actual === undefined) throw new Error('no output');
-      return actual;
-    };
-    await withId('put', key('b'), '1', '--lease=ID');
-    await withId('put', key('a'), '2', '--lease=ID');
-    await withId('put', key('c'), '3');
-    await withId('put', key('b'), '4', '--ignore-lease');
-    expect((await withId('lease', 'timetolive', 'ID')).stdout).toContain('remaining(9..s)');
-    await withId('lease', 'keep-alive', '--once', 'ID');
-    await withId('get', '/leases/', '--prefix');
-    expect((await withId('lease', 'revoke', 'ID')).stdout).toContain('revoked');
-    await withId('get', '/leases/', '--prefix');
-    await withId('lease', 'timetolive', 'ID');
-    await withId('lease', 'revoke', 'ID');
-    await withId('lease', 'keep-alive', '--once', 'ID');
-    await withId('put', key('d'), '5', '--lease=ID');
-    await both('lease', 'grant', '9000000001');
-    await both('lease', 'timetolive', '1234abcd', '--keys');
-  });
+      expect(expected).toHaveLength(10);
+      expect(actual).toEqual(expected);
+    },
+  );
 
-  it('the keys of a lease, by etcdctl', { timeout: timeoutMs }, async () => {
+  it.each(memberNumbers)(
+    'etcdctl lease commands have the same output at member %i',
+    { timeout: timeoutMs },
+    async (number) => {
+      const run = async (cluster: Members, args: readonly string[]): Promise<CommandOutput> => {
+        const endpoint = cluster.endpoints[number - 1] ?? '';
+        const output = comparableOutput(await etcdctl([endpoint], args), cluster);
+        return { ...output, stdout: output.stdout.replaceAll(/remaining\((\d)\d\ds\)/g, 'remaining($1..s)') };
+      };
+      const both = async (...args: readonly string[]): Promise<CommandOutput> => {
+        const [expected, actual] = await Promise.all([run(reference(), args), run(subject(), args)]);
+        expect(actual, `etcdctl ${args.join(' ')}`).toEqual(expected);
+        return actual;
+      };
+      const key = (name: string): string => `/leases/${number}/${name}`;
+      expect((await both('lease', 'grant', '999')).stdout).toContain('granted with TTL(999s)');
+      const ids = await Promise.all([reference(), subject()].map((cluster) => grantedBy(cluster, number)));
+      const withId = async (...args: readonly string[]): Promise<CommandOutput> => {
+        const [expected, actual] = await Promise.all(
+          [reference(), subject()].map((cluster, place) => {
+            return run(
+              cluster,
+              args.map((arg) => arg.replace('ID', ids[place] ?? '')),
+            );
+          }),
+        );
+        const masked = (output: CommandOutput | undefined, id = ''): CommandOutput | undefined =>
+          output && {
+            ...output,
+            stdout: output.stdout.replaceAll(id, '<id>'),
+            stderr: output.stderr.replaceAll(id, '<id>'),
+          };
+        expect(masked(actual, ids[1]), `etcdctl ${args.join(' ')}`).toEqual(masked(expected, ids[0]));
+        if (actual === undefined) throw new Error('no output');
+        return actual;
+      };
+      await withId('put', key('b'), '1', '--lease=ID');
+      await withId('put', key('a'), '2', '--lease=ID');
+      await withId('put', key('c'), '3');
+      await withId('put', key('b'), '4', '--ignore-lease');
+      expect((await withId('lease', 'timetolive', 'ID')).stdout).toContain('remaining(9..s)');
+      await withId('lease', 'keep-alive', '--once', 'ID');
+      await withId('get', '/leases/', '--prefix');
+      expect((await withId('lease', 'revoke', 'ID')).stdout).toContain('revoked');
+      await withId('get', '/leases/', '--prefix');
+      await withId('lease', 'timetolive', 'ID');
+      await withId('lease', 'revoke', 'ID');
+      await withId('lease', 'keep-alive', '--once', 'ID');
+      await withId('put', key('d'), '5', '--lease=ID');
+      await both('lease', 'grant', '9000000001');
+      await both('lease', 'timetolive', '1234abcd', '--keys');
+    },
+  );
+
+  it('etcdctl lease timetolive lists the attached keys, and lease revoke deletes them', {
+    timeout: timeoutMs,
+  }, async () => {
     const id = await grantedBy(subject(), 1);
     for (const name of ['x', 'y']) await etcdctl(subject().endpoints, ['put', name, '', `--lease=${id}`]);
     const { stdout } = await etcdctl(subject().endpoints, ['lease', 'timetolive', id, '--keys']);
@@ -247,7 +261,9 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
     expect((await etcdctl(subject().endpoints, ['get', 'x'])).stdout).toBe('');
   });
 
-  it('a kept lease outlives the leader, one that nobody keeps ends in time', { timeout: timeoutMs }, async () => {
+  it('a lease with keepalives survives a leader crash, and a lease without them expires', {
+    timeout: timeoutMs,
+  }, async () => {
     const { endpoints } = subject();
     const [kept, left] = [await grantedBy(subject(), 1, 3), await grantedBy(subject(), 2, 3)];
     const keeper = spawn('etcdctl', ['--endpoints', endpoints.join(','), 'lease', 'keep-alive', kept], {

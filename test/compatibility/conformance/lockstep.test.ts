@@ -32,8 +32,8 @@ function scripted(...answers: readonly RawAnswer[]): Caller {
   return { call: async () => left.shift() ?? { ok: false, code: 2, text: 'the script has ended' } };
 }
 
-describe('Lockstep', () => {
-  it('counts what was answered alike and follows the revision', async () => {
+describe('Lockstep (sends each request to two servers)', () => {
+  it('counts matching responses and tracks the revision', async () => {
     const lockstep = new Lockstep(scripted(putAnswer, rangeAnswer('v')), scripted(putAnswer, rangeAnswer('v')));
     await lockstep.send(put);
     await lockstep.send(read);
@@ -45,7 +45,7 @@ describe('Lockstep', () => {
     ]);
   });
 
-  it('stops at a planted difference and shows the call, both answers and the calls before', async () => {
+  it('throws at the first difference, with the request, both responses and earlier requests', async () => {
     const lockstep = new Lockstep(scripted(putAnswer, rangeAnswer('v')), scripted(putAnswer, rangeAnswer('V')));
     await lockstep.send(put);
     const error: unknown = await lockstep.send(read).catch((caught: unknown) => caught);
@@ -57,7 +57,7 @@ describe('Lockstep', () => {
     expect(report).toContain('put {key: "a\\xff", value: "v"}');
   });
 
-  it('takes an error on one side for a difference', async () => {
+  it('treats an error as a difference unless both servers return it', async () => {
     const refused = { ok: false, code: 3, text: 'etcdserver: key is not provided' } as const;
     await expect(new Lockstep(scripted(putAnswer), scripted(refused)).send(put)).rejects.toThrow('call 1 differs');
     await expect(new Lockstep(scripted(refused), scripted({ ...refused, code: 2 })).send(put)).rejects.toThrow(

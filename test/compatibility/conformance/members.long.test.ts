@@ -72,11 +72,11 @@ async function run(cluster: Members, which: 'leader' | 'follower' | 1, args: Arg
   return { ...output, stdout };
 }
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('etcdctl about members', () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('etcdctl member commands', () => {
   const reference = useMembers('etcd', 3);
   const subject = useMembers('quorate', 3);
 
-  it('says the same as to etcd', { timeout: 240_000 }, async () => {
+  it('have the same output and exit codes as against etcd', { timeout: 240_000 }, async () => {
     // etcd counts a member that it has reached for five seconds.
     await delay(6_000);
     await Promise.all([reference(), subject()].map(letFirstLead));

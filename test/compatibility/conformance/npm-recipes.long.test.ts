@@ -52,7 +52,7 @@ async function untilDone<T>(request: () => PromiseLike<T>): Promise<T> {
 }
 
 describe.skipIf(!requirePeer(targetProgram))(`lock() of etcd3 from npm: ${targetProgram}`, () => {
-  it('is held over the death of the leader, and taken by one at a time', { timeout: timeoutMs }, async () => {
+  it('stays held across a leader crash, and has one holder at a time', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const clients = [0, 1, 2].map((place) => connect(cluster, place));
       const lockOf = (place: number): Lock => clients[place]?.lock('l').ttl(ttlSeconds) ?? expect.fail('no client');
@@ -101,7 +101,7 @@ function leadersOf(observer: ElectionObserver): readonly string[] {
 }
 
 describe.skipIf(!requirePeer(targetProgram))(`election() of etcd3 from npm: ${targetProgram}`, () => {
-  it('has one leader at a time, whom observers hear of', { timeout: timeoutMs }, async () => {
+  it('elects one leader at a time, and notifies observers of each leader', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const electionOf = (place: number) => connect(cluster, place).election('e', ttlSeconds);
       const elected: string[] = [];

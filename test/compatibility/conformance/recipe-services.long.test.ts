@@ -44,9 +44,9 @@ async function scene(cluster: Cluster) {
   return { leader, one: clientOf(one), other: clientOf(other), atLeader: clientOf(leader) };
 }
 
-describe.skipIf(!requirePeer(targetProgram))(`recipes served by the members: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer(targetProgram))(`the Lock and Election services of ${targetProgram}`, () => {
   it.skipIf(targetProgram === 'etcd')(
-    'locks are handed on in order while the leader dies',
+    'grant a lock in arrival order while the Raft leader is killed',
     { timeout: timeoutMs },
     async () => {
       await withCluster({ program: targetProgram }, async (cluster) => {
@@ -87,7 +87,7 @@ describe.skipIf(!requirePeer(targetProgram))(`recipes served by the members: ${t
     },
   );
 
-  it('elections have one leader at a time, and observers hear of each', { timeout: timeoutMs }, async () => {
+  it('elect one leader at a time, and notify observers of each leader', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const { leader, one, other, atLeader } = await scene(cluster);
       for (const id of [1n, 2n, 3n]) expect(await one.grant(id)).toMatch(/^granted/);

@@ -53,7 +53,7 @@ class Side extends RecipeClient {
 type Scene = (side: Side) => Promise<void>;
 
 const locks: Readonly<Record<string, Scene>> = {
-  'keys, and who is next': async (side) => {
+  'key names and the order of waiters': async (side) => {
     for (const id of [171n, 2n, 3n]) await side.say(side.grant(id));
     await side.say(side.lock('lk', 171n));
     const second = side.lock('lk', 2n);
@@ -72,7 +72,7 @@ const locks: Readonly<Record<string, Scene>> = {
     await side.say(side.unlock('lk/3'));
     await side.showStore();
   },
-  'names and leases of every kind': async (side) => {
+  'unusual lock names and lease IDs': async (side) => {
     for (const id of [-7n, 1n, -(2n ** 63n)]) await side.say(side.grant(id));
     for (const name of ['', 'a/b', '/', '\0', '\xff\xfe', 'x'.repeat(3_000)]) {
       await side.say(side.lock(name, -7n));
@@ -81,7 +81,7 @@ const locks: Readonly<Record<string, Scene>> = {
     await side.say(side.lock('min', -(2n ** 63n)));
     await side.showStore();
   },
-  refusals: async (side) => {
+  'invalid requests': async (side) => {
     await side.say(side.lock('lk', 99n));
     await side.say(side.lock('lk', -1n));
     await side.say(side.unlock(''));
@@ -91,7 +91,7 @@ const locks: Readonly<Record<string, Scene>> = {
     await side.say(side.lock('x'.repeat(1_572_864), 1n));
     await side.showStore();
   },
-  'whoever gives up gives the place back': async (side) => {
+  'a canceled or timed-out waiter leaves the queue': async (side) => {
     for (const id of [1n, 2n, 3n, 4n]) await side.say(side.grant(id));
     await side.say(side.lock('lk', 1n));
     await side.say(side.lock('lk', 2n, 1_000));
@@ -107,7 +107,7 @@ const locks: Readonly<Record<string, Scene>> = {
     await side.say(side.unlock('lk/1'));
     await side.say(patient);
   },
-  'a lease of the server': async (side) => {
+  'lease ID 0, for which the server grants a lease': async (side) => {
     await side.say(side.lock('lk', 0n));
     await side.showStore();
     const waiting = side.lock('lk', 0n);
@@ -116,7 +116,7 @@ const locks: Readonly<Record<string, Scene>> = {
     await side.say(waiting);
     await side.until(1);
   },
-  'a place that somebody else made': async (side) => {
+  'queue keys written directly with Put': async (side) => {
     await side.say(side.grant(1n));
     await side.say(side.grant(2n));
     await side.say(side.put('lk/zzz', 'without a lease'));
@@ -132,7 +132,7 @@ const locks: Readonly<Record<string, Scene>> = {
     await side.sayAgain(side.lock('lk', 2n), 'lk/2');
     await side.showStore();
   },
-  'the same lease again': async (side) => {
+  'a repeated Lock with the same lease': async (side) => {
     await side.say(side.grant(1n));
     await side.say(side.grant(2n));
     await side.say(side.lock('lk', 1n));
@@ -176,7 +176,7 @@ const elections: Readonly<Record<string, Scene>> = {
     await side.say(side.leader('e'));
     await side.showStore();
   },
-  'a proof that does not hold': async (side) => {
+  'an invalid leader key': async (side) => {
     for (const id of [1n, 2n]) await side.say(side.grant(id));
     await side.say(side.proclaim(undefined, 'x'));
     await side.say(side.resign(undefined));
@@ -202,7 +202,7 @@ const elections: Readonly<Record<string, Scene>> = {
     await side.say(side.proclaim(proof('e/1', 2n, 1n), 'too late'));
     await side.showStore();
   },
-  'a proof without a lease': async (side) => {
+  'a leader key without a lease': async (side) => {
     await side.say(side.grant(1n));
     await side.say(side.campaign('e', 1n, 'a'));
     await side.say(side.proclaim(proof('e/1', 2n, 0n), 'b'));
@@ -211,7 +211,7 @@ const elections: Readonly<Record<string, Scene>> = {
     await side.say(side.resign(proof('e/1', 2n, 0n)));
     await side.showStore();
   },
-  'campaign again': async (side) => {
+  'a repeated Campaign with the same lease': async (side) => {
     await side.say(side.grant(1n));
     await side.say(side.campaign('e', 1n, 'a'));
     await side.sayAgain(side.campaign('e', 1n, 'a'), 'e/1');
@@ -220,7 +220,7 @@ const elections: Readonly<Record<string, Scene>> = {
     await side.sayWithoutRevision(side.campaign('e', 1n, 'b'));
     await side.showStore();
   },
-  'a candidate of the server': async (side) => {
+  'lease ID 0, for which the server grants a lease': async (side) => {
     await side.say(side.campaign('e', 0n, 'a'));
     await side.showStore();
     const waiting = side.campaign('e', 0n, 'b');
@@ -229,7 +229,7 @@ const elections: Readonly<Record<string, Scene>> = {
     await side.say(waiting);
     await side.until(1);
   },
-  'names of every kind, too much in them, and locks of the same name': async (side) => {
+  'unusual names, oversized values, and a lock of the same name': async (side) => {
     for (const id of [1n, 2n]) await side.say(side.grant(id));
     for (const name of ['', '/', '\0\xff']) {
       await side.say(side.campaign(name, 1n, `\xff${name}`));
@@ -247,7 +247,7 @@ const elections: Readonly<Record<string, Scene>> = {
     await side.say(waiting);
     await side.showStore();
   },
-  'what observers are told': async (side) => {
+  'the responses of Observe': async (side) => {
     for (const id of [1n, 2n, 3n]) await side.say(side.grant(id));
     const early = side.observe('e');
     const nobody = side.observe('nobody');
@@ -294,7 +294,7 @@ async function run(program: Program, scene: Scene): Promise<readonly string[]> {
   }
 }
 
-describe.skipIf(!requirePeer('etcd', 'quorate'))('Quorate and etcd in step', () => {
+describe.skipIf(!requirePeer('etcd', 'quorate'))('the Lock and Election services respond as in etcd', () => {
   it.each([
     ...Object.entries(locks).map(([name, scene]) => [`locks: ${name}`, scene] as const),
     ...Object.entries(elections).map(([name, scene]) => [`elections: ${name}`, scene] as const),
@@ -309,7 +309,7 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('Quorate and etcd in step', () 
 const differences: Readonly<
   Record<string, readonly [scene: Scene, etcd: readonly string[], quorate: readonly string[]]>
 > = {
-  'a waiter whose lease ends': [
+  'fail a waiter as soon as its lease is revoked': [
     async (side) => {
       for (const id of [1n, 2n]) await side.grant(id);
       await side.lock('lk', 1n).told();
@@ -325,7 +325,7 @@ const differences: Readonly<
     ['waits', 'code 2: mutex: session is expired'],
     ['code 2: mutex: session is expired', 'code 2: mutex: session is expired'],
   ],
-  'a candidate whose place is deleted': [
+  'fail a candidate as soon as its key is deleted': [
     async (side) => {
       for (const id of [1n, 2n]) await side.grant(id);
       await side.campaign('e', 1n, 'a').told();
@@ -340,7 +340,7 @@ const differences: Readonly<
     ['waits', 'elected e e/2 rev 3 lease 2 @3'],
     ['code 2: mutex: session is expired', 'code 2: mutex: session is expired'],
   ],
-  'a place that is asked for again': [
+  'rewrite the key on a repeated Lock with the same lease': [
     async (side) => {
       await side.grant(1n);
       await side.say(side.lock('lk', 1n));
@@ -352,7 +352,7 @@ const differences: Readonly<
   ],
 };
 
-describe.skipIf(!requirePeer('etcd', 'quorate'))('Quorate and etcd differ on purpose', () => {
+describe.skipIf(!requirePeer('etcd', 'quorate'))('the Lock and Election services, unlike in etcd', () => {
   it.each(Object.entries(differences))('%s', { timeout: timeoutMs }, async (_, [scene, etcd, quorate]) => {
     const [expected, actual] = await Promise.all([run('etcd', scene), run('quorate', scene)]);
     expect(expected).toEqual(etcd);

@@ -89,7 +89,7 @@ class Member {
   }
 }
 
-describe.skipIf(!requirePeer('etcd', targetProgram))('the rights of users', () => {
+describe.skipIf(!requirePeer('etcd', targetProgram))('key permissions', () => {
   const random = streamOf(firstSeed(), 'rights');
   const cast = drawCast(random);
   const reference = useMembers('etcd', 1, ['--bcrypt-cost=4']);
@@ -102,7 +102,9 @@ describe.skipIf(!requirePeer('etcd', targetProgram))('the rights of users', () =
   });
   afterAll(() => members.forEach((member) => member.close()));
 
-  it('are the same as in etcd', { timeout: 600_000 }, async () => {
+  it('allow and deny the same random requests as in etcd, except where etcd omits a check', {
+    timeout: 600_000,
+  }, async () => {
     const actors = cast.actors.filter(({ login }) => login === 'valid');
     const counts = { allowed: 0, denied: 0, forgotten: 0 };
     for (let number = 0; number < runs({ always: 2_000, exploring: 20_000 }); number += 1) {

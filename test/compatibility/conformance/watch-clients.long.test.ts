@@ -46,7 +46,7 @@ class NpmWatch {
 }
 
 describe.skipIf(!requirePeer('etcdctl', targetProgram))(`watches of etcd's clients: ${targetProgram}`, () => {
-  it('miss nothing and tell nothing twice while the leader is killed', { timeout: 300_000 }, async () => {
+  it('deliver every event exactly once while the leader is killed', { timeout: 300_000 }, async () => {
     const cluster = await Cluster.start({ program: targetProgram });
     const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
     const connect = (hosts: readonly string[]): Etcd3 =>

@@ -108,7 +108,7 @@ function comparable({ responses }: WatchClient): unknown {
 }
 
 const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
-  'what happens from now on': async (subject) => {
+  'live events': async (subject) => {
     await subject.put('a', '1');
     const watch = await subject.open();
     watch.create('a', { prevKv: true });
@@ -122,7 +122,7 @@ const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
     await subject.del('b', 'c');
     await subject.del('nothing');
   },
-  'all of the past, with what was before': async (subject) => {
+  'past events with prevKv and filters': async (subject) => {
     for (let round = 0; round < 30; round += 1) await subject.put(`p${round % 4}`, String(round));
     await subject.txn(['p1', 'p9'], 'p2');
     await subject.del('p', 'q');
@@ -135,13 +135,13 @@ const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
     await watch.told(5);
     await subject.put('p0', 'last');
   },
-  'the future': async (subject) => {
+  'a future start revision': async (subject) => {
     const watch = await subject.open();
     watch.create('f', { startRevision: 60n });
     await watch.told(1);
     for (let round = 0; round < 60; round += 1) await subject.put('f', String(round));
   },
-  'creations that fail, ids, cancellations': async (subject) => {
+  'invalid create requests, explicit watch IDs and cancellations': async (subject) => {
     const watch = await subject.open();
     watch.create('a', { watchId: 7n });
     watch.create('a', { watchId: 7n });
@@ -160,7 +160,7 @@ const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
     await subject.put('a', 'x');
     await subject.put('b', 'x');
   },
-  'progress of a stream': async (subject) => {
+  'a progress request': async (subject) => {
     const watch = await subject.open();
     watch.create('a');
     await watch.told(1);
@@ -169,7 +169,7 @@ const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
     await delay(quietMs);
     watch.progress();
   },
-  'the end of leases': async (subject) => {
+  'revoked and expired leases': async (subject) => {
     await subject.grant(1n, 600n);
     await subject.grant(2n, 2n);
     for (const key of ['m', 'c', '\xff', 'a', 'b']) await subject.put(key, 'revoked', 1n);
@@ -218,8 +218,8 @@ async function revisionOf(subject: Subject): Promise<number> {
   return Number(stream.responses[0]?.header?.revision);
 }
 
-describe.skipIf(!requirePeer('etcd', 'quorate'))('watches of Quorate and of etcd', () => {
-  it.each(Object.entries(scenes))('%s', { timeout: 120_000 }, async (_, scene) => {
+describe.skipIf(!requirePeer('etcd', 'quorate'))('the Watch service', () => {
+  it.each(Object.entries(scenes))('sends the same responses as etcd for %s', { timeout: 120_000 }, async (_, scene) => {
     const clusters = await Promise.all(programs.map((program) => Cluster.start({ program, size: 1 })));
     const subjects = clusters.map(({ members }) => new Subject(members[0]?.spec.endpoint ?? ''));
     try {

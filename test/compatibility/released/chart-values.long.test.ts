@@ -78,9 +78,9 @@ function immutableFields(objects: readonly Rendered[]): object {
 
 const namesOf = (objects: readonly Rendered[]) => objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`);
 
-describe.runIf(needsHistory() && tools !== undefined)('the current chart', () => {
+describe.runIf(needsHistory() && tools !== undefined)('the current Helm chart', () => {
   // The first release had no chart.
-  describe.each(RELEASES.slice(1))('with the values of %s', (release) => {
+  describe.each(RELEASES.slice(1))('with the values of release %s', (release) => {
     it.each(['--values', '--reuse-values'])('renders a valid upgrade that applies them, with %s', async (mode) => {
       const oldChart = join(await releaseSources(release), CHART);
       const oldValues = join(oldChart, 'values.yaml');

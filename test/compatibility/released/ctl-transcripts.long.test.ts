@@ -84,9 +84,9 @@ const fakeClusters = new Map<string, readonly FakeMember[]>([
 /** Since 0.2.0, `doctor` queries an unreachable member through its peers, so this case has other findings. */
 const SUPERSEDED = 'febb792a doctor/the-leader-does-not-answer-here-though-the-others-follow-it: doctor -o raw';
 
-describe.runIf(needsHistory())('quoratectl transcripts', () => {
+describe.runIf(needsHistory())('recorded quoratectl commands', () => {
   // The first release had no quoratectl.
-  describe.each(RELEASES.slice(1))('of %s', (release) => {
+  describe.each(RELEASES.slice(1))('of release %s', (release) => {
     const transcripts = new Map<string, readonly RecordedCommand[]>();
 
     beforeAll(async () => {
@@ -116,7 +116,7 @@ describe.runIf(needsHistory())('quoratectl transcripts', () => {
       }
     });
 
-    it.each([...fakeClusters])('keep the diagnosis of %s', async (name, fakes) => {
+    it.each([...fakeClusters])('keep their exit codes and machine-readable diagnosis for: %s', async (name, fakes) => {
       const members = await FakeMembers.start(fakes);
       onTestFinished(() => members.stop());
       const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', XDG_CONFIG_HOME: '/nonexistent' };

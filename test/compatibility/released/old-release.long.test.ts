@@ -51,13 +51,17 @@ async function raiseLevel({ dataDir }: MemberSpec, isApplied: boolean): Promise<
 it.runIf(needsHistory()).each([
   { where: 'in the log', isApplied: false, code: 7, reason: 'a log entry without a proposal id' },
   { where: 'in the state', isApplied: true, code: 4, reason: 'has format version 2, this release reads 1 only' },
-])('ab26b6b stops at a raised level $where', { timeout: timeoutMs }, async ({ isApplied, code, reason }) => {
-  const main = await buildRelease('ab26b6b');
-  const [spec] = await unpackMembers('one-classic', 1, root);
-  if (spec === undefined) throw new Error('one member was unpacked');
-  await raiseLevel(spec, isApplied);
-  const args = [main, ...memberArguments(spec)];
-  const member = await startProcess({ command: process.execPath, args, logFile: spec.logFile });
-  expect(await member.exited).toEqual({ code, signal: null });
-  expect(member.logTail()).toContain(reason);
-});
+])(
+  'release ab26b6b exits with an error if it finds a newer format version $where',
+  { timeout: timeoutMs },
+  async ({ isApplied, code, reason }) => {
+    const main = await buildRelease('ab26b6b');
+    const [spec] = await unpackMembers('one-classic', 1, root);
+    if (spec === undefined) throw new Error('one member was unpacked');
+    await raiseLevel(spec, isApplied);
+    const args = [main, ...memberArguments(spec)];
+    const member = await startProcess({ command: process.execPath, args, logFile: spec.logFile });
+    expect(await member.exited).toEqual({ code, signal: null });
+    expect(member.logTail()).toContain(reason);
+  },
+);

@@ -29,7 +29,7 @@ async function increments({ members }: Cluster): Promise<readonly number[]> {
   }
 }
 
-describe.runIf(requirePeer('quorate') && needsHistory())('releaseOp', () => {
+describe.runIf(requirePeer('quorate') && needsHistory())('releasing a lock inside a transaction (releaseOp)', () => {
   it.each(RELEASES)('loses no update during an upgrade from %s', { timeout }, async (release) => {
     await withCluster({ program: 'quorate', main: await buildRelease(release) }, async (cluster) => {
       const values = [...(await increments(cluster))];

@@ -60,41 +60,45 @@ async function start(spec: MemberSpec, isServing = untilServing): Promise<Runnin
   });
 }
 
-describe.runIf(requirePeer('quorate'))('the data of ab26b6b', () => {
-  it.for(stores)('$archive', { timeout: timeoutMs }, async ({ archive, members, modes }, { skip }) => {
-    skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
-    const specs = await unpackMembers(archive, members, root);
-    await Promise.all(specs.map((spec) => start(spec)));
-    const expected = await recordedStore(archive);
-    const keysOnLease = expected.keys.filter(({ lease }) => lease !== '0');
-    expect(keysOnLease).toHaveLength(20);
-    for (const { endpoint } of specs) {
-      const view = new StoreView(endpoint);
-      expect(await view.store(expected.revision)).toEqual(expected);
-      expect(await view.leases()).toEqual([
-        { grantedTtl: 36_000, keys: keysOnLease.map(({ key }) => Buffer.from(key, 'base64').toString()) },
-      ]);
-      const [mutex, semaphore, ...others] = await view.grants();
-      expect(others).toEqual([]);
-      const attempt = expect.any(String);
-      const held = { attempt, token: 2, weight: 1, capacity: 0 };
-      expect(mutex).toEqual({ name: 'left/mutex/held', granted: [held], waiting: [attempt] });
-      const permits = { attempt, token: 3, weight: 2, capacity: 3 };
-      expect(semaphore).toEqual({ name: 'left/semaphore/pool', granted: [permits], waiting: [] });
-      view.close();
-    }
-    const endpoints = specs.map(({ endpoint }) => endpoint);
-    await passTheLockOn(endpoints[0] ?? '');
-    expect(await runReleasedProgram(endpoints, 'read')).toBe('released program: read, live as promised');
-    const client = await connect(endpoints);
-    await client.kv.delete({ prefix: 'released/' });
-    await client.close();
-    for (const mode of modes) expect(await runReleasedProgram(endpoints, mode)).toContain('as promised');
-  });
+describe.runIf(requirePeer('quorate'))('a data directory of release ab26b6b', () => {
+  it.for(stores)(
+    '$archive opens with its recorded contents, and serves a client program of that release',
+    { timeout: timeoutMs },
+    async ({ archive, members, modes }, { skip }) => {
+      skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+      const specs = await unpackMembers(archive, members, root);
+      await Promise.all(specs.map((spec) => start(spec)));
+      const expected = await recordedStore(archive);
+      const keysOnLease = expected.keys.filter(({ lease }) => lease !== '0');
+      expect(keysOnLease).toHaveLength(20);
+      for (const { endpoint } of specs) {
+        const view = new StoreView(endpoint);
+        expect(await view.store(expected.revision)).toEqual(expected);
+        expect(await view.leases()).toEqual([
+          { grantedTtl: 36_000, keys: keysOnLease.map(({ key }) => Buffer.from(key, 'base64').toString()) },
+        ]);
+        const [mutex, semaphore, ...others] = await view.grants();
+        expect(others).toEqual([]);
+        const attempt = expect.any(String);
+        const held = { attempt, token: 2, weight: 1, capacity: 0 };
+        expect(mutex).toEqual({ name: 'left/mutex/held', granted: [held], waiting: [attempt] });
+        const permits = { attempt, token: 3, weight: 2, capacity: 3 };
+        expect(semaphore).toEqual({ name: 'left/semaphore/pool', granted: [permits], waiting: [] });
+        view.close();
+      }
+      const endpoints = specs.map(({ endpoint }) => endpoint);
+      await passTheLockOn(endpoints[0] ?? '');
+      expect(await runReleasedProgram(endpoints, 'read')).toBe('released program: read, live as promised');
+      const client = await connect(endpoints);
+      await client.kv.delete({ prefix: 'released/' });
+      await client.close();
+      for (const mode of modes) expect(await runReleasedProgram(endpoints, mode)).toContain('as promised');
+    },
+  );
 });
 
 describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
-  'the data of %s',
+  'compatibility with release %s',
   { timeout: timeoutMs },
   (release) => {
     /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
@@ -127,15 +131,18 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       { archive: 'one-rocksdb', members: 1 },
       { archive: 'one-classic', members: 1 },
       { archive: 'three-classic', members: 3 },
-    ])('$archive opens whole, and the released program reads it', async ({ archive, members }, { skip }) => {
-      skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
-      const specs = await unpackMembers(archive, members, root, release);
-      await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
-      for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
-      await runProgram(specs, 'read');
-    });
+    ])(
+      "the data directory $archive opens with all data, and that release's client program reads it",
+      async ({ archive, members }, { skip }) => {
+        skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+        const specs = await unpackMembers(archive, members, root, release);
+        await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+        for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
+        await runProgram(specs, 'read');
+      },
+    );
 
-    it('the backup is restored with all keys and users', async () => {
+    it('a backup of that release restores with all keys and users', async () => {
       const specs = await planMembers(1, root);
       for (const spec of specs) {
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
@@ -151,7 +158,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
       await runProgram(specs, 'read');
     });
 
-    it('the released program fills a new cluster and reads it', async () => {
+    it("that release's client program writes to a new cluster and reads the data back", async () => {
       const specs = await planMembers(1, root);
       await Promise.all(specs.map((spec) => start(spec)));
       await runProgram(specs, 'write');

@@ -15,14 +15,14 @@ const times = runs({ always: 1, exploring: 10 });
 const timeoutMs = 300_000 * times;
 
 describe.runIf(requirePeer('quorate') && needsHistory()).concurrent.each(RELEASES)(
-  'a rolling update from %s',
+  'a rolling upgrade from release %s',
   (release) => {
     let oldMain = '';
     beforeAll(async () => {
       oldMain = await buildRelease(release);
     }, buildTimeoutMs);
 
-    it('and back loses nothing and refuses nothing', { timeout: timeoutMs }, async () => {
+    it('loses no write and fails no request, and neither does the rollback', { timeout: timeoutMs }, async () => {
       await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
         const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
         const load = await Load.start(endpoints);

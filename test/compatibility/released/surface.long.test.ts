@@ -52,7 +52,7 @@ async function methodNames(): Promise<string[]> {
   );
 }
 
-describe.runIf(requirePeer('quorate')).each(RELEASES.slice(1))('the names of %s', (release) => {
+describe.runIf(requirePeer('quorate')).each(RELEASES.slice(1))('the public interface of release %s', (release) => {
   const cluster = useMembers('quorate', 1);
   const released = readFileSync(releasedFile(release, 'surface.txt'), 'utf8');
   const offered: Record<string, () => string[] | Promise<string[]>> = {
@@ -72,7 +72,7 @@ describe.runIf(requirePeer('quorate')).each(RELEASES.slice(1))('the names of %s'
     'restore-flag': () => flagsOf('restore'),
   };
 
-  it.each([...new Set(matches(released, /^(\S+) /gm))])('every %s is still offered', async (kind) => {
+  it.each([...new Set(matches(released, /^(\S+) /gm))])('every %s name still exists', async (kind) => {
     const today = (await offered[kind]?.()) ?? [];
     const names = matches(released, new RegExp(`^${kind} (.+)`, 'gm'));
     expect(names.filter((name) => !today.includes(name))).toEqual([]);

@@ -27,7 +27,7 @@ const OWN_SLOW = ['QuorateProcessBusy', 'QuorateLeasesRenewedLate'];
 const SLOW_DISK = ['QuorateDiskSlow', 'etcdHighCommitDurations', 'etcdHighFsyncDurations'];
 const SLOW_MACHINE = [...SLOW_ANSWERS, ...OWN_SLOW, ...SLOW_DISK];
 
-describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () => {
+describe.skipIf(!requirePeer('quorate', 'promtool'))('the Prometheus alerts', () => {
   let cluster: Cluster;
   let client: Client;
 
@@ -61,7 +61,7 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () =
     });
   }
 
-  it('are silent while locks are waited for and watches are idle', async () => {
+  it('do not fire for blocked Lock calls and idle watches', async () => {
     const endpoint = cluster.members[0]?.spec.endpoint ?? '';
     const raw = new RawClient(endpoint);
     const lock = async (): Promise<Buffer> => {
@@ -93,7 +93,7 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () =
     expect(timed.some((series) => /^grpc_server_handling_seconds.*"Unlock"/.test(series))).toBe(true);
   });
 
-  it('name a slow disk', async () => {
+  it('fire for a slow disk', async () => {
     writeFileSync(slowDisk, '');
     const seen = await during(async () => {
       for (let count = 0; count < 3; count += 1) await client.kv.put('key', `${count}`, { timeout: 60_000 });
@@ -102,7 +102,7 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () =
     await expectAlerts([published, own], seen, { firing: SLOW_DISK, ignored: [...SLOW_ANSWERS, ...OWN_SLOW] });
   });
 
-  it('name a cluster that refuses to store more', async () => {
+  it('fire when the storage quota is exceeded', async () => {
     const seen = await during(async () => {
       // These values compress well, so the files stay far below the quota.
       for (let count = 0; count < 10; count += 1) await client.kv.put(`large/${count}`, 'a'.repeat(QUOTA_BYTES / 10));
@@ -119,7 +119,7 @@ describe.skipIf(!requirePeer('quorate', 'promtool'))('the alerts for etcd', () =
     await expectAlerts([published, own], idle, { firing, ignored: SLOW_MACHINE });
   });
 
-  it('name a member that is gone, and then a lost majority', async () => {
+  it('fire for a member that is down, and then for a lost quorum', async () => {
     const { followers } = await cluster.untilLeadership();
     const [first, second] = followers;
     first?.kill();

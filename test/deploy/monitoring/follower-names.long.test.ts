@@ -6,7 +6,7 @@ import { runRuleTest } from './rule-test.js';
 const job = 'quorate-etcd';
 
 it.skipIf(!requirePeer('promtool'))(
-  'the alert about a follower that falls behind says where it is, if that is known',
+  'the alert for a lagging follower shows its address if known, and otherwise its ID',
   async () => {
     const labels = { job, instance: 'm1:2381', severity: 'warning' };
     const alert = (id: string, name: string) => ({

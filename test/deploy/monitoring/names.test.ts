@@ -71,31 +71,31 @@ interface Dashboard {
   readonly panels: readonly { readonly title: string; readonly targets?: readonly { readonly expr: string }[] }[];
 }
 
-describe('a member exports the metrics used by', () => {
-  it('the alerts that are published for etcd', async () => {
+describe('monitoring', () => {
+  it('a member exports every metric that the published etcd alerts use', async () => {
     const expressions = await expressionsIn(resolve(import.meta.dirname, '../../testdata/monitoring/etcd-alerts.yaml'));
     expect(expressions.flatMap(metricsIn).length).toBeGreaterThan(15);
     expect(unknownIn(expressions)).toEqual([]);
   });
 
-  it('collectors for etcd', () => {
+  it('a member exports the metrics that etcd collectors read, with the same types', () => {
     const wanted = Object.entries(COLLECTED).flatMap(([type, names]) => names.split(/\s+/).map((name) => [name, type]));
     expect(wanted.map(([name = '']) => [name, page.types.get(name)])).toEqual(wanted);
   });
 
-  it('the alerts of Quorate', async () => {
+  it('a member exports every metric that the Quorate alerts use', async () => {
     const expressions = await expressionsIn(join(monitoring, 'quorate-alerts.yaml'));
     expect(expressions.flatMap(metricsIn).length).toBeGreaterThan(5);
     expect(unknownIn(expressions)).toEqual([]);
   });
 
-  it('operators: every Quorate alert has a summary and a description', async () => {
+  it('every Quorate alert has a summary and a description', async () => {
     const { groups } = parse(await readFile(join(monitoring, 'quorate-alerts.yaml'), 'utf8'));
     const texts = groups[0].rules.map(({ annotations }: { annotations: object }) => Object.keys(annotations));
     expect(new Set(texts.map(String))).toEqual(new Set(['summary,description']));
   });
 
-  it('the dashboard of Quorate', async () => {
+  it('a member exports every metric that the Quorate dashboard uses', async () => {
     const { panels }: Dashboard = JSON.parse(await readFile(join(monitoring, 'locks-and-sessions.json'), 'utf8'));
     const expressions = panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
     expect(expressions.flatMap(metricsIn).length).toBeGreaterThan(15);
@@ -111,7 +111,7 @@ async function valueOf(series: string): Promise<number | undefined> {
   return (await scrape(new URL(server.clientUrls[0] ?? '').host)).series.get(series);
 }
 
-it('requests are timed by the names of etcd, and so is a backup', async () => {
+it("/metrics reports request and snapshot durations under etcd's metric names", async () => {
   const host = new URL(server.clientUrls[0] ?? '').host;
   await post('kv/put', { key: 'aw==', value: 'dg==' });
   await post('kv/compaction', { revision: 99 });
@@ -128,7 +128,7 @@ it('requests are timed by the names of etcd, and so is a backup', async () => {
   expect(series.get('etcd_mvcc_db_open_read_transactions')).toBe(0);
 });
 
-it('the size that alerts compare with the quota is what the quota counts', async () => {
+it('etcd_mvcc_db_total_size_in_bytes reports the size that counts against the quota', async () => {
   const host = new URL(server.clientUrls[0] ?? '').host;
   // The value compresses well and file sizes are only sampled periodically, so the file size would fail these bounds.
   await fetch(`http://${host}/kv/large`, { method: 'PUT', body: 'a'.repeat(1_000_000) });
@@ -137,7 +137,7 @@ it('the size that alerts compare with the quota is what the quota counts', async
   expect(series.get('etcd_mvcc_db_total_size_in_bytes')).toBeLessThan(1_010_000);
 });
 
-it('the key count excludes deleted keys before they are compacted', async () => {
+it('etcd_debugging_mvcc_keys_total excludes deleted keys before they are compacted', async () => {
   const before = (await valueOf('etcd_debugging_mvcc_keys_total')) ?? 0;
   for (const value of ['MQ==', 'Mg==']) await post('kv/put', { key: 'bmV3', value });
   expect(await valueOf('etcd_debugging_mvcc_keys_total')).toBe(before + 1);
@@ -145,7 +145,7 @@ it('the key count excludes deleted keys before they are compacted', async () => 
   expect(await valueOf('etcd_debugging_mvcc_keys_total')).toBe(before);
 });
 
-it('ranges and hashes are timed', async () => {
+it('/metrics reports the durations of Range and HashKV', async () => {
   await post('kv/range', { key: 'aw==' });
   await post('maintenance/hashkv', {});
   expect(await valueOf('etcd_server_range_duration_seconds_count{success="true"}')).toBe(1);
@@ -163,7 +163,7 @@ it('a CORRUPT alarm is exported, and fails /readyz unless the probe excludes it'
   expect([await valueOf(series), await statusOf('/readyz')]).toEqual([undefined, 200]);
 });
 
-it('both ports answer the same, to several readers at once', async () => {
+it('the client port and the metrics port serve the same metrics to concurrent scrapes', async () => {
   const hosts = [...server.metricsUrls, ...server.clientUrls].map((url) => new URL(url).host);
   const pages = await Promise.all([...hosts, ...hosts].map(scrape));
   expect(pages).toHaveLength(4);

@@ -18,7 +18,7 @@ function members(metric: string, namespace: string, values: readonly number[]): 
 it.runIf(requirePeer('promtool')).each([
   ['etcd_server_has_leader', [0, 0, 0]],
   ['up', [1, 0, 0]],
-])('a healthy cluster does not hide that %s is %j in another namespace', async (metric, values) => {
+])('QuorateNoLeader fires if %s is %j, despite a healthy cluster in another namespace', async (metric, values) => {
   const expr = 'count by (alertname, namespace) (ALERTS{alertstate="firing",alertname!="QuorateMemberDown"})';
   const firing = { labels: '{alertname="QuorateNoLeader",namespace="production"}', value: 1 };
   await runRuleTest({

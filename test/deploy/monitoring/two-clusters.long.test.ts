@@ -5,7 +5,7 @@ import { runRuleTest } from './rule-test.js';
 it.runIf(requirePeer('promtool')).each([
   ['quorate_cluster_provisional', 'QuorateClusterProvisional', '6m'],
   ['quorate_cluster_conflict', 'QuorateClusterConflict', '1m'],
-])('%s raises %s for its member within %s', async (metric, alert, time) => {
+])('the metric %s fires the alert %s for its member within %s', async (metric, alert, time) => {
   const expr = 'count by (alertname, instance) (ALERTS{alertstate="firing"})';
   const firing = { labels: `{alertname="${alert}",instance="m1"}`, value: 1 };
   await runRuleTest({

@@ -49,7 +49,7 @@ function rootOf(lines: ReadonlyMap<Actor, Line>): Line {
   return root[1];
 }
 
-it('tells everybody what it tells in the same process', async () => {
+it('every request of every user over gRPC is allowed or denied as the permission model predicts', async () => {
   const random = streamOf(firstSeed(), 'doors');
   const cast = drawCast(random);
   const lines = await linesOf(cast);

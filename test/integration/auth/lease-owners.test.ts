@@ -64,7 +64,7 @@ async function started() {
   return { cluster, leader, as };
 }
 
-it('refuses another user every use of an idle lease', async () => {
+it("a user cannot attach keys or locks to another user's empty lease, or revoke it", async () => {
   const { as } = await started();
   const [alice, bob] = [as('alice'), as('bob')];
   await alice.grant();
@@ -73,7 +73,7 @@ it('refuses another user every use of an idle lease', async () => {
   expect([await alice.acquire('a'), await alice.revoke()]).toEqual(['OK', 'OK']);
 });
 
-it('lets users share a lease for keys that its owner may write', async () => {
+it('users can share a lease for keys that the lease owner may write', async () => {
   const { as } = await started();
   const [bob, colleague] = [as('bob'), as('colleague')];
   await as('alice').grant();
@@ -84,7 +84,7 @@ it('lets users share a lease for keys that its owner may write', async () => {
   expect([await bob.put('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
 });
 
-it('checks the else branch of a transaction, and nested transactions', async () => {
+it('lease ownership is checked in the failure branch of a Txn and in nested transactions', async () => {
   const { as } = await started();
   await as('alice').grant();
   const puts = [putCommand('s', '', LEASE)];
@@ -93,26 +93,26 @@ it('checks the else branch of a transaction, and nested transactions', async () 
   expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);
 });
 
-it('requires that the owner may write every name of a lock on its lease', async () => {
+it("a lock on another user's lease requires that the lease owner may write every lock name", async () => {
   const { as } = await started();
   await as('alice').grant();
   const colleague = as('colleague');
   expect([await colleague.acquire('a', 'c'), await colleague.acquire('a', 's')]).toEqual([DENIED, 'OK']);
 });
 
-it('does not restrict root', async () => {
+it("root can attach a key to another user's lease", async () => {
   const { as } = await started();
   await as('alice').grant();
   expect(await as('root').put('b')).toBe('OK');
 });
 
-it('lets every user use a lease without an owner', async () => {
+it('every user can use a lease that has no owner', async () => {
   const { cluster, leader, as } = await started();
   await cluster.run(leader.leases.grant({ id: LEASE, ttl: 600n }, { caller: MEMBER }));
   expect([await as('bob').acquire('b'), await as('bob').revoke()]).toEqual(['OK', 'OK']);
 });
 
-it('refuses another user on a member that has not applied the grant yet', async () => {
+it('lease ownership is enforced through a follower that has not yet applied the LeaseGrant', async () => {
   const { cluster, leader, as } = await started();
   const behind = cluster.nodes.member(cluster.nodes.ids.find((id) => id !== leader.node.id) ?? 0n);
   cluster.nodes.cutOneWay(leader.node.id, behind.node.id);
@@ -123,7 +123,7 @@ it('refuses another user on a member that has not applied the grant yet', async 
   expect(await cluster.run(attached)).toBe(DENIED);
 });
 
-it('stores the owner, and computes the same state sum as a release that does not', () => {
+it('the owner of a lease is persisted, and does not change the state hash', () => {
   const lease = { id: LEASE, ttlMs: 9_000, remainingMs: 0, grantedIndex: 4 };
   const owned = { ...lease, owner: 12 };
   expect(decodeLease(Buffer.from(encodeLease(owned)))).toEqual(owned);

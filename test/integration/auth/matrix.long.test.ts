@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { firstSeed, runs } from '../../harness/seed.js';
 import { Matrix } from './matrix.js';
 
-it('lets everybody do what the rules say, and nothing else', async () => {
+it('every member allows or denies random requests as the permission model predicts', async () => {
   const cases = runs({ always: 2_000, exploring: 60_000 });
   const mismatches: string[] = [];
   const { verdicts, notServed } = await new Matrix(firstSeed(), (one) => mismatches.push(one)).run(cases);

@@ -23,7 +23,7 @@ async function started() {
   return { send, hashOf: (name: string) => cluster.nodes.member(1n).node.machine.auth.user(name)?.password };
 }
 
-it('stores hashedPassword unless password is set', async () => {
+it('UserAdd and UserChangePassword store hashedPassword unless password is set', async () => {
   const { send, hashOf } = await started();
   await send(authCall(userAdd, { name: 'bob', hashedPassword }));
   await send(authCall(userChangePassword, { name: 'alice', hashedPassword }));
@@ -32,7 +32,7 @@ it('stores hashedPassword unless password is set', async () => {
   expect(hashOf('alice')).toBe('plain:new');
 });
 
-it('blocks password logins after a change to no password, until the next change', async () => {
+it('UserChangePassword without a password disables password logins until the next change', async () => {
   const { send, hashOf } = await started();
   await send(authCall(userChangePassword, { name: 'alice' }));
   expect(hashOf('alice')).toBe('!');
@@ -41,7 +41,7 @@ it('blocks password logins after a change to no password, until the next change'
   expect(hashOf('alice')).toBe('plain:new');
 });
 
-it('refuses a hashedPassword that it cannot verify, and keeps the old password', async () => {
+it('UserAdd and UserChangePassword reject an invalid hashedPassword, and change no password', async () => {
   const { send, hashOf } = await started();
   for (const bad of [bcryptHash('04'), base64('secret'), base64(bcryptHash('03')), base64(bcryptHash('17'))]) {
     expect(await send(authCall(userChangePassword, { name: 'alice', hashedPassword: bad }))).toMatch(/^INVALID_ARG/);

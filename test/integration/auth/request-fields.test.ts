@@ -171,7 +171,7 @@ async function effectsOf(method: DescMethod, request: JsonObject): Promise<strin
 }
 
 it.each(METHODS.map((method) => [`${method.parent.name}.${method.name}`, method] as const))(
-  '%s uses or refuses each field of its request',
+  'the RPC %s ignores no field of its request, except those listed',
   async (_, method) => {
     const unchanged = new Map<string, string>();
     const fields: DescField[] = [];
@@ -190,7 +190,7 @@ it.each(METHODS.map((method) => [`${method.parent.name}.${method.name}`, method]
   },
 );
 
-it('Describe refuses `after` in the order by name', async () => {
+it('Coordination.Describe rejects the cursor `after` when it sorts by name', async () => {
   const describe = registry.getService('quorate.v1.Coordination')?.methods.find(({ name }) => name === 'Describe');
   expect(describe && (await effectsOf(describe, { after: KEY }))).toContain('INVALID_ARGUMENT');
 });

@@ -25,7 +25,7 @@ function run(script: string): Promise<string> {
   });
 }
 
-it.each(MUTANTS)('finds: $name', async (mutant) => {
+it.each(MUTANTS)('the authorization tests detect the injected bug: $name', async (mutant) => {
   if (isExploring) await checkCompiles(mutant);
   const script = await bundle(new URL('main.ts', import.meta.url), editsOf(mutant));
   expect(await run(script)).toMatch(/^case \d+, .* asks member \d for /);

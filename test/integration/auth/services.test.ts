@@ -5,7 +5,7 @@ import { servedServices } from '../../../server/rpc/client-services.js';
 
 const GENERATED = join(import.meta.dirname, '../../../proto/gen');
 
-it('knows every service that clients can ask', () => {
+it('the authorization tests cover every client-facing gRPC service', () => {
   const services = readdirSync(GENERATED, { recursive: true, encoding: 'utf8' })
     // Peer services have no users, and the health service is open to all callers.
     .filter((file) => file.endsWith('.ts') && !file.includes('internal') && !file.startsWith('grpc'))

@@ -56,7 +56,7 @@ class Members {
   }
 }
 
-it('is nobody else to go on with', async () => {
+it('a client session can be resumed only by the user who opened it', async () => {
   const members = new Members();
   await members.start();
   await members.letUsersCount();
@@ -68,7 +68,7 @@ it('is nobody else to go on with', async () => {
   expect(await members.open('alice', 'app 1', session as bigint)).toBe(session);
 });
 
-it('of before users counted goes to whoever knows its name, which must be one', async () => {
+it('a session opened before AuthEnable goes to the first user who sends its non-empty client name', async () => {
   const members = new Members();
   await members.start();
   const [named, unnamed] = [await members.open('', 'app 1'), await members.open('', '')];

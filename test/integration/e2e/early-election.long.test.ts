@@ -15,8 +15,8 @@ async function clientOf({ members }: Cluster) {
   return client;
 }
 
-describe.runIf(requirePeer('quorate'))('an early election', () => {
-  it.each(['builtin', 'grpc-js'])('follows each kill of the leader with --grpc-server=%s', async (server) => {
+describe.runIf(requirePeer('quorate'))('leader election before the election timeout', () => {
+  it.each(['builtin', 'grpc-js'])('starts after each kill of the leader with --grpc-server=%s', async (server) => {
     await withCluster(
       { program: 'quorate', extraArgs: [SLOW_ELECTION, `--grpc-server=${server}`] },
       async (cluster) => {
@@ -34,7 +34,7 @@ describe.runIf(requirePeer('quorate'))('an early election', () => {
     );
   });
 
-  it('does not follow the faults of proxies, but follows a kill behind them', async () => {
+  it('is not triggered by failing peer proxies, but is by a leader killed behind a proxy', async () => {
     const proxies: FaultProxy[] = [];
     const forPeers = async (endpoint: string) => {
       const proxy = await FaultProxy.start(endpoint);
@@ -67,7 +67,7 @@ describe.runIf(requirePeer('quorate'))('an early election', () => {
     });
   });
 
-  it.runIf(needsHistory())('replaces a leader of an older release, which then follows', async () => {
+  it.runIf(needsHistory())('replaces a killed leader of an older release, which rejoins as a follower', async () => {
     const main = await buildRelease('66fa5c96');
     await withCluster({ program: 'quorate', main, extraArgs: [SLOW_ELECTION] }, async (cluster) => {
       const { leader, followers } = await cluster.untilSettled();

@@ -39,7 +39,7 @@ const excessMax = 3;
 const acknowledgedMin = isExploring ? 500 : 100;
 
 for (const program of new Set([subject, ...(isExploring ? (['etcd 3.4'] as const) : [])])) {
-  describe.runIf(requirePeer(program))(`${program}: members die`, () => {
+  describe.runIf(requirePeer(program))(`${program} while members are killed`, () => {
     it('has no lost, phantom or reordered writes', { timeout: testTimeoutMs }, async () => {
       const folder = await mkdtemp(join(tmpdir(), 'quorate-history-'));
       const run = { type: 'run', program, seed, startedAt: new Date().toISOString() } as const;
@@ -113,7 +113,7 @@ function reportChecks(program: Program, { operations, appends }: History, violat
   );
 }
 
-describe.runIf(needsExplore() && hasSubject() && requirePeer('etcd 3.4'))(`${subject}: the leader dies`, () => {
+describe.runIf(needsExplore() && hasSubject() && requirePeer('etcd 3.4'))(`${subject} after a leader crash`, () => {
   it('accepts writes again no later than etcd', { timeout: testTimeoutMs }, async () => {
     const random = seededRandom(seed);
     const outages = await withCluster({ program: subject }, (ours) =>

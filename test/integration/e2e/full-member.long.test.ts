@@ -42,7 +42,7 @@ const OPTIONS: ClusterOptions = {
 
 const seeds = Array.from({ length: runs({ always: 1, exploring: SHAPES.length }) }, (_, run) => firstSeed() + run);
 
-it('has a request generator for every RPC', () => {
+it('the memory exhaustion test has a request generator for every RPC', () => {
   const paths = servedServices.flatMap(({ fullName, methods }) =>
     Object.values<{ name: string }>(methods).map(({ name }) => `/${fullName}/${name}`),
   );

@@ -94,12 +94,12 @@ const everywhere = (change: Partial<FinalHistory>): Evidence => {
 const onlyOn = (name: string, change: Partial<FinalHistory>): Evidence =>
   evidence({ members: { m1: held, m2: held, m3: held, [name]: { ...held, ...change } } });
 
-describe('history checks', () => {
-  it('accept what is right', () => {
+describe('the consistency checks of a recorded history', () => {
+  it('accept a valid history', () => {
     expect(violationsOf(evidence())).toEqual([]);
   });
 
-  it('accept an unknown write that never happened, and one that happened after its call had ended', () => {
+  it('accept an indeterminate write that was never applied, or applied after its call ended', () => {
     const before = { revision: 4, current: [b, second, won], past: [first] };
     expect(violationsOf(evidence({ operations: operations.slice(0, 4), members: { m1: before } }))).toEqual([]);
     const late = kv('r0', '4', 6, 2, 3);
@@ -121,24 +121,32 @@ describe('history checks', () => {
       [/members: .*m2 lacks the write/],
     ],
     [
-      'an unknown write that one member lacks',
+      'an indeterminate write that one member lacks',
       onlyOn('m2', { current: [b, second, won], past: [first] }),
       [/members: m1 has r0=2.*, m2 has b=3/],
     ],
     [
-      'a value that nobody wrote',
+      'a value that no client wrote',
       everywhere({ current: [b, kv('k', '?', 5), fourth, won] }),
       [/revision order: .*no call wrote/, /members: m1 has k=\?/],
     ],
     [
-      'a phantom on one member alone',
+      'a phantom key on one member',
       onlyOn('m3', { current: [b, kv('k', '?', 5), fourth, won] }),
       [/members: m3 has k=\?.*nobody wrote/],
     ],
-    ['a failed write that is there', replaced(3, operation(30, put('r0', '4'), failed)), [/revision order/, /members/]],
-    ['a refused write that is there', replaced(1, operation(10, swap('2', 2), refused(3))), [/revision order/]],
     [
-      'a condition that held and was refused',
+      'a failed write that was applied',
+      replaced(3, operation(30, put('r0', '4'), failed)),
+      [/revision order/, /members/],
+    ],
+    [
+      'a write that was applied although its compare failed',
+      replaced(1, operation(10, swap('2', 2), refused(3))),
+      [/revision order/],
+    ],
+    [
+      'a true compare that was reported as false',
       replaced(6, operation(60, swap('5', 5), refused(5))),
       [/revision order/, /linearizability: r0/],
     ],
@@ -147,20 +155,24 @@ describe('history checks', () => {
       replaced(2, operation(20, put('b', '3'), written(5))),
       [/revision order/, /members: .*m1 has the write at revision 4/],
     ],
-    ['half a transaction', everywhere({ current: [b, fourth] }), [/revision order/, /members: .*lacks the write/]],
-    ['a version left out', everywhere({ current: [b, { ...fourth, version: 4 }, won] }), [/revision order/]],
+    [
+      'a partially applied transaction',
+      everywhere({ current: [b, fourth] }),
+      [/revision order/, /members: .*lacks the write/],
+    ],
+    ['a skipped key version', everywhere({ current: [b, { ...fourth, version: 4 }, won] }), [/revision order/]],
     [
       'a read of an old value',
       replaced(4, operation(40, get('r0'), found(5, first))),
       [/revision order/, /linearizability: r0/],
     ],
     [
-      'a stale read that is true of the past',
+      'a stale read with a matching old revision',
       replaced(4, operation(40, get('r0'), found(2, first))),
       [/revision order: .*revision 4 had been seen before it began/, /linearizability: r0/],
     ],
     [
-      'two revisions that changed places',
+      'two swapped revisions',
       evidence({
         operations: operations
           .with(0, operation(0, put('r0', '1'), written(4)))
@@ -186,7 +198,7 @@ describe('history checks', () => {
     for (const complaint of complaints) expect(report).toMatch(complaint);
   });
 
-  it('refuse to judge without a member', () => {
+  it('throw if the final state of no member is given', () => {
     expect(() => violationsOf(evidence({ members: {} }))).toThrow('nothing to check');
   });
 });

@@ -27,7 +27,7 @@ async function clientOf(cluster: Cluster): Promise<Client> {
   return client;
 }
 
-it('compacts for the follower with the smallest heap, and reports it in events, metrics and doctor', async () => {
+it("the leader compacts history when a follower's heap fills, and reports it in events, metrics and doctor", async () => {
   const options = { program: 'quorate', extraArgs: ['--auto-compaction-retention=24h'] } as const;
   const cluster = await Cluster.start(options);
   const client = await clientOf(cluster);
@@ -64,14 +64,14 @@ it('compacts for the follower with the smallest heap, and reports it in events, 
   expect(small.isRunning).toBe(true);
 });
 
-it('raises the alarm instead with --pressure-compaction=false', async () => {
+it('with --pressure-compaction=false, a full heap fails writes with NO_SPACE instead of compacting', async () => {
   const extraArgs = ['--pressure-compaction=false'];
   const client = await clientOf(await Cluster.start({ program: 'quorate', size: 1, nodeArgs: HEAP, extraArgs }));
   await expect(churn(client, 60)).rejects.toMatchObject({ code: 'NO_SPACE' });
   expect((await client.admin.diagnosis.inspect()).compactRevision).toBe(0);
 });
 
-it('compacts by age although the member restarts more often than the retention period', async () => {
+it('auto-compaction runs although the member restarts more often than the retention period', async () => {
   const cluster = await Cluster.start({ program: 'quorate', size: 1, extraArgs: ['--auto-compaction-retention=8s'] });
   const client = await clientOf(cluster);
   const { leader } = await cluster.untilSettled();

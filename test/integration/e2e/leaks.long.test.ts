@@ -55,7 +55,7 @@ async function keptBytes(endpoint: string): Promise<number> {
 }
 
 it.runIf(needsExplore())(
-  'memory does not grow under sustained load',
+  'client and member memory does not grow under sustained load',
   { timeout: 2 * (WARM_MS + SOAK_MS) },
   async () => {
     const extraArgs = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=10s'];

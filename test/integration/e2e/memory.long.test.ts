@@ -24,7 +24,7 @@ async function deleteAll(endpoint: string): Promise<void> {
 }
 
 it(
-  'rejects writes before the heap is full, restarts with that data, and accepts writes after a delete',
+  'a member rejects writes before the heap is full, restarts with that data, and accepts writes after a delete',
   async () => {
     const cluster = await Cluster.start({ program: 'quorate', size: 1, nodeArgs: ['--max-old-space-size=200'] });
     const { leader } = await cluster.untilSettled();
@@ -57,7 +57,7 @@ it(
 
 // The amount of uncollected garbage varies between runs, so this test runs only in `npm run explore`.
 it.runIf(needsExplore()).each(['16', '64'])(
-  'can delete all keys at once when their memory is full, however small they are: with %s MiB for new objects',
+  'a member whose heap is full of small keys can delete them all at once (semi-space: %s MiB)',
   async (newMb) => {
     const nodeArgs = ['--max-old-space-size=200', `--max-semi-space-size=${newMb}`];
     const cluster = await Cluster.start({ program: 'quorate', size: 1, nodeArgs });

@@ -105,7 +105,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
     },
   );
 
-  it('keeps what it acknowledged when it is killed', { timeout: testTimeoutMs }, async () => {
+  it('keeps an acknowledged write after SIGKILL', { timeout: testTimeoutMs }, async () => {
     const spec = await planOne();
     const first = await serve(spec);
     await etcdctl(spec.endpoint, 'put', 'greeting', 'hello');
@@ -125,7 +125,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
 });
 
 describe.runIf(hasSubject())(`${subject}: three members`, () => {
-  it('come back when all were killed at once', { timeout: testTimeoutMs }, async () => {
+  it('recover their data after all are killed at once', { timeout: testTimeoutMs }, async () => {
     await withCluster({ program: subject }, async (cluster) => {
       const { leader } = await cluster.untilSettled();
       await leader.client.put('greeting', 'hello');
@@ -172,7 +172,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: refuses to start
     await untilServing(process, holder.endpoint);
   });
 
-  it("another member's data directory, though not its own when the cluster's token has changed", {
+  it("another member's data directory, but accepts its own after a change of the cluster token", {
     timeout: testTimeoutMs,
   }, async () => {
     const spec = await planOne();
@@ -212,7 +212,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: informational fl
   it.each([
     ['--version', /^quorate \d+\.\d+\.\d+\n$/],
     ['--help', /--data-dir[^]*--initial-cluster/],
-  ])('%s', { timeout: testTimeoutMs }, async (flag, text) => {
+  ])('%s prints to stdout and exits with 0', { timeout: testTimeoutMs }, async (flag, text) => {
     const { stdout, stderr } = await run(process.execPath, [quorateMain, flag]);
     expect(stdout).toMatch(text);
     expect(stderr).toBe('');

@@ -12,7 +12,7 @@ import { memberArguments, quorateMain } from '../../harness/etcd.js';
 it.each([
   { shape: 'large values', keys: 700, valueBytes: 100_000, perTxn: 10 },
   { shape: 'small keys', keys: 120_000, valueBytes: 10, perTxn: 100 },
-])('restore names a sufficient heap for $shape, even if its own heap is too small', async (data) => {
+])('quorate restore recommends a sufficient heap size for $shape, even if its own heap is too small', async (data) => {
   const cluster = await Cluster.start({ program: 'quorate', size: 1 });
   onTestFinished(() => cluster.end());
   const { leader } = await cluster.untilSettled();

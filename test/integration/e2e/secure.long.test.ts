@@ -66,7 +66,7 @@ describe.skipIf(!requirePeer('quorate', 'etcdctl'))('three members with certific
     expect(await etcdctl(['lease', 'grant', '60'], folder)).toContain('granted with TTL(60s)');
   });
 
-  it('serve the SDK, whose thread renews leases with the same files', async () => {
+  it('serve the SDK, whose keepalive thread uses the same certificate files', async () => {
     const program = `
       const { connect } = await import(${JSON.stringify(builtClient)});
       const [, endpoints, caFile, certFile, keyFile] = process.argv;

@@ -55,7 +55,7 @@ function run(command: string, args: readonly string[], environment: NodeJS.Proce
 }
 
 it.runIf(needs('systemd-notify and Python', hasTools()) && requirePeer('quorate'))(
-  'a member sends READY=1 once it serves, and not while it waits for peers',
+  'a member sends READY=1 to systemd once it serves, and not while it waits for peers',
   async () => {
     const socket = join(folder, 'notify');
     const notifications = run('python3', ['-c', RECEIVER, socket]);

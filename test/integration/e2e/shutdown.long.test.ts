@@ -60,31 +60,35 @@ function waitAt(client: Client): readonly OpenStream[] {
 }
 
 describe.runIf(subject === 'quorate' && hasSubject())('quorate: graceful shutdown with waiting calls', () => {
-  it.each(['the leader', 'a follower'])('%s', { timeout: timeoutMs }, async (which) => {
-    await withCluster({ program: subject }, async (cluster) => {
-      const { leader, followers } = await cluster.untilSettled();
-      const [follower, other] = followers;
-      if (follower === undefined || other === undefined) throw new Error('three members are needed');
-      const leaving = which === 'the leader' ? leader : follower;
-      const holder = new RawClient(other.spec.endpoint);
-      await occupy(holder);
-      const client = new Client(leaving.spec.endpoint, credentials.createInsecure());
-      const calls = waitAt(client);
-      const isAtWork = async (): Promise<true | undefined> =>
-        (calls.slice(2).every(({ told }) => told > 0) && (await keysOf(holder)).length === 4) || undefined;
-      await until('all calls to be waiting', 20_000, isAtWork);
+  it.each(['the leader', 'a follower'])(
+    '%s fails the calls and removes their lock and election keys',
+    { timeout: timeoutMs },
+    async (which) => {
+      await withCluster({ program: subject }, async (cluster) => {
+        const { leader, followers } = await cluster.untilSettled();
+        const [follower, other] = followers;
+        if (follower === undefined || other === undefined) throw new Error('three members are needed');
+        const leaving = which === 'the leader' ? leader : follower;
+        const holder = new RawClient(other.spec.endpoint);
+        await occupy(holder);
+        const client = new Client(leaving.spec.endpoint, credentials.createInsecure());
+        const calls = waitAt(client);
+        const isAtWork = async (): Promise<true | undefined> =>
+          (calls.slice(2).every(({ told }) => told > 0) && (await keysOf(holder)).length === 4) || undefined;
+        await until('all calls to be waiting', 20_000, isAtWork);
 
-      const signalMs = performance.now();
-      const exit = await leaving.stop();
-      const exitMs = performance.now() - signalMs;
-      console.log(`${which} left in ${exitMs.toFixed(0)} ms`);
-      expect(exit).toEqual({ code: 0, signal: null });
-      if (isExploring) expect(exitMs).toBeLessThan(stopLimitMs);
-      expect(await Promise.all(calls.map(({ ended }) => ended))).toEqual(calls.map(() => stopped));
-      // The keys of the two waiters are deleted.
-      await until('the waiters to be removed', 20_000, async () => (await keysOf(holder)).length === 2 || undefined);
-      client.close();
-      holder.close();
-    });
-  });
+        const signalMs = performance.now();
+        const exit = await leaving.stop();
+        const exitMs = performance.now() - signalMs;
+        console.log(`${which} left in ${exitMs.toFixed(0)} ms`);
+        expect(exit).toEqual({ code: 0, signal: null });
+        if (isExploring) expect(exitMs).toBeLessThan(stopLimitMs);
+        expect(await Promise.all(calls.map(({ ended }) => ended))).toEqual(calls.map(() => stopped));
+        // The keys of the two waiters are deleted.
+        await until('the waiters to be removed', 20_000, async () => (await keysOf(holder)).length === 2 || undefined);
+        client.close();
+        holder.close();
+      });
+    },
+  );
 });

@@ -23,7 +23,7 @@ const growthMaxBytes = 64 * mebibyte;
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
 it.runIf(needsExplore())(
-  'a reader that stops costs the member less than 64 MiB, and then gets every event',
+  'a watcher that stops reading costs the member less than 64 MiB, and later gets every event',
   {
     timeout: 580_000,
   },

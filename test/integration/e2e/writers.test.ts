@@ -102,24 +102,24 @@ beforeAll(async () => {
 
 afterAll(() => rm(folder, { recursive: true }));
 
-describe('a history of the load', () => {
-  it('is right as it was recorded', () => {
+describe('the consistency checks of a history from concurrent writers', () => {
+  it('accept the unmodified history', () => {
     expect(violationsOf(recorded)).toEqual([]);
   });
 
-  it('has all outcomes in it', () => {
+  it('run on a history with successful, failed and indeterminate calls', () => {
     const kinds = new Set(recorded.operations.map(({ outcome }) => outcome.kind));
     expect([...kinds].sort()).toEqual(['failed', 'ok', 'unknown']);
     expect(new Set(recorded.appends.map(({ outcome }) => outcome))).toContain('ok');
   });
 
-  it('is wrong when an acknowledged write is gone from every member', () => {
+  it('detect an acknowledged write that is missing on every member', () => {
     const { key } = putsAcknowledged().at(-3)?.call ?? {};
     const without = withHeld((held) => ({ ...held, current: held.current.filter((kv) => kv.key !== key) }));
     expect(failedCheckers(without)).toEqual(['revision order', 'members']);
   });
 
-  it('is wrong when one member lacks a write', () => {
+  it('detect a write that is missing on one member', () => {
     const { key } = putsAcknowledged().at(-3)?.call ?? {};
     const { m1 } = recorded.members;
     if (m1 === undefined) throw new Error('no member');
@@ -127,20 +127,20 @@ describe('a history of the load', () => {
     expect(failedCheckers({ ...recorded, members })).toEqual(['members']);
   });
 
-  it('is wrong when a write that was refused is there', () => {
+  it('detect a rejected write that was applied', () => {
     const [operation] = putsAcknowledged();
     const outcome = { kind: 'failed', code: 'UNAVAILABLE: etcdserver: no leader' } as const;
     expect(failedCheckers(withOperation(operation, { outcome }))).toEqual(['revision order', 'members']);
   });
 
-  it('is wrong when two writes have swapped their revisions', () => {
+  it('detect two writes with swapped revisions', () => {
     const [one, , other] = putsAcknowledged();
     const swapped = withOperation(one, { outcome: other.outcome });
     const both = withOperation(other, { outcome: one.outcome }, swapped);
     expect(failedCheckers(both)).toEqual(['revision order', 'members']);
   });
 
-  it('is wrong when a read of a register shows what had been overwritten before', () => {
+  it('detect a read of an overwritten value', () => {
     const [read, stale] = staleRead();
     const { outcome } = read;
     if (outcome.kind !== 'ok') throw new Error('not answered');
@@ -151,14 +151,14 @@ describe('a history of the load', () => {
     ]);
   });
 
-  it('is wrong when a stale read claims the revision that it would be true of', () => {
+  it('detect a stale read whose header has the matching old revision', () => {
     const [read, stale] = staleRead();
     const answer = { kind: 'range', kvs: [stale], more: false, count: 1 } as const;
     const outcome = { kind: 'ok', revision: stale.modRevision, answer } as const;
     expect(failedCheckers(withOperation(read, { outcome }))).toEqual(['revision order', 'linearizability']);
   });
 
-  it('is wrong when a transaction over lists misses what was appended before', () => {
+  it('detect a transaction that misses an earlier list append', () => {
     const { appends } = recorded;
     const index = appends.findLastIndex(hasRead);
     const appended = appends[index];

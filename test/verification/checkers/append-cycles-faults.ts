@@ -26,7 +26,7 @@ interface Appending {
 
 export const faults: readonly Fault[] = [
   {
-    name: 'a read that is older than an append that had been answered',
+    name: 'a read that misses an acknowledged append',
     plant: (history, random) => {
       const choice = someOf(random, plainReads(history), ({ record, op }) => {
         const old = appendsTo(history, op.key).find(
@@ -39,7 +39,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'an append that is in no list although one was read after its answer',
+    name: 'a lost acknowledged append',
     plant: (history, random) => {
       const choice = someOf(random, appendsOf(history), (append) => {
         const isRead = plainReads(history).some(
@@ -51,7 +51,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'half of a transaction that is in no list although one was read after the other half was seen',
+    name: 'a partially lost transaction',
     plant: (history, random) => {
       const choice = someOf(random, appendsOf(history), (append) =>
         otherAppends(append)
@@ -105,7 +105,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'an element that nobody appended',
+    name: 'an element that no transaction appended',
     plant: (history, random) => {
       const choice = pickFrom(random, plainReads(history));
       return choice && withList(history, choice, inserted(random, choice.op.list, 'nobody'));
@@ -128,7 +128,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'two elements the other way round than another reader has seen them',
+    name: 'two readers that see two elements in opposite orders',
     plant: (history, random) => {
       const choice = someOf(random, plainReads(history), (read) =>
         read.op.list.length > 1 &&
@@ -160,7 +160,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'an append of another between two of one transaction',
+    name: 'a foreign append between two appends of one transaction',
     plant: (history, random) => {
       const choice = someOf(random, plainReads(history), ({ op: { key, list } }) => {
         const place = list.findIndex((element, at) => {
@@ -185,7 +185,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'two transactions that append to one list as both have read it',
+    name: 'two transactions that read the same list state and both append',
     plant: (history, random) => {
       const choice = someOf(random, plainReads(history), ({ record, op }) => {
         const last = op.list.at(-1);
@@ -237,7 +237,7 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: 'two transactions that miss each other',
+    name: "two transactions that miss each other's appends",
     plant: (history) => {
       const client = freshClient(history);
       const common = { outcome: 'ok', startMs: 10, endMs: 20 } as const;

@@ -1,7 +1,7 @@
 /** Anomalies within a single list or a single transaction. */
 import { describePairs } from './append-cycles-notation.js';
 
-describePairs('elements that should not be there', [
+describePairs('unexpected elements', [
   {
     bad: 'an element of a failed transaction is read',
     says: 'aborted read: 1 in x [1]',
@@ -21,7 +21,7 @@ describePairs('elements that should not be there', [
       c2 0-10 failed  a x 2
       c3 20-30 ok     a x 3
       c4 40-50 ok     r x [1 2 3]`,
-    good: 'what a failed transaction says it read is not believed',
+    good: 'a failed transaction has an invalid read',
     goodHistory: `
       c1 0-10 ok      a x 1
       c2 0-10 failed  r x [9 9 9], a x 2
@@ -29,32 +29,32 @@ describePairs('elements that should not be there', [
       c4 40-50 ok     r x [1 3]`,
   },
   {
-    bad: 'an unknown transaction that happened has read an element of a failed one',
+    bad: 'an indeterminate transaction that committed has read an element of a failed one',
     says: 'aborted read: 1 in x [1]',
     badHistory: `
       c1 0-10 failed     a x 1
       c2 20-30 unknown   r x [1], a y 2
       c3 40-50 ok        r y [2]`,
-    good: 'an unknown transaction that never happened has read an element of a failed one',
+    good: 'an indeterminate transaction that never committed has read an element of a failed one',
     goodHistory: `
       c1 0-10 failed     a x 1
       c2 20-30 unknown   r x [1], a y 2
       c3 40-50 ok        r y []`,
   },
   {
-    bad: 'an element that nobody appended',
+    bad: 'an element that no client appended',
     says: 'garbage: 7 in x [1 7] was never appended',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1 7]`,
-    good: 'an element that somebody appended at the same time',
+    good: 'a read sees a concurrent append',
     goodHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1 7]
       c3 25-40 ok  a x 7`,
   },
   {
-    bad: 'an element that nobody appended, in the first of many equal reads',
+    bad: 'an element that no client appended, in the first of many equal reads',
     says: 'garbage: 7 in x [7] was never appended',
     badHistory: `
       c1 0-10 ok   r x [7]
@@ -78,7 +78,7 @@ describePairs('elements that should not be there', [
       c2 20-30 ok  r x [1], r y [2]`,
   },
   {
-    bad: 'an element stands twice, in a row',
+    bad: 'an element appears twice, in a row',
     says: 'duplicate: 1 appears twice in x [1 1]',
     badHistory: `
       c1 0-10 ok   a x 1
@@ -89,13 +89,13 @@ describePairs('elements that should not be there', [
       c2 20-30 ok  r x [1 11]`,
   },
   {
-    bad: 'an element of an unknown transaction stands twice, far apart, as if it was sent again',
+    bad: 'an element of an indeterminate transaction appears twice, far apart, as if it was sent again',
     says: 'duplicate: 1 appears twice in x [1 2 1]',
     badHistory: `
       c1 0-10 unknown  a x 1
       c2 0-10 ok       a x 2
       c3 20-30 ok      r x [1 2 1]`,
-    good: 'an element of an unknown transaction stands once',
+    good: 'an element of an indeterminate transaction appears once',
     goodHistory: `
       c1 0-10 unknown  a x 1
       c2 0-10 ok       a x 2
@@ -109,7 +109,7 @@ describePairs('elements that should not be there', [
     goodHistory: 'c1 0-10 ok  a x 1, r x [1], r x [1]',
   },
   {
-    bad: 'an element of a failed transaction is read again and again, and nothing is made of the rest of those lists',
+    bad: 'repeated reads see an element of a failed transaction (reported once)',
     says: 'aborted read: 2 in x [1 2]',
     badHistory: `
       c1 0-10 ok      a x 1
@@ -128,18 +128,18 @@ describePairs('elements that should not be there', [
       c4 60-70 ok     r x [1 3]`,
   },
   {
-    bad: 'the recorder wrote that one element was appended twice',
+    bad: 'the history appends the same element twice',
     says: 'invalid history: 1 is appended twice',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a y 1`,
-    good: 'two elements',
+    good: 'the history appends two distinct elements',
     goodHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a y 2`,
   },
   {
-    bad: 'the recorder wrote an end before the start',
+    bad: 'a transaction ends before it starts',
     says: 'invalid history: client 1 (10-9 ms)',
     badHistory: 'c1 10-9 ok  a x 1',
     good: 'a transaction that took no time',
@@ -147,7 +147,7 @@ describePairs('elements that should not be there', [
   },
 ]);
 
-describePairs('lists that do not agree', [
+describePairs('inconsistent reads', [
   {
     bad: 'two readers see two orders',
     says: 'incompatible orders: x is [2 1] in',
@@ -156,7 +156,7 @@ describePairs('lists that do not agree', [
       c2 0-10 ok   a x 2
       c3 20-30 ok  r x [1 2]
       c4 20-30 ok  r x [2 1]`,
-    good: 'two readers see the order that the clock does not tell',
+    good: 'two readers see concurrent appends in the same order',
     goodHistory: `
       c1 0-10 ok   a x 1
       c2 0-10 ok   a x 2
@@ -193,7 +193,7 @@ describePairs('lists that do not agree', [
       c4 40-50 ok  r x [1 2 3]`,
   },
   {
-    bad: 'the reader of another order is an unknown transaction that happened',
+    bad: 'a committed indeterminate transaction reads a conflicting order',
     says: 'incompatible orders: x is',
     badHistory: `
       c1 0-10 ok        a x 1
@@ -201,7 +201,7 @@ describePairs('lists that do not agree', [
       c3 20-30 ok       r x [1 2]
       c4 20-30 unknown  r x [2 1], a y 3
       c5 40-50 ok       r y [3]`,
-    good: 'the reader of another order is an unknown transaction that nobody has seen anything of',
+    good: 'an unobserved indeterminate transaction reads a conflicting order',
     goodHistory: `
       c1 0-10 ok        a x 1
       c2 0-10 ok        a x 2
@@ -211,7 +211,7 @@ describePairs('lists that do not agree', [
   },
 ]);
 
-describePairs('inside of one transaction', [
+describePairs('a single transaction', [
   {
     bad: 'does not see its own append',
     says: 'internal: it reads x as [] after it appended 1 itself',
@@ -241,7 +241,7 @@ describePairs('inside of one transaction', [
     goodHistory: 'c1 0-10 ok  a x 1, a x 2, r x [1 2]',
   },
   {
-    bad: 'sees its appends the wrong way round',
+    bad: 'sees its appends in reverse order',
     says: 'internal: it reads x as [2 1] after it appended 1 2 itself',
     badHistory: 'c1 0-10 ok  a x 1, a x 2, r x [2 1]',
     good: 'sees its appends as it makes them',
@@ -281,7 +281,7 @@ describePairs('inside of one transaction', [
       c2 0-10 ok  r x [1], a x 2, r x [1 2]`,
   },
   {
-    bad: 'reads a list that is garbage, then another, of which nothing is made',
+    bad: 'reads an unwritten element and then a different list (reported once)',
     says: 'garbage: 7 in x [7] was never appended',
     badHistory: `
       c1 0-10 ok   a x 1
@@ -292,12 +292,12 @@ describePairs('inside of one transaction', [
       c2 20-30 ok  r x [1], r x [1], a y 2`,
   },
   {
-    bad: 'an unknown transaction that happened does not see its own append',
+    bad: 'an indeterminate transaction that committed does not see its own append',
     says: 'internal: it reads x as [] after it appended 1 itself',
     badHistory: `
       c1 0-10 unknown  a x 1, r x []
       c2 20-30 ok      r x [1]`,
-    good: 'an unknown transaction that never happened does not see its own append',
+    good: 'an indeterminate transaction that never committed does not see its own append',
     goodHistory: `
       c1 0-10 unknown  a x 1, r x []
       c2 20-30 ok      r x []`,
@@ -306,20 +306,20 @@ describePairs('inside of one transaction', [
 
 describePairs('two appends of one transaction to one key', [
   {
-    bad: 'another reads the list in between',
+    bad: 'another transaction reads the intermediate state',
     says: 'intermediate read: x ends with 1, and 2 was appended together with it',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   r x [1]
       c3 20-30 ok  r x [1 2]`,
-    good: 'another reads the list before and after',
+    good: 'other transactions read the list before and after both appends',
     goodHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   r x []
       c3 20-30 ok  r x [1 2]`,
   },
   {
-    bad: 'another reads the list in between, and nobody ever reads the rest',
+    bad: 'another transaction reads the intermediate state, and the final state is never read',
     says: 'intermediate read: x ends with 1, and 2 was appended together with it',
     badHistory: `
       c1 0-10 ok  a x 1, a x 2
@@ -330,69 +330,69 @@ describePairs('two appends of one transaction to one key', [
       c2 0-10 ok  r x []`,
   },
   {
-    bad: 'another appends to the list in between',
+    bad: 'another transaction appends to the intermediate state',
     says: 'intermediate read: x ends with 1, and 2 was appended together with it',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   a x 3, r x [1 3]`,
-    good: 'another appends to the list after them',
+    good: 'another transaction appends after both',
     goodHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   a x 3, r x [1 2 3]`,
   },
   {
-    bad: 'an append of another stands between them',
+    bad: 'a foreign element appears between the two elements',
     says: 'G0: T1 -ww x',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   a x 3
       c3 20-30 ok  r x [1 3 2]`,
-    good: 'an append of another stands before them',
+    good: 'a foreign element appears before the two elements',
     goodHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   a x 3
       c3 20-30 ok  r x [3 1 2]`,
   },
   {
-    bad: 'they stand the wrong way round',
+    bad: 'the elements appear in reverse order',
     says: 'torn: x holds 2 without 1 before it, in [2 1]',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 20-30 ok  r x [2 1]`,
-    good: 'they stand the right way round although the second has the smaller name',
+    good: 'the elements appear in append order, not in numeric order',
     goodHistory: `
       c1 0-10 ok   a x 2, a x 1
       c2 20-30 ok  r x [2 1]`,
   },
   {
-    bad: 'only the second has stayed',
+    bad: 'the first element is lost',
     says: 'torn: x holds 2 without 1 before it, in [2]',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 20-30 ok  r x [2]`,
-    good: 'the first was for another key',
+    good: 'the first element is absent because it belongs to another key',
     goodHistory: `
       c1 0-10 ok   a y 1, a x 2
       c2 20-30 ok  r x [2]`,
   },
   {
-    bad: 'the last two of three have stayed',
+    bad: 'the first of three elements is lost',
     says: 'torn: x holds 2 without 1 before it, in [2 3]',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2, a x 3
       c2 20-30 ok  r x [2 3]`,
-    good: 'two of three were for one key and have stayed',
+    good: 'the first of three elements is absent because it belongs to another key',
     goodHistory: `
       c1 0-10 ok   a y 1, a x 2, a x 3
       c2 20-30 ok  r x [2 3]`,
   },
   {
-    bad: 'of three of an unknown transaction the middle one is left out',
+    bad: 'the middle element of an indeterminate transaction is lost',
     says: 'torn: x holds 3 without 2 before it, in [1 3]',
     badHistory: `
       c1 0-10 unknown  a x 1, a x 2, a x 3
       c2 20-30 ok      r x [1 3]`,
-    good: 'three of an unknown transaction stay together',
+    good: 'all three elements of an indeterminate transaction appear',
     goodHistory: `
       c1 0-10 unknown  a x 1, a x 2, a x 3
       c2 20-30 ok      r x [1 2 3]`,

@@ -19,11 +19,11 @@ export interface Pair {
 }
 
 export function describePairs(theme: string, pairs: readonly Pair[]): void {
-  describe(theme, () => {
-    test.each(pairs)('rejected: $bad', ({ says, badHistory }) => {
+  describe(`list-append checker: ${theme}`, () => {
+    test.each(pairs)('reports a violation: $bad', ({ says, badHistory }) => {
       expect(checkAppendCycles(parseHistory(badHistory))).toEqual([expect.stringContaining(says)]);
     });
-    test.each(pairs)('accepted: $good', ({ goodHistory }) => {
+    test.each(pairs)('accepts: $good', ({ goodHistory }) => {
       expect(checkAppendCycles(parseHistory(goodHistory))).toEqual([]);
     });
   });

@@ -3,14 +3,14 @@ import { describePairs } from './append-cycles-notation.js';
 
 describePairs('cycles of dependencies', [
   {
-    bad: 'two writers come after each other, each in one key',
+    bad: 'two writers have opposite orders in two keys (G0)',
     says: 'G0: T1 -ww',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   a x 3, a y 4
       c3 20-30 ok  r x [1 3]
       c3 40-50 ok  r y [4 2]`,
-    good: 'two writers come after each other in the same order in both keys',
+    good: 'two writers have the same order in two keys',
     goodHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   a x 3, a y 4
@@ -18,14 +18,14 @@ describePairs('cycles of dependencies', [
       c3 40-50 ok  r y [2 4]`,
   },
   {
-    bad: 'three writers come after each other in a ring',
+    bad: 'three writers form a write cycle (G0)',
     says: 'G0: T1 -ww',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   a y 3, a z 4
       c3 0-10 ok   a z 5, a x 6
       c4 20-30 ok  r x [6 1], r y [2 3], r z [4 5]`,
-    good: 'three writers come after each other in a row',
+    good: 'three writers form a chain',
     goodHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   a y 3, a z 4
@@ -57,13 +57,13 @@ describePairs('cycles of dependencies', [
       c3 20-30 ok  r x [2 1]`,
   },
   {
-    bad: 'three transactions read from each other in a ring',
+    bad: 'three transactions read from each other in a cycle',
     says: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok  a x 1, r y [2]
       c2 0-10 ok  a y 2, r z [3]
       c3 0-10 ok  a z 3, r x [1]`,
-    good: 'three transactions read from each other in a row',
+    good: 'three transactions read from each other in a chain',
     goodHistory: `
       c1 0-10 ok  a x 1, r y []
       c2 0-10 ok  a y 2, r z [3]
@@ -83,37 +83,37 @@ describePairs('cycles of dependencies', [
       c3 20-30 ok  r y [2]`,
   },
   {
-    bad: 'a reader sees half of a write of which nobody else sees anything',
+    bad: 'a reader sees half of an otherwise unobserved transaction',
     says: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
     badHistory: `
       c1 0-10 ok  a x 1, a y 2
       c2 0-10 ok  r x [1], r y []`,
-    good: 'a reader sees half of two writes',
+    good: 'a reader sees one of two separate writes',
     goodHistory: `
       c1 0-5 ok   a x 1
       c2 0-10 ok  r x [1], r y []
       c1 5-10 ok  a y 2`,
   },
   {
-    bad: 'two read a list as it was and both append to it',
+    bad: 'two transactions read the same list state and both append (lost update)',
     says: 'G-single: T1 -rw x 1-> T2 -ww x 2-> T1',
     badHistory: `
       c1 0-10 ok   r x [], a x 1
       c2 0-10 ok   r x [], a x 2
       c3 20-30 ok  r x [1 2]`,
-    good: 'two read a list as the other left it and both append to it',
+    good: 'two transactions read and append one after the other',
     goodHistory: `
       c1 0-10 ok   r x [], a x 1
       c2 0-10 ok   r x [1], a x 2
       c3 20-30 ok  r x [1 2]`,
   },
   {
-    bad: 'two read a list as it was and both append to it, and nobody reads the result',
+    bad: 'a lost update whose result is never read',
     says: 'G-single: T1 -rw x 1-> T2 -ww x 2-> T1',
     badHistory: `
       c1 0-10 ok  r x [], a x 1
       c2 0-10 ok  r x [], a x 2`,
-    good: 'one reads a list as it was, both append to it, and nobody reads the result',
+    good: 'a read-then-append is concurrent with a blind append',
     goodHistory: `
       c1 0-10 ok  r x [], a x 1
       c2 0-10 ok  a x 2`,
@@ -132,44 +132,44 @@ describePairs('cycles of dependencies', [
       c3 0-90 ok  r x [1], r y []`,
   },
   {
-    bad: 'two each read what the other appends to, as it was before',
+    bad: "two transactions miss each other's appends (write skew)",
     says: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 ok   r x [], a y 1
       c2 0-10 ok   r y [], a x 2
       c3 20-30 ok  r x [2], r y [1]`,
-    good: 'two each read what the other appends to, one of them as it was after',
+    good: "only one of two transactions misses the other's append",
     goodHistory: `
       c1 0-10 ok   r x [], a y 1
       c2 0-10 ok   r y [1], a x 2
       c3 20-30 ok  r x [2], r y [1]`,
   },
   {
-    bad: 'two each read what the other appends to, and nobody reads the results',
+    bad: 'a write skew whose results are never read',
     says: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 ok  r x [], a y 1
       c2 0-10 ok  r y [], a x 2`,
-    good: 'two each append to what they read',
+    good: 'two transactions read and append to separate keys',
     goodHistory: `
       c1 0-10 ok  r x [], a x 1
       c2 0-10 ok  r y [], a y 2`,
   },
   {
-    bad: 'three miss the append of the next in a ring',
+    bad: 'three transactions form an anti-dependency cycle',
     says: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 ok  r x [], a y 1
       c2 0-10 ok  r y [], a z 2
       c3 0-10 ok  r z [], a x 3`,
-    good: 'three miss the append of the next in a row',
+    good: 'three transactions form an anti-dependency chain',
     goodHistory: `
       c1 0-10 ok  r x [3], a y 1
       c2 0-10 ok  r y [], a z 2
       c3 0-10 ok  r z [], a x 3`,
   },
   {
-    bad: 'eight transactions read from each other in a ring',
+    bad: 'eight transactions read from each other in a cycle',
     says: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok  a x 1, r y [2]
@@ -180,7 +180,7 @@ describePairs('cycles of dependencies', [
       c6 0-10 ok  a u 6, r v [7]
       c7 0-10 ok  a v 7, r w [8]
       c8 0-10 ok  a w 8, r x [1]`,
-    good: 'eight transactions read from each other in a row',
+    good: 'eight transactions read from each other in a chain',
     goodHistory: `
       c1 0-10 ok  a x 1, r y [2]
       c2 0-10 ok  a y 2, r z [3]
@@ -192,20 +192,20 @@ describePairs('cycles of dependencies', [
       c8 0-10 ok  a w 8, r x []`,
   },
   {
-    bad: 'two miss each other, and one of them has seen what came after the other: that is told',
+    bad: 'both a G2 and a G-single cycle (reported as G-single)',
     says: 'G-single: T1 -rw x 2-> T2 -wr z 3-> T3 -wr s 4-> T1',
     badHistory: `
       c1 0-10 ok  r x [], a y 1, r s [4]
       c2 0-10 ok  r y [], a x 2, a z 3
       c3 0-10 ok  r z [3], a s 4`,
-    good: 'one misses another, and that one has seen what came after the first',
+    good: 'anti-dependencies among three transactions without a cycle',
     goodHistory: `
       c1 0-10 ok  r x [], a y 1, r s [4]
       c2 0-10 ok  r y [1], a x 2, a z 3
       c3 0-10 ok  r z [], a s 4`,
   },
   {
-    bad: 'two writers come after each other and read from each other: one cycle is told',
+    bad: 'both a write cycle and a read cycle (reported once)',
     says: 'G0: T1 -ww',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2, a s 5, r t [6]
@@ -236,15 +236,15 @@ describePairs('cycles of dependencies', [
   },
 ]);
 
-describePairs('cycles that take the clock', [
+describePairs('real-time order', [
   {
-    bad: 'a read that began later sees less',
+    bad: 'a read misses an element that an earlier read saw',
     says: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1]
       c3 40-50 ok  r x []`,
-    good: 'a read that ended later sees less',
+    good: 'a read misses an element that a concurrent read saw',
     goodHistory: `
       c1 0-40 ok   a x 1
       c2 20-30 ok  r x [1]
@@ -264,13 +264,13 @@ describePairs('cycles that take the clock', [
       c3 40-50 ok  r x [1]`,
   },
   {
-    bad: 'the later of two appends stands first',
+    bad: 'the later of two appends appears first',
     says: 'G0 in real time: T1 -ww x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a x 2
       c3 40-50 ok  r x [2 1]`,
-    good: 'the one of two overlapping appends that began later stands first',
+    good: 'the one of two overlapping appends that began later appears first',
     goodHistory: `
       c1 0-20 ok   a x 1
       c2 20-30 ok  a x 2
@@ -282,13 +282,13 @@ describePairs('cycles that take the clock', [
     badHistory: `
       c1 0-10 ok   r x [1]
       c2 20-30 ok  a x 1`,
-    good: 'an element is read before the answer to its append',
+    good: 'an element is read before the response to its append',
     goodHistory: `
       c1 0-20 ok   r x [1]
       c2 20-90 ok  a x 1`,
   },
   {
-    bad: 'one client reads, then writes, and is overtaken by its own write',
+    bad: 'a client reads its own future write',
     says: 'G1c in real time: T1 -wr x 1-> T2 -client-> T1',
     badHistory: `
       c1 0-10 ok   r x [1]
@@ -327,20 +327,20 @@ describePairs('cycles that take the clock', [
       c3 30-40 ok  a z 3`,
   },
   {
-    bad: 'two writes miss each other, with a read from the second before the first began',
+    bad: 'a transaction misses an append that was read before it began',
     says: 'in real time',
     badHistory: `
       c1 20-30 ok  r x [], a y 1
       c2 0-90 ok   a x 2
       c3 0-10 ok   r x [2]`,
-    good: 'a write misses another, with a read from that one after it began',
+    good: 'a transaction misses an append that was read after it began',
     goodHistory: `
       c1 20-30 ok  r x [], a y 1
       c2 0-90 ok   a x 2
       c3 30-40 ok  r x [2]`,
   },
   {
-    bad: 'two reads are stale, one of them more plainly: that one is told',
+    bad: 'two stale reads (reported with the shorter cycle)',
     says: 'G-single in real time: T1 -rw y 2-> T2 -clock-> T1',
     badHistory: `
       c1 0-9 unknown  a x 1
@@ -349,7 +349,7 @@ describePairs('cycles that take the clock', [
       c4 52-55 ok     r y [2]
       c4 60-70 ok     r y []
       c2 100-110 ok   r x []`,
-    good: 'two reads see little, neither of them too little',
+    good: 'reads miss only concurrent or indeterminate appends',
     goodHistory: `
       c1 0-9 unknown  a x 1
       c2 10-20 ok     r x []
@@ -359,20 +359,20 @@ describePairs('cycles that take the clock', [
       c2 100-110 ok   r x [1]`,
   },
   {
-    bad: 'a ring of reads, which is told even though the clock alone would show that something is wrong',
+    bad: 'a read cycle that also violates real-time order (reported as G1c)',
     says: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok    a x 1, r y [2]
       c2 20-30 ok   a y 2, r z [3]
       c3 40-50 ok   a z 3, r x [1]`,
-    good: 'a row of reads',
+    good: 'a chain of reads in real-time order',
     goodHistory: `
       c1 0-10 ok    a x 1, r y []
       c2 20-30 ok   a y 2, r z []
       c3 40-50 ok   a z 3, r x [1]`,
   },
   {
-    bad: 'a large ring of reads, of which the part is told that the clock shows',
+    bad: 'a long read cycle (reported with its short real-time cycle)',
     says: 'G1c in real time: T1 -wr w 8-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   a x 1, r y [2]
@@ -383,7 +383,7 @@ describePairs('cycles that take the clock', [
       c6 0-10 ok   a u 6, r v [7]
       c7 0-10 ok   a v 7, r w [8]
       c8 20-30 ok  a w 8, r x [1]`,
-    good: 'a long row of reads, which the clock allows',
+    good: 'a long chain of reads in real-time order',
     goodHistory: `
       c1 0-10 ok   a x 1, r y [2]
       c2 0-10 ok   a y 2, r z [3]

@@ -3,12 +3,12 @@ import { describePairs } from './append-cycles-notation.js';
 
 describePairs('appends that are missing', [
   {
-    bad: 'a later read does not have an append that was answered',
+    bad: 'a later read misses an acknowledged append',
     says: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x []`,
-    good: 'a read that began before the answer does not have the append',
+    good: 'a read that began before the response does not have the append',
     goodHistory: `
       c1 0-10 ok   a x 1
       c2 10-30 ok  r x []`,
@@ -49,19 +49,19 @@ describePairs('appends that are missing', [
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [], a x 2`,
-    good: 'nobody reads after the appends',
+    good: 'the appends are never read',
     goodHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a x 2`,
   },
   {
-    bad: 'an append is missing in the read of an unknown transaction that happened',
+    bad: 'an append is missing in the read of an indeterminate transaction that committed',
     says: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
     badHistory: `
       c1 0-10 ok        a x 1
       c2 20-30 unknown  r x [], a y 2
       c3 40-50 ok       r y [2]`,
-    good: 'an append is missing in the read of an unknown transaction that need not have happened',
+    good: 'an append is missing in the read of an indeterminate transaction that need not have happened',
     goodHistory: `
       c1 0-10 ok        a x 1
       c2 20-30 unknown  r x [], a y 2
@@ -102,35 +102,35 @@ describePairs('appends that are missing', [
   },
 ]);
 
-describePairs('unknown transactions', [
+describePairs('indeterminate transactions', [
   {
-    bad: 'one of which an element was seen is gone from the list',
+    bad: 'an element is read and later disappears',
     says: 'G-single in real time: T1 -rw x 1-> T2 -wr x 1-> T3 -clock-> T1',
     badHistory: `
       c1 0-10 unknown  a x 1
       c2 20-30 ok      r x [1]
       c3 40-50 ok      r x []`,
-    good: 'one happens long after its client has given up',
+    good: 'the transaction commits long after its client timed out',
     goodHistory: `
       c1 0-10 unknown  a x 1
       c2 20-30 ok      r x []
       c3 40-50 ok      r x [1]`,
   },
   {
-    bad: 'one has left its element in one key and not in the other',
+    bad: 'the transaction is applied to only one of two keys',
     says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1]
       c3 40-50 ok      r y []`,
-    good: 'one has left its element in both keys',
+    good: 'the transaction is applied to both keys',
     goodHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1]
       c3 40-50 ok      r y [2]`,
   },
   {
-    bad: 'one was half seen by several, the first of whom had the answer before the other half was read',
+    bad: 'one append is missing after the first of several reads of the other append has returned',
     says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y as read later by client 4 (40-50 ms)',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
@@ -138,7 +138,7 @@ describePairs('unknown transactions', [
       c2 20-30 ok      r x [1]
       c4 40-50 ok      r y []
       c2 60-70 ok      r x [1]`,
-    good: 'one was half seen by several, none of whom had the answer before the other half was read',
+    good: 'one append is missing before any read of the other append has returned',
     goodHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c3 20-90 ok      r x [1]
@@ -147,53 +147,53 @@ describePairs('unknown transactions', [
       c2 60-70 ok      r x [1]`,
   },
   {
-    bad: 'one has left its element in one key, and the other goes on without it',
+    bad: 'one append is visible, and the other list grows without the second append',
     says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1]
       c3 40-50 ok      a y 3
       c4 60-70 ok      r y [3]`,
-    good: 'one happens after the other key was read',
+    good: 'the transaction commits between the reads of its two keys',
     goodHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r y []
       c3 40-50 ok      r x [1]`,
   },
   {
-    bad: 'one reader sees half of one',
+    bad: 'a reader sees half of the transaction',
     says: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1], r y []`,
-    good: 'one reader sees nothing of one, another all',
+    good: 'one reader sees none of the transaction, and another sees all of it',
     goodHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [], r y []
       c3 20-30 ok      r x [1], r y [2]`,
   },
   {
-    bad: 'one that was half seen before its client got any answer',
+    bad: 'half of the transaction is visible while its call is pending',
     says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-100 unknown  a x 1, a y 2
       c2 20-30 ok       r x [1]
       c3 40-50 ok       r y []`,
-    good: 'one whose halves are read at the same time',
+    good: 'concurrent reads see one append and miss the other',
     goodHistory: `
       c1 0-100 unknown  a x 1, a y 2
       c2 20-40 ok       r x [1]
       c3 40-50 ok       r y []`,
   },
   {
-    bad: 'one that an unknown one has seen, which happened, is gone',
+    bad: 'half of a transaction is lost after a committed transaction read it',
     says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-10 unknown   a x 1, a y 2
       c2 20-30 unknown  r x [1], a x 3
       c3 40-50 ok       r x [1 3]
       c4 60-70 ok       r y []`,
-    good: 'one that only an unknown one has seen, which never happened',
+    good: 'a transaction is read only by another one that never committed',
     goodHistory: `
       c1 0-10 unknown   a x 1, a y 2
       c2 20-30 unknown  r x [1], a x 3
@@ -201,74 +201,74 @@ describePairs('unknown transactions', [
       c4 60-70 ok       r y []`,
   },
   {
-    bad: 'one was seen before it was begun',
+    bad: 'the transaction is read before it starts',
     says: 'G1c in real time: T1 -wr x 1-> T2 -clock-> T1',
     badHistory: `
       c2 0-10 ok        r x [1]
       c1 20-30 unknown  a x 1`,
-    good: 'one was seen as soon as it was begun',
+    good: 'the transaction is read at the instant it starts',
     goodHistory: `
       c2 0-20 ok        r x [1]
       c1 20-30 unknown  a x 1`,
   },
   {
-    bad: 'one was seen before it was begun, and has itself missed what stands before its append',
+    bad: 'the transaction is read before it starts, and misses an earlier append',
     says: 'G-single: T1 -rw y 3-> T2 -ww y 2-> T1',
     badHistory: `
       c2 0-10 ok        r x [1]
       c3 0-10 ok        a y 3, r y [3]
       c1 20-30 unknown  a x 1, r y [], a y 2`,
-    good: 'one was seen after it was begun, and has itself read what it then appends to',
+    good: 'the transaction is read after it starts, and its own read is current',
     goodHistory: `
       c2 0-20 ok        r x [1]
       c3 0-20 ok        a y 3, r y [2 3]
       c1 20-30 unknown  a x 1, r y [], a y 2`,
   },
   {
-    bad: 'one that took no time was seen by the call before it, which took no time either',
+    bad: "a client's previous call reads the transaction, at the same timestamp",
     says: 'G1c in real time: T1 -wr x 1-> T2 -client-> T1',
     badHistory: `
       c1 0-0 ok       r x [1]
       c1 0-0 unknown  a x 1`,
-    good: 'one that took no time was seen by the call after it, which took no time either',
+    good: "a client's next call reads the transaction, at the same timestamp",
     goodHistory: `
       c1 0-0 unknown  a x 1
       c1 0-0 ok       r x [1]`,
   },
   {
-    bad: 'one that happened has read a list too old for its start',
+    bad: 'a committed transaction has a stale read',
     says: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok        a x 1
       c2 20-30 unknown  r x [], a y 2
       c3 40-50 ok       r x [1], r y [2]`,
-    good: 'one that happened later than its client waited has read a list too new for its end',
+    good: 'the transaction reads an append from after its client timed out',
     goodHistory: `
       c2 0-10 unknown  r x [1], a y 2
       c1 20-30 ok      a x 1
       c3 40-50 ok      r x [1], r y [2]`,
   },
   {
-    bad: 'one that happened contradicts another, each having missed the append of the other',
+    bad: "two committed transactions miss each other's appends",
     says: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 unknown  r x [], a y 1
       c2 0-10 unknown  r y [], a x 2
       c3 20-30 ok      r x [2], r y [1]`,
-    good: 'one that did not happen contradicts another',
+    good: "two transactions miss each other's appends, but only one committed",
     goodHistory: `
       c1 0-10 unknown  r x [], a y 1
       c2 0-10 unknown  r y [], a x 2
       c3 20-30 ok      r x [2], r y []`,
   },
   {
-    bad: 'two see each other, and one of them was seen',
+    bad: 'two transactions read from each other, and one is known to have committed',
     says: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 unknown  r x [2], a y 1
       c2 0-10 unknown  r y [1], a x 2
       c3 20-30 ok      r x [2]`,
-    good: 'two see each other, and neither was seen',
+    good: 'two transactions read from each other, and neither is known to have committed',
     goodHistory: `
       c1 0-10 unknown  r x [2], a y 1
       c2 0-10 unknown  r y [1], a x 2

@@ -6,7 +6,7 @@ import { generatedHistory } from './append-cycles-generated.js';
 
 const records = runs({ always: 10_000, exploring: 100_000 });
 
-test('a large valid history passes, and one stale read in it is found', () => {
+test('the list-append checker accepts a large valid history, and detects one stale read added to it', () => {
   const history = generatedHistory(seededRandom(1), { records, clients: 10, keys: 20, lengthMax: 100 });
   expect(checkAppendCycles(history)).toEqual([]);
 

@@ -20,14 +20,14 @@ function shape(random: Random): Shape {
   };
 }
 
-test('histories of a store that works', () => {
+test('the list-append checker accepts random valid histories', () => {
   for (let seed = 1; seed <= VALID_HISTORIES; seed += 1) {
     const random = seededRandom(seed);
     expect(checkAppendCycles(generatedHistory(random, shape(random))), `seed ${seed}`).toEqual([]);
   }
 });
 
-test.each(faults)('histories with $name', ({ plant }) => {
+test.each(faults)('the list-append checker rejects random histories with $name', ({ plant }) => {
   let planted = 0;
   for (let seed = 1; planted < FAULTY_HISTORIES; seed += 1) {
     const random = seededRandom(seed);
@@ -39,7 +39,7 @@ test.each(faults)('histories with $name', ({ plant }) => {
   }
 });
 
-test('small histories, in which every order can be tried', () => {
+test('the list-append checker agrees with a brute-force search on small histories', () => {
   const verdicts = { right: 0, wrong: 0 };
   for (let seed = 1; seed <= 4_000; seed += 1) {
     const random = seededRandom(seed);

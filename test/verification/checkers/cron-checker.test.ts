@@ -63,50 +63,66 @@ class Log {
   }
 }
 
-describe('a schedule that keeps its promises', () => {
-  it('is told nothing', () => {
+describe('the cron checker', () => {
+  it('accepts a valid history with a failed run and its retry', () => {
     const log = new Log({ retries: 1 }).claim(10, 10).start(10.1, 10, 5).end(10.2, 10, 'failed');
     log.claim(11.3, 10, 2).start(11.4, 10, 7, { attempt: 2 }).end(11.5, 10, 'succeeded', 2).claim(20, 20);
     expect(log.judge()).toEqual([]);
   });
 });
 
-describe('it is found', () => {
+describe('the cron checker detects', () => {
   it.each([
-    ['that a slot starts twice', new Log().claim(10, 10).start(10, 10, 5).start(11, 10, 6), ['cron-once']],
-    ['that a rule change drops a slot of both rules', new Log().changeRule(17, '*/5 * * * * *', 20), ['cron-given-up']],
+    ['a scheduled run that starts twice', new Log().claim(10, 10).start(10, 10, 5).start(11, 10, 6), ['cron-once']],
     [
-      'that a slot of the new rule alone runs late',
+      'a run that is dropped by a change of the cron expression',
+      new Log().changeRule(17, '*/5 * * * * *', 20),
+      ['cron-given-up'],
+    ],
+    [
+      'a run that a new cron expression schedules in the past',
       new Log().changeRule(17, '*/5 * * * * *', 10).claim(17, 15),
       ['cron-claim'],
     ],
-    ['that a slot starts unclaimed', new Log().start(10, 10, 5), ['cron-once']],
-    ['that somebody else runs it', new Log().claim(10, 10).start(10, 10, 5, { by: 'b' }), ['cron-once']],
-    ['that a slot is claimed again', new Log().claim(10, 10).claim(11, 10), ['cron-claim']],
-    ['that there is a retry too many', new Log().claim(10, 10).end(11, 10, 'failed').claim(12, 10, 2), ['cron-claim']],
+    ['a run that starts without being claimed', new Log().start(10, 10, 5), ['cron-once']],
     [
-      'that what has succeeded is tried again',
+      'a run on an instance that did not claim it',
+      new Log().claim(10, 10).start(10, 10, 5, { by: 'b' }),
+      ['cron-once'],
+    ],
+    ['a run that is claimed twice', new Log().claim(10, 10).claim(11, 10), ['cron-claim']],
+    ['more retries than configured', new Log().claim(10, 10).end(11, 10, 'failed').claim(12, 10, 2), ['cron-claim']],
+    [
+      'a retry of a successful run',
       new Log({ retries: 1 }).claim(10, 10).end(11, 10, 'succeeded').claim(12, 10, 2),
       ['cron-claim'],
     ],
-    ['that a slot is taken before its time', new Log().claim(10, 20), ['cron-claim']],
-    ['that a slot is left out of all', new Log({ missed: { all: 2 } }).claim(20, 20), ['cron-claim']],
-    ['that the rule names no such slot', new Log().claim(12, 12), ['cron-claim']],
+    ['a run that is claimed before it is due', new Log().claim(10, 20), ['cron-claim']],
     [
-      'that an older slot starts after a newer one',
+      'a skipped run although all missed runs must be caught up',
+      new Log({ missed: { all: 2 } }).claim(20, 20),
+      ['cron-claim'],
+    ],
+    ['a run at a time outside the cron expression', new Log().claim(12, 12), ['cron-claim']],
+    [
+      'an older run that starts after a newer run',
       new Log().claim(10, 10).claim(20, 20).start(20, 20, 5).start(21, 10, 6),
       ['cron-order'],
     ],
     [
-      'that tokens do not rise',
+      'fencing tokens that do not increase',
       new Log().claim(10, 10).claim(20, 20).start(10, 10, 5).start(20, 20, 4),
       ['cron-order'],
     ],
-    ['that a slot is left out for nothing', new Log().claim(10, 10).end(11, 10, 'overlapped'), ['cron-given-up']],
-    ['that a slot is missed that is in time', new Log().claim(10, 10).end(19, 10, 'missed'), ['cron-given-up']],
+    [
+      'a run marked as overlapped without an overlap',
+      new Log().claim(10, 10).end(11, 10, 'overlapped'),
+      ['cron-given-up'],
+    ],
+    ['a run marked as missed although it is on time', new Log().claim(10, 10).end(19, 10, 'missed'), ['cron-given-up']],
   ])('%s', (_, log, found) => expect(log.judge()).toEqual(found));
 
-  it('that two runs are held at one moment, unless they may overlap', () => {
+  it('two concurrent runs, unless the schedule allows overlap', () => {
     const logOf = (overlap: string): Log => {
       const log = new Log({ overlap }).claim(10, 10).start(10, 10, 5).claim(20, 20);
       return log.start(20, 20, 6, { besides: log.starts.slice(0, 1) });
@@ -116,8 +132,8 @@ describe('it is found', () => {
   });
 });
 
-describe('a reason', () => {
-  it('for leaving a slot out is a newer one, or a run before it', () => {
+describe('the cron checker accepts a skipped run', () => {
+  it('marked as overlapped if a newer run was claimed or an earlier run was active', () => {
     expect(
       new Log()
         .claim(10, 10)
@@ -132,26 +148,26 @@ describe('a reason', () => {
     expect(checkSchedule(cronHistoryFrom('job', all), [], context)).toEqual([]);
   });
 
-  it('for missing one is that it is too late', () => {
+  it('marked as missed only if it was too late to catch up', () => {
     expect(new Log().claim(21, 10).end(21, 10, 'missed').judge()).toEqual([]);
     expect(new Log({ missed: { all: 2 } }).claim(21, 10).end(21, 10, 'missed').judge()).toEqual(['cron-given-up']);
   });
 });
 
-describe('in good weather', () => {
-  it('what is due is taken up soon', () => {
+describe('the cron liveness checker reports', () => {
+  it('a due run that no instance claims in time', () => {
     const log = new Log().claim(10, 10).start(10, 10, 5).end(10, 10, 'succeeded');
     expect(log.idle(12, 24)).toEqual([]);
     expect(log.idle(12, 26)).toEqual(['job: due at 00:00:20.000, but no instance had claimed it by 00:00:26.000']);
   });
 
-  it('a slot from before is made up for, and not the next one in its place', () => {
+  it('an overdue run that is skipped instead of caught up', () => {
     const log = new Log().claim(10, 10).end(10, 10, 'succeeded').claim(30, 30);
     expect(log.idle(22, 32)).toHaveLength(1);
     expect(log.idle(28, 32)).toEqual([]);
   });
 
-  it('a run that has failed, or whose instance has died, is tried again', () => {
+  it('a missing retry after a run fails or its instance dies', () => {
     const rule = { rule: '0 * * * * *', retries: 1 };
     expect(new Log(rule).claim(10, 0).end(11, 0, 'failed').idle(12, 20)).toHaveLength(1);
     expect(new Log(rule).claim(10, 0, 1, 'dead').idle(11, 30)).toEqual([]);
@@ -159,7 +175,7 @@ describe('in good weather', () => {
     expect(new Log({ ...rule, retries: 0 }).claim(10, 0, 1, 'dead').idle(11, 33)).toEqual([]);
   });
 
-  it('there are runs', () => {
+  it('a schedule whose runs are claimed but never start', () => {
     const log = new Log().claim(10, 10).end(10, 10, 'succeeded').claim(20, 20).claim(30, 30).claim(40, 40);
     expect(log.idle(12, 42)).toEqual(['job: no run since 00:00:12.000']);
     expect(log.start(20, 20, 5).idle(12, 42)).toEqual([]);

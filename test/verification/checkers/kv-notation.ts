@@ -40,11 +40,11 @@ export function describeVariants(theme: string, all: readonly Variants[]): void 
   const bad = all.flatMap(({ history, bad: variants }) =>
     Object.entries(variants).map(([why, says], index) => ({ why, says, text: variant(history, index + 1) })),
   );
-  describe(theme, () => {
-    test.each(all)('accepted: $good', ({ history }) => {
+  describe(`key-value history checker: ${theme}`, () => {
+    test.each(all)('accepts: $good', ({ history }) => {
       expect(judge(variant(history, 0))).toEqual([]);
     });
-    test.each(bad)('rejected: $why', ({ text, says }) => {
+    test.each(bad)('reports a violation: $why', ({ text, says }) => {
       expect(judge(text)).toContainEqual(expect.stringContaining(says));
     });
   });

@@ -49,8 +49,8 @@ const readCall = rangeQuery.map((query) => ({ ...query, read: 'linearizable' as 
 const compactCall = fc.record({ kind: fc.constant('compact' as const), revision });
 const calls = fc.array(fc.oneof(putCall, putCall, deleteCall, txnCall, readCall, compactCall), { maxLength: 40 });
 
-describe('the specification of the store', () => {
-  it('is that of the model, request by request, whether or not requests were taken back before', () => {
+describe('KvSpec (the reference store of the history checker)', () => {
+  it('returns the same results as KvModel for random requests, also after a rollback', () => {
     fc.assert(
       fc.property(calls, (sequence) => {
         const [spec, model] = [new KvSpec(), new KvModel()];
@@ -71,14 +71,14 @@ describe('the specification of the store', () => {
     );
   });
 
-  it('names what was written at a revision', () => {
+  it('lists the keys that were written at a revision', () => {
     const spec = new KvSpec(10);
     for (const name of ['b', 'a']) spec.apply({ kind: 'put', key: name, value: '' });
     spec.apply({ kind: 'deleteRange', key: 'a', rangeEnd: '\0' });
     expect([10, 11, 12, 13, 14].map((at) => spec.writtenAt(at))).toEqual([[], ['b'], ['a'], ['a', 'b'], []]);
   });
 
-  it('leaves a revision out when told to', () => {
+  it('skips revisions with moveTo()', () => {
     const spec = new KvSpec();
     spec.moveTo(5);
     spec.apply({ kind: 'put', key: 'a', value: '' });

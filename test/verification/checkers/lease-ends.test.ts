@@ -7,17 +7,17 @@ import type { Operation } from './operation.js';
 
 describeVariants('leases', [
   {
-    good: 'a key shows the lease that it hangs on',
+    good: 'a read returns the lease that a key is attached to',
     history: `
       put a=x#7 -> 2
       get a -> 2 [a=x@2{#7||#8}]`,
     bad: {
-      'a key shows no lease': 'it shows a=x (mod 2, create 2, version 1), not a=x on lease 7',
-      'a key shows another lease': 'it shows a=x on lease 8',
+      'a read omits the lease of a key': 'it shows a=x (mod 2, create 2, version 1), not a=x on lease 7',
+      'a read returns the wrong lease of a key': 'it shows a=x on lease 8',
     },
   },
   {
-    good: 'the end of a lease takes all its keys, in one revision',
+    good: 'the end of a lease removes all its keys, in one revision',
     history: `
       put a=x#7 -> 2
       put c=y#7 -> 3
@@ -26,8 +26,8 @@ describeVariants('leases', [
       get a..d -> 5 [{|c=y@3#7 ||}b=z@4#8]`,
     bad: {
       'the end of a lease leaves a key': 'its keys are a, not a, c',
-      'the end of a lease takes its keys in another order': 'its keys are c, a, not a, c',
-      'the end of a lease takes the key of another': 'its keys are a, b, c, not a, c',
+      'the end of a lease removes its keys in another order': 'its keys are c, a, not a, c',
+      'the end of a lease deletes a key of another lease': 'its keys are a, b, c, not a, c',
     },
   },
   {
@@ -38,20 +38,20 @@ describeVariants('leases', [
       put a=z -> 4
       end 7 -> 5 took {b|a b}
       get a -> 5 [{a=z@4/2/2|}]`,
-    bad: { 'the end of a lease takes a key that left it': 'its keys are a, b, not b' },
+    bad: { 'the end of a lease deletes a detached key': 'its keys are a, b, not b' },
   },
   {
-    good: 'a key that moved to another lease goes with that one',
+    good: 'a key that moved to another lease is deleted with the new lease',
     history: `
       put a=x#7 -> 2
       put b=y#7 -> 3
       put a=z#8 -> 4
       end 7 -> 5 took {b|a b}
       end 8 -> 6 took {a|}`,
-    bad: { 'a key goes with the lease that it left': 'its keys are a, b, not b' },
+    bad: { 'a key is deleted with its previous lease': 'its keys are a, b, not b' },
   },
   {
-    good: 'a key that was deleted and came back does not hang on the lease of before',
+    good: 'a recreated key is not attached to its old lease',
     history: `
       put a=x#7 -> 2
       put b=y#7 -> 3
@@ -59,7 +59,7 @@ describeVariants('leases', [
       put a=z -> 5
       end 7 -> 6 took {b|a b}
       get a -> 6 [{a=z@5|}]`,
-    bad: { 'a key goes with a lease of an earlier life': 'its keys are a, b, not b' },
+    bad: { 'a recreated key is deleted with its old lease': 'its keys are a, b, not b' },
   },
   {
     good: 'after the end of its lease a key is gone',
@@ -72,24 +72,24 @@ describeVariants('leases', [
     bad: { 'a key outlives its lease': 'it shows a=x on lease 7' },
   },
   {
-    good: 'the end of a lease stands where the clock allows it',
+    good: 'the revision of the end of a lease respects real-time order',
     history: `
       put a=x#7 -> 2
       put b=y -> {3|4}
       end 7 -> {4|3} took a`,
-    bad: { 'the end of a lease comes before what was seen before it': 'revision 4 had been seen before it began' },
+    bad: { 'the end of a lease has a lower revision than an earlier put': 'revision 4 had been seen before it began' },
   },
   {
-    good: 'of unknown puts the one that the end of the lease proves has happened',
+    good: 'the end of a lease deletes the key of an indeterminate put',
     history: `
       c2 0-1 put a=x#7 -> ?
       c3 0-1 put a=y{|#7} -> ?
       end 7 -> 3 took {a|b}
       get a -> 3 []`,
-    bad: { 'a lease takes a key that never hung on it': 'its keys are b, not' },
+    bad: { 'the end of a lease deletes a key that was never attached': 'its keys are b, not' },
   },
   {
-    good: 'a put into a revision that the end of a lease has made is another one',
+    good: 'a put after the end of a lease gets the next revision',
     history: `
       put a=x#7 -> 2
       end 7 -> 3 took a
@@ -98,7 +98,7 @@ describeVariants('leases', [
   },
 ]);
 
-it('a register is empty from the end of its lease on', () => {
+it('the linearizability checker treats the end of a lease as a delete of its keys', () => {
   const end = (keys: readonly string[]): Operation => ({
     client: 9,
     member: 'the log',

@@ -59,7 +59,7 @@ const SHORT = { ttlMs: CHECKPOINT_MS };
 /** The earliest that lateness is provable: one slack until a proposal, its apply, and one more slack. */
 const LATE_MS = 2 * SLACK_MS + 200;
 
-it('a lease of before is late when its time since the leader came is over, and what came after it is done', () => {
+it("the lease expiry checker counts the TTL of an inherited lease from the leader's election", () => {
   const life = SHORT;
   expect(judged({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
   expect(judged({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([
@@ -67,20 +67,20 @@ it('a lease of before is late when its time since the leader came is over, and w
   ]);
 });
 
-it('time passes by the clock of the leader', () => {
+it("the lease expiry checker measures time at the rate of the leader's clock", () => {
   const life = SHORT;
   expect(judged({ life, rate: 0.8, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([]);
   expect(judged({ life, rate: 0.8, untilMs: SINCE_MS + CHECKPOINT_MS / 0.8 + LATE_MS })).toHaveLength(1);
   expect(judged({ life, rate: 1.25, untilMs: SINCE_MS + CHECKPOINT_MS / 1.25 + LATE_MS })).toHaveLength(1);
 });
 
-it('a leader without its quorum is late with nothing, and soon with everything when it has it again', () => {
+it('the lease expiry checker excuses a late expiry only while the leader has no quorum', () => {
   const untilMs = SINCE_MS + CHECKPOINT_MS + 5000;
   expect(judged({ life: SHORT, untilMs, cutOffMs: [2500, untilMs - 500] })).toEqual([]);
   expect(judged({ life: SHORT, untilMs: untilMs + LATE_MS, cutOffMs: [2500, untilMs - 500] })).toHaveLength(1);
 });
 
-it('a lease of its own counts from when it has applied the grant', () => {
+it('the lease expiry checker counts the TTL of a new lease from when the leader applies the grant', () => {
   const life = { ...SHORT, granted: { index: 21, term: 2, atMs: 2100 } };
   expect(judged({ life, untilMs: 2110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
   expect(judged({ life, untilMs: 2110 + CHECKPOINT_MS + LATE_MS })).toEqual([
@@ -88,7 +88,7 @@ it('a lease of its own counts from when it has applied the grant', () => {
   ]);
 });
 
-it('what was noted before the leader came counts, and a note that was taken back does not', () => {
+it('the lease expiry checker uses the TTL checkpoint of an earlier leader, unless it was cleared', () => {
   const life = { ...SHORT, checkpoints: [note(500, 9, 1)] };
   expect(judged({ life, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([expect.stringContaining('was due at 1500 ms')]);
   const again = { ...SHORT, checkpoints: [note(500, 8, 1), note(0, 9, 1)] };
@@ -96,7 +96,7 @@ it('what was noted before the leader came counts, and a note that was taken back
   expect(judged({ life: again, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toHaveLength(1);
 });
 
-it('a question to renew it puts the end off, by its whole time and an election timeout', () => {
+it('the lease expiry checker allows a TTL plus an election timeout after a keepalive', () => {
   const keepAliveReceived = (member: string, lease: string) => (lateness: LeaseLateness) =>
     lateness.keepAliveReceived(member, lease, 2000);
   const untilMs = SINCE_MS + CHECKPOINT_MS + LATE_MS;
@@ -108,7 +108,7 @@ it('a question to renew it puts the end off, by its whole time and an election t
   expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('1', '8') })).toHaveLength(1);
 });
 
-it('nothing is due while a question is with the member, unless that was in an earlier life of it', () => {
+it('the lease expiry checker expects no expiry while a keepalive is pending, unless the member restarted', () => {
   const untilMs = SINCE_MS + CHECKPOINT_MS + 5000;
   const opened = (lateness: LeaseLateness): void => lateness.opened('1', '7');
   expect(judged({ life: SHORT, untilMs, also: opened })).toEqual([]);
@@ -124,7 +124,7 @@ it('nothing is due while a question is with the member, unless that was in an ea
   expect(judged({ life: SHORT, untilMs, also: startsAnew })).toHaveLength(1);
 });
 
-it('a renewal that had to take a note back may have happened when that was applied', () => {
+it('the lease expiry checker restarts the TTL when a keepalive clears a checkpoint', () => {
   const life = { ...SHORT, checkpoints: [note(500, 9, 1), note(0, 31, 2)] };
   expect(judged({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
   expect(judged({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS })).toEqual([
@@ -132,13 +132,13 @@ it('a renewal that had to take a note back may have happened when that was appli
   ]);
 });
 
-it('a leader that was paused begins to be late when it goes on', () => {
+it('the lease expiry checker measures the delay of a paused leader from when it resumes', () => {
   const resumed = (lateness: LeaseLateness): void => lateness.resumed(2, 4500);
   expect(judged({ life: SHORT, untilMs: 4500 + LATE_MS - 200, also: resumed })).toEqual([]);
   expect(judged({ life: SHORT, untilMs: 4500 + LATE_MS, also: resumed })).toHaveLength(1);
 });
 
-it('of a long lease that nobody renews, what is left is noted', () => {
+it('the lease expiry checker requires a TTL checkpoint for a long lease without keepalives', () => {
   const life = { ttlMs: 60_000 };
   // 2.5 checkpoint intervals, plus one slack before and one after the entry that proves they have passed.
   const untilMs = SINCE_MS + 2.5 * CHECKPOINT_MS + 2 * SLACK_MS + 300;

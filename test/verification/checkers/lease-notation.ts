@@ -39,11 +39,11 @@ export function describeLeases(theme: string, all: readonly LeaseVariants[]): vo
   const bad = all.flatMap(({ history, bad: variants }) =>
     Object.entries(variants).map(([why, says], index) => ({ why, says, text: variant(history, index + 1) })),
   );
-  describe(theme, () => {
-    test.each(all)('accepted: $good', ({ history }) => {
+  describe(`lease history checker: ${theme}`, () => {
+    test.each(all)('accepts: $good', ({ history }) => {
       expect(checkLeases(parse(variant(history, 0)))).toEqual([]);
     });
-    test.each(bad)('rejected: $why', ({ text, says }) => {
+    test.each(bad)('reports a violation: $why', ({ text, says }) => {
       const found = checkLeases(parse(text)).map(({ message }) => message);
       expect(found).toContainEqual(expect.stringContaining(says));
       expect(found).toHaveLength(1);

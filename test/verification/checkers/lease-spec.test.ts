@@ -54,8 +54,8 @@ const withEvents =
   (change: (events: readonly Event[]) => readonly Event[]): Lie =>
   (applied) => ({ ...applied, events: change(applied.events) });
 
-describe('a log that is applied as it says', () => {
-  it('has nothing to complain of', () => {
+describe('the reference model of leases', () => {
+  it('accepts a correctly applied log of grants, puts, expiries and revokes', () => {
     const log = logWith(
       under(0n, 'a'),
       grant(7n, 5000),
@@ -88,14 +88,14 @@ describe('a log that is applied as it says', () => {
     ]);
   });
 
-  it('knows what a transaction inside a transaction puts, in the branch that was taken', () => {
+  it('tracks the keys that the executed branch of a nested transaction attaches', () => {
     const inner = txn({ success: [put('a', '1', { lease: 7n })], failure: [put('b', '1', { lease: 8n })] });
     const log = logWith(grant(7n, 5000), txn({ success: [inner], failure: [put('c', '1', { lease: 8n })] }));
     expect(log.differences).toEqual([]);
     expect(log.spec.lives[0]?.keys.at(-1)?.keys).toEqual(['a']);
   });
 
-  it('tells what hung on a lease, and which leases there were, at any time', () => {
+  it('records which leases existed, and their attached keys, at every point in time', () => {
     const { spec } = logWith(
       grant(7n, 5000),
       under(7n, 'b'),
@@ -118,7 +118,7 @@ describe('a log that is applied as it says', () => {
     expect([...spec.live].map(({ id }) => id)).toEqual(['8']);
   });
 
-  it('does nothing by the word of a leader of another term', () => {
+  it('ignores expiries and checkpoints proposed by the leader of another term', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'));
     expect(log.take(expire([7n, 1]), { term: TERM + 1 })).toEqual([]);
     expect(log.take(note(7n, 1, 1000), { term: TERM + 1 })).toEqual([]);
@@ -127,12 +127,12 @@ describe('a log that is applied as it says', () => {
   });
 });
 
-describe('a write of a session that comes again', () => {
+describe('the reference model of leases, given a duplicate write', () => {
   const again = (log: Log, command: Command, applied: Applied): readonly string[] =>
     log.spec.take({ index: 9, term: TERM, atMs: 900, command, applied, takesEffect: false });
   const told: Applied = { outcome: { ok: true, result: { kind: 'leaseRevoke' } }, revision: 1, events: [], writes: [] };
 
-  it('does nothing, whatever it is told', () => {
+  it('accepts a cached response that has no effect', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'));
     expect(again(log, revoke(7n), told)).toEqual([]);
     expect(again(log, grant(8n, 5000), told)).toEqual([]);
@@ -141,37 +141,41 @@ describe('a write of a session that comes again', () => {
     expect(log.take(revoke(7n))).toEqual([]);
   });
 
-  it('is found out when it does something', () => {
+  it('reports a violation if the duplicate deletes a key', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'));
     const { events } = log.machine.apply(revoke(7n), TERM, 9);
     expect(again(log, revoke(7n), { ...told, events })).toEqual(['entry 2/9, leaseRevoke: it did 3.0 delete a']);
   });
 });
 
-describe('the end of a lease is found out when', () => {
+describe('the reference model of leases detects an expiry or revoke that', () => {
   const two = (): Log => logWith(grant(7n, 5000), under(7n, 'b'), under(7n, 'a'), put('c', 'free'));
 
   const lies: readonly (readonly [string, Lie, string])[] = [
     [
-      'it leaves a key',
+      'leaves one attached key',
       withEvents((events) => events.slice(1)),
       'it did 5.1 delete b, and should have done 5.0 delete a',
     ],
-    ['it leaves all', (applied) => ({ ...applied, events: [], revision: 4 }), 'it did nothing, and should have done'],
-    ['it takes its keys in another order', withEvents((events) => events.toReversed()), 'it did 5.1 delete b, 5.0'],
     [
-      'it takes them in two revisions',
+      'leaves all attached keys',
+      (applied) => ({ ...applied, events: [], revision: 4 }),
+      'it did nothing, and should have done',
+    ],
+    ['deletes its keys in the wrong order', withEvents((events) => events.toReversed()), 'it did 5.1 delete b, 5.0'],
+    [
+      'deletes its keys in two revisions',
       withEvents((events) => events.map((event, sub) => ({ ...event, revision: { main: 5 + sub, sub: 0 } }))),
       'it did 5.0 delete a, 6.0 delete b',
     ],
     [
-      'it takes another key',
+      'deletes an unattached key',
       withEvents((events) => events.map((event) => ({ ...event, kv: { ...event.kv, key: 'c' } }))),
       'it did 5.0 delete c',
     ],
-    ['it takes two revisions', (applied) => ({ ...applied, revision: 6 }), 'it left revision 6, not 5'],
+    ['advances the revision by two', (applied) => ({ ...applied, revision: 6 }), 'it left revision 6, not 5'],
     [
-      'it has the cause something else',
+      'reports the wrong delete cause',
       withEvents((events) => events.map((event) => ({ ...event, cause: 'delete' as const }))),
       '5.0 delete a has the cause delete',
     ],
@@ -182,7 +186,7 @@ describe('the end of a lease is found out when', () => {
     }
   });
 
-  it('it was the word of a leader of another term', () => {
+  it('takes effect although the leader of another term proposed it', () => {
     const log = two();
     const term = TERM + 1;
     const lie: Lie = () => log.machine.apply(expire([7n, 1]), TERM);
@@ -193,29 +197,29 @@ describe('the end of a lease is found out when', () => {
   });
 });
 
-describe('other effects are found out:', () => {
-  it('a key under a lease that is not there', () => {
+describe('the reference model of leases detects', () => {
+  it('a key attached to a nonexistent lease', () => {
     const lie: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'put', prevKv: undefined } } });
     expect(logWith(grant(7n, 5000)).take(under(8n, 'a'), { lie })).toContainEqual(
       expect.stringContaining('a was put under lease 8, which is not there'),
     );
   });
 
-  it('a key that has another lease than its put said', () => {
+  it('a key whose lease differs from the lease in its put', () => {
     const lie = withEvents((events) => events.map((event) => ({ ...event, kv: { ...event.kv, lease: 0n } })));
     expect(logWith(grant(7n, 5000)).take(under(7n, 'a'), { lie })).toContainEqual(
       expect.stringContaining('a has lease 0'),
     );
   });
 
-  it('a delete by a client that has the cause the end of a lease', () => {
+  it("a client's delete that is reported as a lease expiry", () => {
     const lie = withEvents((events) => events.map((event) => ({ ...event, cause: 'leaseExpired' as const })));
     expect(logWith(put('a', 'x')).take(del('a'), { lie })).toContainEqual(
       expect.stringContaining('a has the cause leaseExpired'),
     );
   });
 
-  it('a grant of what is there, and the refusal of one that is not', () => {
+  it('a successful grant of an existing ID, and a rejection of a valid grant or revoke', () => {
     const taken: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'leaseRevoke' } } });
     const refused: Lie = (applied) => ({ ...applied, outcome: { ok: false, code: 'LEASE_EXISTS', detail: '' } });
     expect(logWith(grant(7n, 5000)).take(grant(7n, 5000), { lie: taken })).toContainEqual(
@@ -229,7 +233,7 @@ describe('other effects are found out:', () => {
     );
   });
 
-  it('leases that differ from those of the log', () => {
+  it('stored leases that do not match the log', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'), note(7n, 1, 1000));
     log.machine.apply(note(7n, 1, 2000), TERM);
     expect(log.differences).toEqual(['lease 7 has 5000 ms and 2000 checkpointed, not 5000 and 1000']);

@@ -21,14 +21,14 @@ function options(seed: number): RandomOptions {
 }
 
 // This takes seconds on an idle machine, but the machine may be busy.
-describe('registers at random', { timeout: 120_000 }, () => {
-  it('are in order when they do one thing at a time', () => {
+describe('the linearizability checker on random histories', { timeout: 120_000 }, () => {
+  it('accepts histories of an atomic register', () => {
     for (let seed = 1; seed <= histories; seed += 1) {
       expect(checkLinearizability(validHistory(options(seed))), `seed ${seed}`).toEqual([]);
     }
   });
 
-  it.each(Object.entries(anomalies))('are found out: %s', (_, lie) => {
+  it.each(Object.entries(anomalies))('detects %s', (_, lie) => {
     let told = 0;
     for (let seed = 1; told < lyingHistories; seed += 1) {
       const history = lie(validHistory(options(seed)), seededRandom(seed));
@@ -38,7 +38,7 @@ describe('registers at random', { timeout: 120_000 }, () => {
     }
   });
 
-  it('are judged as by trying every order', () => {
+  it('agrees with a brute-force search', () => {
     const verdicts = { inOrder: 0, not: 0 };
     for (let seed = 1; seed <= smallHistories; seed += 1) {
       const history = smallHistory(seed);

@@ -98,7 +98,7 @@ export const anomalies: Readonly<Record<string, Anomaly>> = {
   'a lost write, as a later read shows': (history, random) =>
     betweenWriteAndRead(history, random, { kind: 'put', key, value: 'lost' }, { kind: 'put' }),
 
-  'a swap that succeeded although its value was gone': (history, random) =>
+  'a compare-and-swap that succeeds on an overwritten value': (history, random) =>
     somewhere(random, history, (swap) => {
       if (succeededOf(swap) !== false) return undefined;
       const isGone = goneBefore(history, swap.startMs).some(({ value }) => value === expectedBy(swap));
@@ -106,7 +106,7 @@ export const anomalies: Readonly<Record<string, Anomaly>> = {
       return isGone ? answering(history, swap, answer) : undefined;
     }),
 
-  'a swap that was refused although its value was read': (history, random) =>
+  'a compare-and-swap that fails on the current value': (history, random) =>
     somewhere(random, writesIn(history), ({ by, value }) => {
       if (by.call.kind !== 'txn' || by.call.failure.length > 0) return undefined;
       const isRead = history.some((read) => shownBy(read) === value);
@@ -119,10 +119,10 @@ export const anomalies: Readonly<Record<string, Anomaly>> = {
       return somewhere(random, later, ({ value }) => answering(history, read, showing(value)));
     }),
 
-  'a deletion that found nothing where something was': (history, random) =>
+  'a delete that misses an existing key': (history, random) =>
     betweenWriteAndRead(history, random, deletion, { kind: 'deleteRange', deleted: 0 }),
 
-  'a deletion that counted what was still there afterwards': (history, random) =>
+  'a successful delete whose key still exists': (history, random) =>
     betweenWriteAndRead(history, random, deletion, { kind: 'deleteRange', deleted: 1 }),
 };
 

@@ -24,7 +24,7 @@ const pairs: readonly Pair[] = [
     says: ['r1: client 1: range r1 -> []', 'can leave r1=a;', 'nothing was only the initial state'],
   },
   {
-    rule: 'a read beside a write may see the state before it, but not a read after it',
+    rule: 'only a read concurrent with a write may return the previous value',
     good: `
       [put a] [put b  ]
                  [get a]`,
@@ -44,7 +44,7 @@ const pairs: readonly Pair[] = [
     says: ['client 2: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
-    rule: 'once a write was seen, later readers see it, too, whoever they are',
+    rule: 'once a client has read a write, later reads of all clients see it',
     good: `
       [put a] [put b                 ]
                 [get b  ]
@@ -92,7 +92,7 @@ const pairs: readonly Pair[] = [
     says: ['client 2: range r1 -> [r1=a', 'can leave nothing', 'r1=a was made by client 1: put r1=a'],
   },
   {
-    rule: 'calls of two clients that touch may have been at the same time',
+    rule: 'calls of two clients are concurrent if one starts at the instant the other ends',
     good: `
       [put a]
             [get -]`,
@@ -146,7 +146,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
-    rule: 'a value that is read was written by somebody',
+    rule: 'a value that is read was written by a client',
     good: `
       [put a] [get a]`,
     bad: `
@@ -170,7 +170,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=b', 'can leave r1=a; r1=b was written by no call that may have happened'],
   },
   {
-    rule: 'a read that failed says nothing, one that was answered does',
+    rule: 'only successful reads must return the current value',
     good: `
       [put a] [get -X`,
     bad: `
@@ -228,7 +228,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
   },
   {
-    rule: 'a deletion of nothing counts none',
+    rule: 'a delete of a missing key counts none',
     good: `
       [del 0] [put a]`,
     bad: `
@@ -236,7 +236,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: delete r1 -> deleted 1', 'can leave nothing'],
   },
   {
-    rule: 'a deletion of something counts it',
+    rule: 'a delete of an existing key counts it',
     good: `
       [put a] [del 1]`,
     bad: `
@@ -298,7 +298,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> []', '(36-42 ms)', 'can leave r1=b'],
   },
   {
-    rule: 'a swap by value writes',
+    rule: 'a compare-and-swap by value writes',
     good: `
       [put a] [if a put b] [get b]`,
     bad: `
@@ -306,7 +306,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
-    rule: 'a swap by value succeeds only where the value is',
+    rule: 'a compare-and-swap succeeds only if the value matches',
     good: `
       [put a] [put c] [if c put b]`,
     bad: `
@@ -314,7 +314,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=a', 'can leave r1=c; r1=a was made by client 1: put r1=a'],
   },
   {
-    rule: 'a swap by value is refused only where the value is not',
+    rule: 'a compare-and-swap fails only if the value differs',
     good: `
       [put a] [put c] [if a put b !]`,
     bad: `
@@ -322,7 +322,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=a', 'not succeeded', 'can leave r1=a'],
   },
   {
-    rule: 'a swap that was refused writes nothing',
+    rule: 'a compare-and-swap that was rejected writes nothing',
     good: `
       [put a] [if c put b !] [get a]`,
     bad: `
@@ -330,7 +330,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=b', 'r1=b was written by no call that may have happened'],
   },
   {
-    rule: 'a swap that was refused reads what is there',
+    rule: 'a compare-and-swap that was rejected reads what is there',
     good: `
       [put a] [if c put b ! get a]`,
     bad: `
@@ -338,7 +338,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=c', 'not succeeded, []', 'can leave r1=a'],
   },
   {
-    rule: 'a swap that was refused does not read the value that it asked for',
+    rule: 'a failed compare-and-swap does not read the expected value',
     good: `
       [put a] [put c           ]
                [if a put b ! get c]`,
@@ -348,7 +348,7 @@ const pairs: readonly Pair[] = [
     says: ['client 2: txn if value(r1)=a', 'not succeeded, [r1=a', 'can leave r1=c'],
   },
   {
-    rule: 'of two swaps of one value, one succeeds',
+    rule: 'of two compare-and-swaps of one value, one succeeds',
     good: `
       [put a] [if a put b]
                [if a put c !]`,
@@ -358,7 +358,7 @@ const pairs: readonly Pair[] = [
     says: ['txn if value(r1)=a', 'succeeded', 'r1=a was made by client 1: put r1=a'],
   },
   {
-    rule: 'a swap follows the one that made its value',
+    rule: 'a compare-and-swap follows the one that made its value',
     good: `
       [put a] [if b put c    ] [get c]
                 [if a put b]`,
@@ -368,7 +368,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=b', 'can leave r1=a'],
   },
   {
-    rule: 'the value of a key that is not there equals nothing',
+    rule: 'a value compare on a missing key is false',
     good: `
       [if a put b !] [get -]`,
     bad: `
@@ -376,7 +376,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=a', 'can leave nothing; r1=a was written by no call'],
   },
   {
-    rule: 'a key is created only where none is',
+    rule: 'a put-if-absent succeeds only if the key is missing',
     good: `
       [put x] [del 1] [if - put a]`,
     bad: `
@@ -384,7 +384,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=0', 'can leave r1=x'],
   },
   {
-    rule: 'creating a key is refused only where one is',
+    rule: 'a put-if-absent fails only if the key exists',
     good: `
       [put x] [if - put a ! get x]`,
     bad: `
@@ -392,7 +392,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=0', 'not succeeded', 'can leave nothing'],
   },
   {
-    rule: 'of two that create a key, one succeeds',
+    rule: 'only one of two concurrent put-if-absent calls succeeds',
     good: `
       [if - put a     ]
        [if - put b ! get a]`,
@@ -402,7 +402,7 @@ const pairs: readonly Pair[] = [
     says: ['client 2: txn if mod(r1)=0', 'can leave r1=a'],
   },
   {
-    rule: 'a swap by revision succeeds only where the value of that revision is',
+    rule: 'a compare-and-swap succeeds only if the mod revision matches',
     good: `
       [put a @5] [put c @6] [if @6 put b]`,
     bad: `
@@ -410,7 +410,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=5', 'can leave r1=c; r1=a was made by client 1: put r1=a'],
   },
   {
-    rule: 'a swap by revision is refused only where the value of that revision is not',
+    rule: 'a compare-and-swap fails only if the mod revision differs',
     good: `
       [put a @5] [put c @6] [if @5 put b !]`,
     bad: `
@@ -418,7 +418,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=6', 'not succeeded', 'can leave r1=c'],
   },
   {
-    rule: 'a revision that only a read told stands for the value that was read',
+    rule: 'a mod revision returned by a read identifies the value that was read',
     good: `
       [put a? [get a @5] [if @5 put b] [put c]`,
     bad: `
@@ -426,7 +426,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=5', 'can leave r1=c'],
   },
   {
-    rule: 'a revision that a read of the past told stands for the value that was read',
+    rule: 'a mod revision returned by a historical read identifies the value that was read',
     good: `
       [put a? [put c] [past a @5] [if @5 put b !]`,
     bad: `
@@ -434,7 +434,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=5', 'not succeeded', 'can leave r1=a'],
   },
   {
-    rule: 'a swap by a revision that nobody knows counts by its effect',
+    rule: 'a successful compare-and-swap on an unobserved revision writes its value',
     good: `
       [put a] [if @9 put b] [get b]`,
     bad: `
@@ -442,7 +442,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
-    rule: 'a swap by a revision that nobody knows writes nothing if refused',
+    rule: 'a failed compare-and-swap on an unobserved revision writes nothing',
     good: `
       [put a] [if @9 put b !] [get a]`,
     bad: `
@@ -450,7 +450,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=b', 'r1=b was written by no call'],
   },
   {
-    rule: 'a swap by a revision that nobody knows succeeds only where a key is',
+    rule: 'a compare-and-swap on an unobserved revision succeeds only if the key exists',
     good: `
       [put a] [if @9 put b]`,
     bad: `
@@ -458,7 +458,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=9', 'can leave nothing'],
   },
   {
-    rule: 'the read of a swap by a revision that nobody knows counts',
+    rule: 'a compare-and-swap on an unobserved revision reads the current value',
     good: `
       [put a] [if @9 put b ! get a]`,
     bad: `
@@ -466,7 +466,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=9', 'not succeeded, []', 'can leave r1=a'],
   },
   {
-    rule: 'a revision that stands for two values stands for none',
+    rule: 'a revision compare is enforced unless two values share the revision',
     good: `
       [put a @5] [put c @5] [if @5 put b !] [if @5 put d]`,
     bad: `
@@ -474,7 +474,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=5', 'then [put r1=d]', 'can leave r1=c'],
   },
   {
-    rule: 'a value that was shown with two revisions is meant by neither',
+    rule: 'a revision compare is enforced unless the value was seen with two revisions',
     good: `
       [put a @5] [get a @6] [put c @7] [if @5 put b]`,
     bad: `
@@ -482,7 +482,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if mod(r1)=5', 'can leave r1=c'],
   },
   {
-    rule: 'revisions that lie hide no stale read',
+    rule: 'a read must be current even if the revisions are wrong',
     good: `
       [put a @9] [put b @3] [get b @3]`,
     bad: `
@@ -490,7 +490,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a (mod 9', 'can leave r1=b'],
   },
   {
-    rule: 'a swap of unknown outcome may have happened where its guard may have held',
+    rule: 'a compare-and-swap of unknown outcome may have happened where its compare may have held',
     good: `
       [put a] [if a put b? [get b]`,
     bad: `
@@ -498,7 +498,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=b', 'can leave r1=a'],
   },
   {
-    rule: 'a swap of unknown outcome cannot happen any more once its value is gone',
+    rule: 'a compare-and-swap of unknown outcome cannot happen any more once its value is gone',
     good: `
       [put a] [if a put b? [get b] [put c] [get c]`,
     bad: `
@@ -530,7 +530,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
-    rule: 'what a transaction over several keys wrote is there under each',
+    rule: 'a multi-key transaction writes every key',
     good: `
       [put a; r2 put x] [get a] [r2 get x]`,
     bad: `
@@ -538,7 +538,7 @@ const pairs: readonly Pair[] = [
     says: ['r2: client 1: range r2 -> []', 'can leave r2=x'],
   },
   {
-    rule: 'what a transaction over several keys read was there under each',
+    rule: 'a multi-key transaction reads the current value of every key',
     good: `
       [put a] [r2 put x] [get a; r2 get x; k1 get y]`,
     bad: `
@@ -546,7 +546,7 @@ const pairs: readonly Pair[] = [
     says: ['r2: client 1: txn', 'can leave r2=x'],
   },
   {
-    rule: 'of several guards on several keys that did not hold, any may be the one',
+    rule: 'a failed transaction has at least one compare that may be false',
     good: `
       [put a] [if a & k1 x put b !]`,
     bad: `
@@ -554,7 +554,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=a and version(r1)>0', 'not succeeded', 'can leave r1=a'],
   },
   {
-    rule: 'of several guards that held, each held',
+    rule: 'all compares of a successful transaction are true',
     good: `
       [put a] [put c] [if c & k1 x put b]`,
     bad: `
@@ -562,7 +562,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if value(r1)=a and value(k1)=x', 'can leave r1=c'],
   },
   {
-    rule: 'a transaction without guards cannot be refused',
+    rule: 'a transaction without compares cannot be rejected',
     good: `
       [put a] [put b; k1 put x] [get b]`,
     bad: `
@@ -586,7 +586,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn', 'can leave r1=a'],
   },
   {
-    rule: 'a deletion of many keys takes the register with it',
+    rule: 'a range delete removes a key in its range',
     good: `
       [put a] [r0..r9 del 3] [get -]`,
     bad: `
@@ -594,7 +594,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
   },
   {
-    rule: 'a deletion of many keys that found none did not find the register',
+    rule: 'a range delete counts 0 only if the key is missing',
     good: `
       [del 0] [r0..r9 del 0] [get -]`,
     bad: `
@@ -602,7 +602,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: delete r0..r9 -> deleted 0', 'can leave r1=a'],
   },
   {
-    rule: 'a deletion of many keys ends before its last key',
+    rule: 'a range delete excludes its range end',
     good: `
       [put a] [r0..r1 del 1] [get a]`,
     bad: `
@@ -634,7 +634,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if create(r1)=0', 'not succeeded', 'can leave nothing'],
   },
   {
-    rule: 'versions above 0 are not told apart, their being there is',
+    rule: 'a compare with a positive version succeeds only if the key exists',
     good: `
       [put a] [if version=7 put b] [if version=7 put c !]`,
     bad: `
@@ -642,7 +642,7 @@ const pairs: readonly Pair[] = [
     says: ['client 1: txn if version(r1)=7', 'then [put r1=b]', 'can leave nothing'],
   },
   {
-    rule: 'every register is judged for itself',
+    rule: 'each key is linearizable on its own',
     good: `
       [put a] [r2 get -] [r2 put x]`,
     bad: `
@@ -650,7 +650,7 @@ const pairs: readonly Pair[] = [
     says: ['r2: client 1: range r2 -> []', 'can leave r2=x'],
   },
   {
-    rule: 'many clients at once: each answer fits some order',
+    rule: 'many clients at once: each response fits some order',
     good: `
       [put a] [put b          ]  [get b]
                [if a put c ]
@@ -665,38 +665,41 @@ const pairs: readonly Pair[] = [
   },
 ];
 
-describe('registers in stories', () => {
-  it.each(pairs.map(({ rule, good }) => [rule, good] as const))('%s: kept', (_, good) => {
+describe('the linearizability checker', () => {
+  it.each(pairs.map(({ rule, good }) => [rule, good] as const))('accepts a history that obeys: %s', (_, good) => {
     expect(checkLinearizability(story(good))).toEqual([]);
   });
 
-  it.each(pairs.map(({ rule, bad, says }) => [rule, bad, says] as const))('%s: broken', (_, bad, says) => {
-    const complaints = checkLinearizability(story(bad));
-    expect(complaints).toHaveLength(1);
-    for (const fragment of ['r', ' is not linearizable: ', ...says]) expect(complaints[0]).toContain(fragment);
-  });
+  it.each(pairs.map(({ rule, bad, says }) => [rule, bad, says] as const))(
+    'rejects a history that violates: %s',
+    (_, bad, says) => {
+      const complaints = checkLinearizability(story(bad));
+      expect(complaints).toHaveLength(1);
+      for (const fragment of ['r', ' is not linearizable: ', ...says]) expect(complaints[0]).toContain(fragment);
+    },
+  );
 
-  it('each have one rule', () => {
+  it('is tested with at least 40 distinct rules', () => {
     expect(new Set(pairs.map(({ rule }) => rule)).size).toBe(pairs.length);
     expect(pairs.length).toBeGreaterThanOrEqual(40);
   });
 });
 
-describe('the check of registers', () => {
-  it('complains once about each register that is wrong', () => {
+describe('the linearizability checker', () => {
+  it('reports one violation for each non-linearizable key', () => {
     const history = story('[put a] [get -] [r2 put b] [r2 get b] [r3 put c] [r3 del 0] [r3 get -]');
     expect(checkLinearizability(history).map((complaint) => complaint.slice(0, 3))).toEqual(['r1:', 'r3:']);
   });
 
-  it('leaves all other keys alone', () => {
+  it('ignores keys without the register prefix `r`', () => {
     expect(checkLinearizability(story('[k1 put a] [k1 get -] [k1 del 0]'))).toEqual([]);
   });
 
-  it('leaves a register alone that only ranges go over', () => {
+  it('ignores a key that only range operations access', () => {
     expect(checkLinearizability(story('[r0..r9 del 4] [r0..r9 get a] [r0..r9 del 4]'))).toEqual([]);
   });
 
-  it('keeps calls of one client in their order even when they touch', () => {
+  it("keeps the order of one client's calls even if one starts at the instant the other ends", () => {
     const [put, get] = story('[put a] [get -]') as readonly [Operation, Operation];
     const touching = { ...get, startMs: put.endMs };
     expect(checkLinearizability([put, touching])).toHaveLength(1);
@@ -707,25 +710,25 @@ describe('the check of registers', () => {
     expect(checkLinearizability([put, atOnce, touching])).toHaveLength(1);
   });
 
-  it('lets a call of unknown outcome pass its like that still waits for its client', () => {
+  it("tries another client's indeterminate put if program order rules out the first one", () => {
     const [deletion, ...puts] = story('[del 1] [put a?\n        [put b?') as readonly [Operation, ...Operation[]];
     const touching = puts.map((put) => ({ ...put, startMs: deletion.endMs }));
     expect(checkLinearizability([deletion, ...touching])).toEqual([]);
     expect(checkLinearizability([deletion, ...touching.slice(0, 1)])).toHaveLength(1);
   });
 
-  it('complains about a call that ends before it starts', () => {
+  it('rejects a call that ends before it starts', () => {
     const [put] = story('[put a]') as readonly [Operation];
     expect(checkLinearizability([{ ...put, startMs: 9, endMs: 3 }])[0]).toContain('(9-3 ms) is not linearizable');
   });
 
-  it('takes an answer that its call cannot get for an unknown outcome', () => {
+  it('treats a response of the wrong type as an indeterminate outcome', () => {
     const [put, swap, get] = story('[put a] [if a put b] [get b]') as readonly [Operation, Operation, Operation];
     expect(checkLinearizability([put, { ...swap, outcome: put.outcome }, get])).toEqual([]);
     expect(checkLinearizability([put, swap, { ...get, outcome: put.outcome }])).toEqual([]);
   });
 
-  it('takes no more calls than it may have to order', () => {
+  it('throws if a key has more than 200 operations to order', () => {
     const [put, peek, get] = story('[put a] [peek a] [get a]') as readonly [Operation, Operation, Operation];
     const copies = (of: Operation, count: number): Operation[] => Array<Operation>(count).fill(of);
     const most = [put, ...copies(get, REGISTER_OPERATIONS_MAX - 1)];
@@ -735,7 +738,7 @@ describe('the check of registers', () => {
     );
   });
 
-  it('says so when it cannot decide', { timeout: 120_000 }, () => {
+  it('reports `undecided` if the search space is too large', { timeout: 120_000 }, () => {
     const together = { startMs: 0, endMs: 9 };
     const [put, deletion] = story('[put a] [del 1]') as readonly [Operation, Operation];
     const puts = Array.from({ length: 14 }, (_, client): Operation => {
@@ -745,7 +748,7 @@ describe('the check of registers', () => {
     expect(checkLinearizability([...puts, ...deletions])[0]).toMatch(/^r1: undecided: \d+ steps/);
   });
 
-  it('gives up the search after its steps, not before', () => {
+  it('abandons the search only at its step limit', () => {
     const [register] = registersIn(story('[put a]\n[put b]\n   [get a] [get b]\n         [put c]'));
     const verdicts = [1, 2, 3, 4, 5, 50].map((steps) => new Search(register?.calls ?? [], 4, steps).run());
     expect(verdicts[0]).toBe('undecided');
@@ -753,8 +756,8 @@ describe('the check of registers', () => {
   });
 });
 
-describe('the notation', () => {
-  it('draws calls in time', () => {
+describe('the parser of ASCII history diagrams', () => {
+  it('turns rows into clients and columns into start and end times', () => {
     const range = { kind: 'range', key: 'r1', revision: 0, limit: 0 };
     const kvs = [{ key: 'r1', value: 'c', createRevision: 1, modRevision: 7, version: 1 }];
     const read = { kind: 'range', kvs, more: false, count: 1 };

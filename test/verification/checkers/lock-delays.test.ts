@@ -38,22 +38,25 @@ function proven(provenMs: number): ProvenProgress {
   };
 }
 
-describe('a lock-delay', () => {
+describe('the checker of lock delays (the wait after a holder loses its lease)', () => {
   it.each([
-    ['as long as the fastest clock says', 12_000, 'n', 'exclusive', 'exclusive', []],
-    ['for another name', 10_001, 'm', 'exclusive', 'exclusive', []],
-    ['beside one that it was shared with', 10_001, 'n', 'shared', 'shared', []],
-    ['too early', 11_900, 'n', 'exclusive', 'exclusive', ['lock-delay']],
-    ['too early to one who shares', 11_900, 'n', 'exclusive', 'shared', ['lock-delay']],
-    ['too early after one who shared', 11_900, 'n', 'shared', 'exclusive', ['lock-delay']],
-  ] as const)('is judged when somebody is granted the name: %s', (_, atMs, name, before, after, expected) => {
-    const delays = lost({ mode: before });
-    const granted = entry('b', { names: [name], token: 2, mode: after });
-    expect(delays.changed(at(6, atMs), [granted]).map(({ checker }) => checker)).toEqual(expected);
-    expect(delays.changed(at(7, atMs), [granted])).toEqual([]);
-  });
+    ['after the delay', 12_000, 'n', 'exclusive', 'exclusive', []],
+    ['of another lock', 10_001, 'm', 'exclusive', 'exclusive', []],
+    ['shared after shared', 10_001, 'n', 'shared', 'shared', []],
+    ['exclusive after exclusive', 11_900, 'n', 'exclusive', 'exclusive', ['lock-delay']],
+    ['shared after exclusive', 11_900, 'n', 'exclusive', 'shared', ['lock-delay']],
+    ['exclusive after shared', 11_900, 'n', 'shared', 'exclusive', ['lock-delay']],
+  ] as const)(
+    'reports only conflicting acquisitions during the delay: %s',
+    (_, atMs, name, before, after, expected) => {
+      const delays = lost({ mode: before });
+      const granted = entry('b', { names: [name], token: 2, mode: after });
+      expect(delays.changed(at(6, atMs), [granted]).map(({ checker }) => checker)).toEqual(expected);
+      expect(delays.changed(at(7, atMs), [granted])).toEqual([]);
+    },
+  );
 
-  it('is too late when the time is not told, not told again, or the delay does not end', () => {
+  it('reports a leader that fails to advance the cluster time or to end the delay', () => {
     const delays = lost();
     const isLate = (provenMs: number): boolean => delays.proven(proven(provenMs)).length > 0;
     expect([isLate(10_999), isLate(11_000)]).toEqual([false, true]);
@@ -65,7 +68,7 @@ describe('a lock-delay', () => {
     expect(isLate(100_000)).toBe(false);
   });
 
-  it('is not too late for a leader that has only just begun to count, or stood still', () => {
+  it('excuses a leader that was just elected or resumed', () => {
     const delays = lost();
     const late = { ...proven(20_000), firstIndex: 6 };
     expect(delays.proven({ ...late, sinceMs: 19_001 })).toEqual([]);

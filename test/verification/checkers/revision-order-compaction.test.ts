@@ -10,11 +10,11 @@ const four = `
 
 describeVariants('reads below a compacted revision', [
   {
-    good: 'a read below the compacted revision is refused',
+    good: 'a read below the compacted revision is rejected',
     history: `${four}
       compact 4 -> 5
       get a at 3 -> {COMPACTED|5 [a=x@3/2/2]}`,
-    bad: { 'a read below the compacted revision is answered': 'although revisions below 4 were gone before it began' },
+    bad: { 'a read below the compacted revision is served': 'although revisions below 4 were gone before it began' },
   },
   {
     good: 'the compacted revision itself can be read',
@@ -24,81 +24,85 @@ describeVariants('reads below a compacted revision', [
     bad: { 'the last revision before the compacted one is read': 'although revisions below 4 were gone' },
   },
   {
-    good: 'the compacted revision is not refused',
+    good: 'the compacted revision is not rejected',
     history: `${four}
       compact 4 -> 5
       get a at {3|4} -> COMPACTED`,
-    bad: { 'the compacted revision is refused': 'no call had compacted up to 5 by then' },
+    bad: { 'the compacted revision is rejected': 'no call had compacted up to 5 by then' },
   },
   {
-    good: 'a read before the compaction is answered',
+    good: 'a read before the compaction is served',
     history: `
       ${four}
       c1 100-110 compact 4 -> 5
       c2 {90|111}-120 get a at 3 -> 5 [a=x@3/2/2]`,
     bad: {
-      'a read that began after the compaction is answered': 'although revisions below 4 were gone before it began',
+      'a read that began after the compaction is served': 'although revisions below 4 were gone before it began',
     },
   },
   {
-    good: 'a read after a revision that came after the compaction is refused',
+    good: 'a read concurrent with a compaction and a later put fails with COMPACTED',
     history: `${four}
       c1 100-190 compact 4 -> 5
       c2 110-120 put b=v -> 6
       c3 110-190 get a at 3 -> {COMPACTED|6 [a=x@3/2/2]}`,
     bad: {
-      'a read is answered from a revision after the one that the compaction took place at':
+      'a compacted read succeeds with a header revision from after the compaction':
         'the call must be refused as COMPACTED',
     },
   },
   {
-    good: 'a read of now is never compacted',
+    good: 'a read of the latest revision is never compacted',
     history: `${four}
       compact 5 -> 5
       get a -> {5 [a=z@5/2/4]|COMPACTED}`,
-    bad: { 'a read of now is refused': 'no call had compacted up to Infinity by then' },
+    bad: { 'a read of the latest revision is rejected': 'no call had compacted up to Infinity by then' },
   },
   {
-    good: 'a serializable read of a member that lags may still be answered',
+    good: 'a serializable read on a lagging member may still be served',
     history: `${four}
       compact 4 -> 5
       {peek|get} a at 3 -> {4|5} [a=x@3/2/2]`,
-    bad: { 'a linearizable read of the same may not': 'although revisions below 4 were gone' },
+    bad: { 'a linearizable read of a compacted revision succeeds': 'although revisions below 4 were gone' },
   },
   {
-    good: 'a serializable read of a member that lags knows nothing of a compaction to come',
+    good: 'a serializable read succeeds on a member that has not applied the compaction',
     history: `${four}
       compact 4 -> 5
       put b=v -> 6
       peek a at 3 -> {5|6} [a=x@3/2/2]`,
-    bad: { 'a serializable read from after the compaction is answered': 'the call must be refused as COMPACTED' },
+    bad: { 'a serializable read from after the compaction is served': 'the call must be refused as COMPACTED' },
   },
   {
-    good: 'a refused read tells that an unknown compaction happened',
+    good: 'a COMPACTED error proves that an indeterminate compaction was applied',
     history: `${four}
       compact 4 -> ?
       get a at 2 -> COMPACTED
       get a at {4|3} -> 5 [a={y@4/2/3|x@3/2/2}]`,
     bad: {
-      'what only the unknown compaction can have refused shows how far it went': 'although revisions below 4 were gone',
+      'a read succeeds below an indeterminate compaction that is known to be applied':
+        'although revisions below 4 were gone',
     },
   },
   {
-    good: 'an unknown compaction that nobody noticed need not have happened',
+    good: 'an indeterminate compaction is never applied',
     history: `${four}
       compact 4 -> ?
       get a at 2 -> {5 [a=w@2]|COMPACTED}
       get a at 2 -> 5 [a=w@2]`,
-    bad: { 'what a refused read told is forgotten': 'although revisions below 4 were gone before it began' },
+    bad: {
+      'a read succeeds after the same read failed with COMPACTED':
+        'although revisions below 4 were gone before it began',
+    },
   },
   {
-    good: 'a refused read tells nothing of compactions that began after it',
+    good: 'a COMPACTED error is attributed only to compactions that began before it',
     history: `${four}
       compact 5 -> ?
       get a at 2 -> COMPACTED
       compact 3 -> ?
       get a at {5|4} -> 5 [a={z@5/2/4|y@4/2/3}]`,
-    bad: { 'what only the first compaction can have refused shows how far it went': 'revisions below 5 were gone' },
+    bad: { 'a read succeeds below the only compaction that explains an earlier error': 'revisions below 5 were gone' },
   },
   {
     good: 'the compacted revision can be read at later revisions, too',
@@ -107,11 +111,11 @@ describeVariants('reads below a compacted revision', [
       put b=v -> 6
       get a at {4|3} -> 6 [a={y@4/2/3|x@3/2/2}]`,
     bad: {
-      'the last revision before the compacted one is read at a later one': 'the call must be refused as COMPACTED',
+      'a compacted revision is read after a later put': 'the call must be refused as COMPACTED',
     },
   },
   {
-    good: 'a transaction that reads below the compacted revision is refused as a whole',
+    good: 'a transaction that reads below the compacted revision is rejected as a whole',
     history: `${four}
       compact 4 -> 5
       txn then put b=v; get a at 3 else - -> {COMPACTED|6 yes ok; [a=x@3/2/2]}
@@ -122,136 +126,139 @@ describeVariants('reads below a compacted revision', [
 
 describeVariants('COMPACTED', [
   {
-    good: 'COMPACTED is told when somebody compacts',
+    good: 'COMPACTED is returned during a concurrent compaction',
     history: `${four}
       c1 100-190 compact {4|3} -> 5
       c2 110-120 get a at 3 -> COMPACTED`,
-    bad: { 'COMPACTED is told of a revision that nobody compacts': 'no call had compacted up to 4 by then' },
+    bad: { 'COMPACTED is returned for an uncompacted revision': 'no call had compacted up to 4 by then' },
   },
   {
-    good: 'COMPACTED is told not before somebody compacts',
+    good: 'COMPACTED is returned after the compaction began',
     history: `${four}
       c1 {100|130}-190 compact 4 -> 5
       c2 110-120 get a at 3 -> COMPACTED`,
-    bad: { 'COMPACTED is told before the compaction began': 'no call had compacted up to 4 by then' },
+    bad: { 'COMPACTED is returned before the compaction began': 'no call had compacted up to 4 by then' },
   },
   {
-    good: 'an unknown compaction explains COMPACTED',
+    good: 'an indeterminate compaction explains COMPACTED',
     history: `${four}
       compact 4 -> {?|NO_LEADER|FUTURE_REVISION}
       get a at 3 -> COMPACTED`,
     bad: {
       'a failed compaction does not explain COMPACTED': 'no call had compacted up to 4 by then',
-      'a refused compaction does not explain COMPACTED': 'no call had compacted up to 4 by then',
+      'a rejected compaction does not explain COMPACTED': 'no call had compacted up to 4 by then',
     },
   },
   {
-    good: 'a serializable read is refused when somebody compacts',
+    good: 'a serializable read is rejected when a client compacts',
     history: `${four}
       {compact 4 -> 5|}
       peek a at 3 -> COMPACTED`,
-    bad: { 'a serializable read is refused though nobody ever compacted': 'no call had compacted up to 4 by then' },
+    bad: { 'a serializable read fails with COMPACTED without any compaction': 'no call had compacted up to 4 by then' },
   },
   {
-    good: 'a second compaction to the same revision is refused',
+    good: 'a second compaction to the same revision is rejected',
     history: `${four}
       compact 4 -> 5
       compact {4|4|5} -> {COMPACTED|5|COMPACTED}`,
     bad: {
-      'a second compaction to the same revision is carried out': 'answered, although revisions below 4 were gone',
-      'a compaction that goes further is refused': 'no call had compacted up to 5 by then',
+      'a second compaction to the same revision is executed': 'answered, although revisions below 4 were gone',
+      'a compaction that goes further is rejected': 'no call had compacted up to 5 by then',
     },
   },
   {
-    good: 'compactions at the same time are carried out in order',
+    good: 'compactions at the same time are executed in order',
     history: `${four}
       c1 100-190 compact 4 -> {6|5|5}
       c2 100-190 compact {3|3|4} -> {5|6|5}
       c3 100-110 put b=v -> 6`,
     bad: {
-      'a compaction of an earlier revision takes place at a later one': 'the call must be refused as COMPACTED',
-      'two compactions to the same revision are carried out': 'the call must be refused as COMPACTED',
+      'a compaction succeeds at a later header revision than a higher compaction':
+        'the call must be refused as COMPACTED',
+      'two compactions to the same revision are executed': 'the call must be refused as COMPACTED',
     },
   },
   {
-    good: 'compactions at the same time and revision are carried out in some order',
+    good: 'compactions at the same time and revision are executed in some order',
     history: `${four}
       c1 100-190 compact 4 -> 5
       c2 {100|191}-195 compact 3 -> 5`,
-    bad: { 'a compaction begins after one that went further': 'answered, although revisions below 4 were gone' },
+    bad: {
+      'a compaction succeeds after a higher compaction has returned': 'answered, although revisions below 4 were gone',
+    },
   },
   {
-    good: 'a compaction changes nothing that is there',
+    good: 'a compaction leaves the current keys and revision unchanged',
     history: `${four}
       compact 5 -> {5|6}
       get a -> {5|6|5} [{a=z@5/2/4|a=z@5/2/4|}]`,
     bad: {
-      'a compaction takes a revision': 'revision 6 was made by no call',
-      'a compaction takes a key': 'it shows nothing, not a=z',
+      'a compaction consumes a revision': 'revision 6 was made by no call',
+      'a compaction removes a key': 'it shows nothing, not a=z',
     },
   },
   {
-    good: 'a put is not refused as COMPACTED',
+    good: 'a put is not rejected as COMPACTED',
     history: `${four}
       compact 4 -> 5
       put a=v -> {6|COMPACTED}`,
-    bad: { 'a put is refused as COMPACTED': 'no call had compacted up to Infinity by then' },
+    bad: { 'a put is rejected as COMPACTED': 'no call had compacted up to Infinity by then' },
   },
 ]);
 
 describeVariants('FUTURE_REVISION', [
   {
-    good: 'a read of a revision to come is refused',
+    good: 'a read of a future revision is rejected',
     history: `${four}
       get a at {6|5} -> FUTURE_REVISION`,
     bad: {
-      'a read of the current revision is refused': 'revision 5 had been seen before it began, by client 1: put a=z',
+      'a read of the current revision is rejected': 'revision 5 had been seen before it began, by client 1: put a=z',
     },
   },
   {
-    good: 'a read of a revision that is being made may be refused',
+    good: 'a read of a revision that is being made may be rejected',
     history: `${four}
       c1 100-190 put a=v -> 6
       c2 {110|191}-195 get a at 6 -> FUTURE_REVISION`,
-    bad: { 'a read of a revision that was made is refused': 'revision 6 had been seen before it began' },
+    bad: { 'a read of a revision that was made is rejected': 'revision 6 had been seen before it began' },
   },
   {
-    good: 'a read of a revision that an unknown put may not have made yet is refused',
+    good: 'a read of a revision that an indeterminate put may not have made yet is rejected',
     history: `${four}
       put a=v -> ?
       {|get a -> 6 [a=v@6/2/5]}
       get a at 6 -> FUTURE_REVISION`,
-    bad: { 'a read of a revision that was seen is refused': 'revision 6 had been seen before it began' },
+    bad: { 'a read of a revision that was seen is rejected': 'revision 6 had been seen before it began' },
   },
   {
-    good: 'a serializable read of a member that lags is refused',
+    good: 'a serializable read on a lagging member is rejected',
     history: `${four}
       {peek|get} a at 5 -> FUTURE_REVISION`,
-    bad: { 'a linearizable read of the same is refused': 'revision 5 had been seen before it began' },
+    bad: { 'a linearizable read of the current revision is rejected': 'revision 5 had been seen before it began' },
   },
   {
-    good: 'a serializable read of a revision that its member does not have yet is not answered',
+    good: 'a serializable read of a revision that its member does not have yet is not served',
     history: `${four}
       peek a at {3|4} -> 3 [a=x@3/2/2]`,
     bad: {
-      'a serializable read of a revision that its member does not have yet is answered':
+      'a serializable read of a revision that its member does not have yet is served':
         'must be refused as FUTURE_REVISION',
     },
   },
   {
-    good: 'a compaction of a revision to come is refused',
+    good: 'a compaction of a future revision is rejected',
     history: `${four}
       compact {6|5|6} -> {FUTURE_REVISION|FUTURE_REVISION|5}`,
     bad: {
-      'a compaction of the current revision is refused': 'revision 5 had been seen before it began',
-      'a compaction of a revision to come is carried out': 'the call must be refused as FUTURE_REVISION',
+      'a compaction of the current revision is rejected': 'revision 5 had been seen before it began',
+      'a compaction of a future revision is executed': 'the call must be refused as FUTURE_REVISION',
     },
   },
   {
-    good: 'a transaction that reads a revision to come is refused',
+    good: 'a transaction that reads a future revision is rejected',
     history: `${four}
       txn then get a at {6|5} else - -> FUTURE_REVISION`,
-    bad: { 'a transaction that reads the current revision is refused': 'revision 5 had been seen before it began' },
+    bad: { 'a transaction that reads the current revision is rejected': 'revision 5 had been seen before it began' },
   },
   {
     good: 'in an empty store the first revision can be read, and no other',
@@ -268,23 +275,26 @@ describeVariants('FUTURE_REVISION', [
     },
   },
   {
-    good: 'a compaction tells of a revision, too',
+    good: 'a read just above a compacted revision fails with FUTURE_REVISION',
     history: `
       put a=x -> ?
       put a=y -> ?
       compact 3 -> ?
       get a at 2 -> COMPACTED
       get a at {4|3} -> FUTURE_REVISION`,
-    bad: { 'a revision that was compacted is still to come': 'revision 3 had been seen before it began' },
+    bad: { 'a read at the compacted revision fails with FUTURE_REVISION': 'revision 3 had been seen before it began' },
   },
   {
-    good: 'nobody who reads after a compaction is behind it',
+    good: 'a read after a compaction has at least the compacted revision',
     history: `
       put a=x -> ?
       put a=y -> ?
       compact 3 -> ?
       get a at 2 -> COMPACTED
       get a -> {3|2} [a={y@3/2/2|x@2}]`,
-    bad: { 'a read after a compaction is behind it': 'answered from revision 2, although revision 3 had been seen' },
+    bad: {
+      'a read after a compaction has a lower header revision':
+        'answered from revision 2, although revision 3 had been seen',
+    },
   },
 ]);

@@ -3,12 +3,12 @@ import { describeVariants } from './kv-notation.js';
 
 describeVariants('revisions in headers', [
   {
-    good: 'each put makes the next revision',
+    good: 'each put creates the next revision',
     history: `
       put a=x -> 2
       put b=y -> {3|4|2|1}`,
     bad: {
-      'a put leaves a revision out that no call made': 'revision 3 was made by no call',
+      'a put skips a revision': 'revision 3 was made by no call',
       'two puts claim the same revision': 'revision 2 was made by client 1: put a=x -> ok at 2',
       'a put claims the revision of the empty store':
         'put b=y -> ok at 1 (10-15 ms): no such call can get such an answer',
@@ -19,7 +19,7 @@ describeVariants('revisions in headers', [
     history: `
       put a=x -> 2
       get a -> {2|3} [a=x@2]`,
-    bad: { 'a read has a revision that nobody made': 'revision 3 was made by no call' },
+    bad: { 'a read has a revision that no call created': 'revision 3 was made by no call' },
   },
   {
     good: 'the empty store is at revision 1',
@@ -30,32 +30,32 @@ describeVariants('revisions in headers', [
     },
   },
   {
-    good: 'the empty store is at the revision that was told',
+    good: 'the empty store is at the configured initial revision',
     history: `
       first 10
       get a -> {10|9} []
       put a=x -> {11|11|12|10}`,
     bad: {
-      'a store that began at 10 has a revision before': 'in a store that began at 10',
+      'a read has a revision below the initial revision': 'in a store that began at 10',
       'the first put of a store that began at 10 is not at 11': 'revision 11 was made by no call',
       'a put of a store that began at 10 is at 10': 'put a=x -> ok at 10 (10-15 ms): no such call',
     },
   },
   {
-    good: 'a put is answered as a put',
+    good: 'a put gets a put response',
     history: 'put a=x -> 2{| []}',
-    bad: { 'a put gets the answer to a read': 'no such call can get such an answer' },
+    bad: { 'a put gets a range response': 'no such call can get such an answer' },
   },
   {
     good: 'every value is written by one call',
     history: `
       put a=x -> 2
       put a={y|x} -> 3`,
-    bad: { 'a history that writes a value twice cannot be judged': 'two calls write a=x' },
+    bad: { 'the history writes the same value twice': 'two calls write a=x' },
   },
 ]);
 
-describeVariants('what a key-value tells of itself', [
+describeVariants('values and key metadata', [
   {
     good: 'a put over a key keeps the create revision and counts the version',
     history: `
@@ -71,14 +71,14 @@ describeVariants('what a key-value tells of itself', [
     },
   },
   {
-    good: 'a read shows the last value',
+    good: 'a read returns the last value',
     history: `
       put a=x -> 2
       put a=y -> 3
       get a -> 3 [a={y@3/2/2|x@2|w@3/2/2}]`,
     bad: {
-      'a read shows the value before': 'it shows a=x (mod 2, create 2, version 1), not a=y',
-      'a read shows a value from nowhere': 'shows a=w (mod 3, create 2, version 2): no call wrote that',
+      'a read returns an overwritten value': 'it shows a=x (mod 2, create 2, version 1), not a=y',
+      'a read returns a value that was never written': 'shows a=w (mod 3, create 2, version 2): no call wrote that',
     },
   },
   {
@@ -90,18 +90,18 @@ describeVariants('what a key-value tells of itself', [
     bad: { 'a key has the value of another key': 'no call wrote that there, but under a' },
   },
   {
-    good: 'a read shows the key it was asked for',
+    good: 'a read returns the requested key',
     history: `
       put a=x -> 2
       put b=y -> 3
       get b -> 3 [{b=y@3|a=x@2|}]`,
     bad: {
-      'a read shows another key': 'it shows a=x (mod 2, create 2, version 1), not b=y',
-      'a read does not find a key that is there': 'it shows nothing, not b=y',
+      'a read returns another key': 'it shows a=x (mod 2, create 2, version 1), not b=y',
+      'a read does not find a key that exists': 'it shows nothing, not b=y',
     },
   },
   {
-    good: 'a failed put is not to be seen',
+    good: 'a failed put is not visible',
     history: `
       put a=x -> 2
       put a=y -> NO_LEADER
@@ -121,7 +121,7 @@ describeVariants('what a key-value tells of itself', [
 
 describeVariants('ranges', [
   {
-    good: 'a range shows its keys in order, without the end',
+    good: 'a range returns its keys in order, without the end',
     history: `
       put b=y -> 2
       put a=x -> 3
@@ -129,87 +129,87 @@ describeVariants('ranges', [
       get a..c -> 4 [{a=x@3 b=y@2|b=y@2 a=x@3|a=x@3 b=y@2 c=z@4|a=x@3|b=y@2}]`,
     bad: {
       'a range is in the order of writing': 'it shows b=y (mod 2, create 2, version 1), not a=x',
-      'a range shows its end': 'it shows c=z (mod 4, create 4, version 1), not nothing',
+      'a range returns its end': 'it shows c=z (mod 4, create 4, version 1), not nothing',
       'a range leaves out its last key': 'it shows nothing, not b=y',
       'a range leaves out its first key': 'it shows b=y (mod 2, create 2, version 1), not a=x',
     },
   },
   {
-    good: 'a limit cuts the range, and more and count tell so',
+    good: 'a range truncated by its limit sets `more` and the full `count`',
     history: `
       put a=x -> 2
       put b=y -> 3
       put c=z -> 4
       get a..d limit 2 -> 4 [a=x@2 b=y@3{|||| c=z@4}] of {3|2 more|3 no more|4|3}`,
     bad: {
-      'count counts only what is shown': 'count is 2, not 3',
-      'more is not told': 'more is false, not true',
+      '`count` covers only the returned keys': 'count is 2, not 3',
+      '`more` is false for a truncated range': 'more is false, not true',
       'count counts a key too many': 'count is 4, not 3',
-      'a range shows more than its limit': 'it shows c=z (mod 4, create 4, version 1), not nothing',
+      'a range returns more than its limit': 'it shows c=z (mod 4, create 4, version 1), not nothing',
     },
   },
   {
-    good: 'a limit that is just reached cuts nothing',
+    good: 'a range with exactly `limit` keys is complete',
     history: `
       put a=x -> 2
       put b=y -> 3
       get a..d limit 2 -> 3 [a=x@2 b=y@3]{| more| of 3}`,
     bad: {
-      'more is told of a range that is complete': 'more is true, not false',
+      '`more` is true for a complete range': 'more is true, not false',
       'count counts a key that is not there': 'count is 3, not 2',
     },
   },
   {
-    good: 'a range whose end comes first is empty',
+    good: 'an inverted range is empty',
     history: `
       put a=x -> 2
       put b=y -> 3
       get c..a -> 3 [{|b=y@3}]`,
-    bad: { 'a range whose end comes first shows something': 'it shows b=y (mod 3, create 3, version 1), not nothing' },
+    bad: { 'an inverted range returns a key': 'it shows b=y (mod 3, create 3, version 1), not nothing' },
   },
 ]);
 
-describeVariants('reads of the past', [
+describeVariants('historical reads', [
   {
-    good: 'a read of the past shows what was there then, and has the revision of now',
+    good: 'a historical read returns the old value with the current header revision',
     history: `
       put a=x -> 2
       put a=y -> 3
       put a=z -> 4
       get a at 3 -> {4|4|4|5} [{a=y@3/2/2|a=x@2|a=z@4/2/3}]`,
     bad: {
-      'a read of the past shows what had been overwritten then': 'it shows a=x (mod 2, create 2, version 1), not a=y',
-      'a read of the past shows what was written later': 'it shows a=z (mod 4, create 2, version 3), not a=y',
-      'a read of the past has a revision that nobody made': 'revision 5 was made by no call',
+      'a historical read returns what had been overwritten then': 'it shows a=x (mod 2, create 2, version 1), not a=y',
+      'a historical read returns what was written later': 'it shows a=z (mod 4, create 2, version 3), not a=y',
+      'a historical read has a revision that no call created': 'revision 5 was made by no call',
     },
   },
   {
-    good: 'a read of the past does not know a later key',
+    good: 'a historical read omits a key that was created later',
     history: `
       put a=x -> 2
       put b=y -> 3
       get a..c at 2 -> 3 [a=x@2{| b=y@3}]{|| of 2}`,
     bad: {
-      'a read of the past shows a later key': 'it shows b=y (mod 3, create 3, version 1), not nothing',
-      'a read of the past counts a later key': 'count is 2, not 1',
+      'a historical read returns a later key': 'it shows b=y (mod 3, create 3, version 1), not nothing',
+      'a historical read counts a later key': 'count is 2, not 1',
     },
   },
   {
-    good: 'a read of the past shows a key that was deleted later',
+    good: 'a historical read returns a key that was deleted later',
     history: `
       put a=x -> 2
       del a -> 3 del 1
       get a at {2|3} -> 3 [a=x@2]`,
     bad: {
-      'a read of the past shows a key that was deleted then': 'it shows a=x (mod 2, create 2, version 1), not nothing',
+      'a historical read returns a key that was deleted then': 'it shows a=x (mod 2, create 2, version 1), not nothing',
     },
   },
   {
-    good: 'a read of the current revision by its number is a read of now',
+    good: 'a read explicitly requests the current revision',
     history: `
       put a=x -> 2
       get a at {2|3} -> 2 [a=x@2]`,
-    bad: { 'a read of a revision to come is answered': 'the call must be refused as FUTURE_REVISION' },
+    bad: { 'a read of a future revision is served': 'the call must be refused as FUTURE_REVISION' },
   },
   {
     good: 'a read of a revision before the first write shows nothing',
@@ -217,7 +217,7 @@ describeVariants('reads of the past', [
       first 10
       put a=x -> 11
       get a at {10|11} -> 11 []`,
-    bad: { 'a read of the past misses the first write': 'it shows nothing, not a=x (mod 11' },
+    bad: { 'a historical read misses the first write': 'it shows nothing, not a=x (mod 11' },
   },
   {
     good: 'a read of a revision before the first one shows nothing',
@@ -231,13 +231,13 @@ describeVariants('reads of the past', [
     },
   },
   {
-    good: 'a serializable read of the past shows what was there then',
+    good: 'a serializable historical read returns what was there then',
     history: `
       put a=x -> 2
       put a=y -> 3
       peek a at 2 -> 3 [a={x@2|y@3/2/2}]`,
     bad: {
-      'a serializable read of the past shows what came later': 'it shows a=y (mod 3, create 2, version 2), not a=x',
+      'a serializable historical read returns what came later': 'it shows a=y (mod 3, create 2, version 2), not a=x',
     },
   },
 ]);

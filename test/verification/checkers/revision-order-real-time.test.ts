@@ -1,9 +1,9 @@
 /** The real-time order of revisions, and stale reads from lagging members. */
 import { describeVariants } from './kv-notation.js';
 
-describeVariants('writes against the clock', [
+describeVariants('real-time order of writes', [
   {
-    good: 'writes one after the other have revisions one after the other',
+    good: 'sequential writes have increasing revisions',
     history: `
       c1 0-10 put a=x -> {2|3}
       c2 20-30 put b=y -> {3|2}`,
@@ -17,15 +17,17 @@ describeVariants('writes against the clock', [
       c1 0-10 put a=x -> 3
       c2 {5-30|11-30} put b=y -> 2`,
     bad: {
-      'a write that began after another was answered comes before it': 'written at revision 2, although revision 3',
+      'a write that began after another was acknowledged comes before it': 'written at revision 2, although revision 3',
     },
   },
   {
-    good: 'writes of two clients that touch have any order',
+    good: 'writes of two clients have any order if one starts at the instant the other ends',
     history: `
       c1 0-10 put a=x -> 3
       {c2|c1} 10-20 put b=y -> 2`,
-    bad: { 'a client writes before what it wrote before': 'written at revision 2, although revision 3' },
+    bad: {
+      "a client's second write has a lower revision than its first": 'written at revision 2, although revision 3',
+    },
   },
   {
     good: 'a write comes after what was read before it',
@@ -59,17 +61,19 @@ describeVariants('writes against the clock', [
     history: `
       c1 {0-90|30-90} put a=x -> 2
       c2 10-20 peek a -> 2 [a=x@2]`,
-    bad: { 'a serializable read shows a write that begins later': 'although revision 2 had been seen before it began' },
+    bad: {
+      'a serializable read returns a write that begins later': 'although revision 2 had been seen before it began',
+    },
   },
   {
     good: 'a transaction that wrote nothing sees what was written before it',
     history: `
       c1 0-10 put a=x -> 2
       c2 20-30 txn if mod(a)=0 then put a=y else get a -> {2 no [a=x@2]|1 no []}`,
-    bad: { 'a transaction looked at the state before a write that was answered': 'answered from revision 1, although' },
+    bad: { 'a transaction misses an acknowledged write': 'answered from revision 1, although' },
   },
   {
-    good: 'a delete of nothing sees what was written before it',
+    good: 'a delete of a missing key sees what was written before it',
     history: `
       c1 0-10 put a=x -> 2
       c2 {5|11}-30 del a -> 1 del 0`,
@@ -77,7 +81,7 @@ describeVariants('writes against the clock', [
   },
 ]);
 
-describeVariants('reads against the clock', [
+describeVariants('real-time order of reads', [
   {
     good: 'a read sees what was written before it began',
     history: `
@@ -88,31 +92,34 @@ describeVariants('reads against the clock', [
     },
   },
   {
-    good: 'a read that began before the answer to a write need not see it',
+    good: 'a read that began before the response to a write need not see it',
     history: `
       c1 0-10 put a=x -> 2
       c2 {10|11}-30 get a -> 1 []`,
-    bad: { 'a read that began after the answer to a write misses it': 'answered from revision 1, although revision 2' },
+    bad: {
+      'a read that began after the response to a write misses it': 'answered from revision 1, although revision 2',
+    },
   },
   {
-    good: 'a write to another key counts, too',
+    good: 'a read has the revision from before a concurrent write to another key',
     history: `
       c1 0-10 put a=x -> 2
       c2 {5-30|20-30} get b -> 1 []`,
-    bad: { 'a read of another key is answered from before the write': 'answered from revision 1, although revision 2' },
+    bad: { 'a read of another key is served from before the write': 'answered from revision 1, although revision 2' },
   },
   {
-    good: 'reads one after the other do not go back',
+    good: 'a read has a lower revision than a concurrent read',
     history: `
       c1 0-90 put a=x -> 2
       c2 10-20 get a -> 2 [a=x@2]
       c3 {20|21}-40 get a -> 1 []`,
     bad: {
-      'a read goes back behind another': 'answered from revision 1, although revision 2 had been seen before it began',
+      'a read has a lower revision than an earlier read':
+        'answered from revision 1, although revision 2 had been seen before it began',
     },
   },
   {
-    good: 'a client reads its own write though the clock stood still',
+    good: 'a client reads its own write at the same timestamp',
     history: `
       c1 0-10 put a=x -> 2
       c1 10-10 get a -> {2|1} [{a=x@2|}]`,
@@ -121,13 +128,13 @@ describeVariants('reads against the clock', [
     },
   },
   {
-    good: 'a read of the past is answered from now',
+    good: 'a historical read has the current header revision',
     history: `
       c1 0-10 put a=x -> 2
       c1 20-30 put a=y -> 3
       c2 40-50 get a at 2 -> {3|2} [a=x@2]`,
     bad: {
-      'a read of the past is answered from the past': 'answered from revision 2, although revision 3 had been seen',
+      'a historical read has a stale header revision': 'answered from revision 2, although revision 3 had been seen',
     },
   },
   {
@@ -138,32 +145,32 @@ describeVariants('reads against the clock', [
     bad: { 'a transaction of reads misses what was written before it began': 'answered from revision 1, although' },
   },
   {
-    good: 'a transaction without operations may be answered from the past',
+    good: 'a transaction without operations is stale',
     history: `
       c1 0-10 put a=x -> 2
       c2 20-30 txn if mod(a)=0 then {-|get a|-} else {-|-|get a} -> 1 yes{| []|}`,
     bad: {
-      'a transaction with an operation may not': 'answered from revision 1, although revision 2',
-      'a transaction with an operation in the other branch may not': 'answered from revision 1, although revision 2',
+      'a transaction with an operation is stale': 'answered from revision 1, although revision 2',
+      'a transaction with an operation in its unused branch is stale': 'answered from revision 1, although revision 2',
     },
   },
   {
-    good: 'what an unknown put did is seen from then on',
+    good: 'what an indeterminate put did is seen from then on',
     history: `
       c1 0-10 put a=x -> ?
       c2 20-30 get a -> 2 [a=x@2]
       c3 40-50 get a -> {2|1} [{a=x@2|}]`,
-    bad: { 'what an unknown put did is not seen any more': 'answered from revision 1, although revision 2' },
+    bad: { 'what an indeterminate put did is not seen any more': 'answered from revision 1, although revision 2' },
   },
 ]);
 
 describeVariants('serializable reads', [
   {
-    good: 'a serializable read may be behind',
+    good: 'a serializable read is stale',
     history: `
       c1 0-10 put a=x -> 2
       c2 20-30 {peek|get} a -> 1 []`,
-    bad: { 'a linearizable read may not be behind': 'answered from revision 1, although revision 2 had been seen' },
+    bad: { 'a linearizable read is stale': 'answered from revision 1, although revision 2 had been seen' },
   },
   {
     good: 'serializable reads of two members go back and forth',
@@ -179,7 +186,7 @@ describeVariants('serializable reads', [
     },
   },
   {
-    good: 'a serializable read shows one state',
+    good: 'a serializable read returns one state',
     history: `
       put a=x -> 2
       put b=y -> 3
@@ -187,9 +194,9 @@ describeVariants('serializable reads', [
       peek a..c -> {4|3|3} [a={w@4/2/2|x@2|w@4/2/2} b=y@3]
       peek a..c -> {2|2|2} [a=x@2{| b=y@3|}]`,
     bad: {
-      'a serializable read shows a later key beside an earlier one':
+      'a serializable read returns a later key beside an earlier one':
         'it shows b=y (mod 3, create 3, version 1), not nothing',
-      'a serializable read shows what comes after its revision': 'it shows a=w (mod 4, create 2, version 2), not a=x',
+      'a serializable read returns what comes after its revision': 'it shows a=w (mod 4, create 2, version 2), not a=x',
     },
   },
   {
@@ -203,22 +210,22 @@ describeVariants('serializable reads', [
     },
   },
   {
-    good: 'a serializable read shows only what was written',
+    good: 'a serializable read returns only what was written',
     history: `
       put a=x -> 2
       put a=y -> NO_LEADER
       peek a -> {2|3|2} [a={x@2|y@3/2/2|y@2}]`,
     bad: {
-      'a serializable read shows what a member kept of a failed put': 'it was written by a call that failed',
-      'a serializable read shows a failed put in the place of another': 'it was written by a call that failed',
+      'a serializable read returns what a member kept of a failed put': 'it was written by a call that failed',
+      'a serializable read returns a failed put in the place of another': 'it was written by a call that failed',
     },
   },
   {
-    good: 'a serializable read has a revision that somebody made',
+    good: 'a serializable read has a revision that a client made',
     history: `
       put a=x -> 2
       peek a -> {2|3} [a=x@2]`,
-    bad: { 'a serializable read has a revision that nobody made': 'revision 3 was made by no call' },
+    bad: { 'a serializable read has a revision that no call created': 'revision 3 was made by no call' },
   },
   {
     good: 'a linearizable read after a serializable one is not behind it',

@@ -14,7 +14,7 @@ function guarded(guard: string, isTrue: boolean): Variants {
   };
 }
 
-describeVariants('guards', [
+describeVariants('compares', [
   guarded('mod(a)=4', true),
   guarded('mod(a)=2', false),
   guarded('mod(a)>3', true),
@@ -46,11 +46,11 @@ describeVariants('guards', [
   guarded('mod(a)=3 & mod(c)=3', false),
 ]);
 
-describeVariants('what one transaction does', [
+describeVariants('transactions', [
   {
-    good: 'a transaction without guards succeeds',
+    good: 'a transaction without compares succeeds',
     history: 'txn then put a=x else put b=y -> 2 {yes|no} ok',
-    bad: { 'a transaction without guards does not succeed': 'succeeded is false, not true' },
+    bad: { 'a transaction without compares does not succeed': 'succeeded is false, not true' },
   },
   {
     good: 'all that a transaction writes has one revision',
@@ -63,19 +63,19 @@ describeVariants('what one transaction does', [
     },
   },
   {
-    good: 'the other branch is not carried out',
+    good: 'the other branch is not executed',
     history: `
       txn if mod(a)=0 then put a=x else put b=y -> 2 yes ok
       get a..c -> 2 [a=x@2{| b=y@2}]`,
-    bad: { 'both branches are carried out': 'it shows b=y (mod 2, create 2, version 1), not nothing' },
+    bad: { 'both branches are executed': 'it shows b=y (mod 2, create 2, version 1), not nothing' },
   },
   {
-    good: 'the branch of failure writes, too',
+    good: 'the failure branch writes',
     history: `
       put a=x -> 2
       txn if mod(a)=0 then put b=y else put c=z; del a -> 3 no ok; del 1
       get a..d -> 3 [{c|b}={z|y}@3]`,
-    bad: { 'the wrong branch was carried out': 'it shows b=y (mod 3, create 3, version 1), not c=z' },
+    bad: { 'the wrong branch was executed': 'it shows b=y (mod 3, create 3, version 1), not c=z' },
   },
   {
     good: 'a read in a transaction sees the puts before it and not those after it',
@@ -100,17 +100,17 @@ describeVariants('what one transaction does', [
     },
   },
   {
-    good: 'a read of the past in a transaction does not see its puts',
+    good: 'a historical read in a transaction does not see its puts',
     history: `
       put a=x -> 2
       txn then put a=y; get a at {2|2|3} else - -> 3 yes ok; [a={x@2|y@3/2/2|y@3/2/2}]`,
     bad: {
-      'a read of the past in a transaction sees its puts': 'in result 2, it shows a=y',
+      'a historical read in a transaction sees its puts': 'in result 2, it shows a=y',
       'a transaction reads its own revision by the number': 'the call must be refused as FUTURE_REVISION',
     },
   },
   {
-    good: 'two deletes in a transaction share their keys',
+    good: 'overlapping deletes in a transaction count each key once',
     history: `
       put a=x -> 2
       put b=y -> 3
@@ -121,47 +121,47 @@ describeVariants('what one transaction does', [
     },
   },
   {
-    good: 'guards look at the state before the transaction',
+    good: 'compares evaluate the state before the transaction',
     history: `
       put a=x -> 2
       txn if version(a)={1|2} then put a=y else - -> 3 yes ok`,
-    bad: { 'a guard sees the put of its own transaction': 'succeeded is true, not false' },
+    bad: { 'a compare sees the put of its own transaction': 'succeeded is true, not false' },
   },
   {
-    good: 'a transaction that writes nothing makes no revision',
+    good: 'a transaction that writes nothing creates no revision',
     history: `
       put a=x -> 2
       txn then del b; get a else - -> {2|3} yes del 0; [a=x@2]
       put c=y -> {3|4}`,
-    bad: { 'a transaction that writes nothing takes a revision': 'revision 3 was made by no call' },
+    bad: { 'a transaction that writes nothing consumes a revision': 'revision 3 was made by no call' },
   },
   {
-    good: 'a transaction whose guard fails, with nothing to do then, makes no revision',
+    good: 'a transaction whose compare fails, with nothing to do then, creates no revision',
     history: `
       put a=x -> 2
       txn if mod(a)=0 then put a=y else - -> {2|3} no
       get a -> {2|3} [a=x@2]`,
-    bad: { 'a transaction that did nothing takes a revision': 'revision 3 was made by no call' },
+    bad: { 'a transaction that did nothing consumes a revision': 'revision 3 was made by no call' },
   },
   {
-    good: 'a transaction answers each of its operations',
+    good: 'a transaction returns a result for each operation',
     history: `
       put a=x -> 2
       txn then get a; del b else - -> 2 yes [a=x@2]{; del 0||; []}`,
     bad: {
-      'a transaction leaves an answer out': 'no such call can get such an answer',
-      'a transaction answers a delete with what was read': 'no such call can get such an answer',
+      'a transaction omits a result': 'no such call can get such an answer',
+      'a transaction returns a range result for a delete': 'no such call can get such an answer',
     },
   },
   {
-    good: 'of two transactions with the same guard the second one fails',
+    good: 'of two transactions with the same compare the second one fails',
     history: `
       put a=x -> 2
       c1 20-40 txn if mod(a)=2 then put a=y else get a -> 3 yes ok
       c2 20-40 txn if mod(a)=2 then put a=z else get a -> {3 no [a=y@3/2/2]|4 yes ok|2 no [a=x@2]}`,
     bad: {
-      'of two transactions with the same guard both succeed': 'at 4 (20-40 ms): succeeded is true, not false',
-      'a transaction fails although its guard holds': 'succeeded is false, not true',
+      'of two transactions with the same compare both succeed': 'at 4 (20-40 ms): succeeded is true, not false',
+      'a transaction fails although its compare holds': 'succeeded is false, not true',
     },
   },
   {

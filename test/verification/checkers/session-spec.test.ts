@@ -48,8 +48,8 @@ function logWithSession(ttlMs = 3000): Log {
 const isReplay: Lie = (applied) => ({ ...applied, isReplay: true });
 const takenAnew: Lie = ({ outcome, revision, events, writes }) => ({ outcome, revision, events, writes });
 
-describe('a log whose sessions are as they should be', () => {
-  it('has writes that take effect, come again, and are refused', () => {
+describe('the reference model of client sessions', () => {
+  it('distinguishes applied, duplicate and rejected writes', () => {
     const log = logWithSession();
     const effects = [
       log.take(put('a', '1'), { stamp: { session: 1, sequence: 1, settled: 0 } }),
@@ -65,7 +65,7 @@ describe('a log whose sessions are as they should be', () => {
     expect(log.spec.counts).toMatchObject({ opened: 1, writes: 2, again: 1, refused: 3 });
   });
 
-  it('has a session that ends when its time is over, and no earlier', () => {
+  it('expires an idle session after its TTL, and no earlier', () => {
     const log = logWithSession();
     expect(log.passes(10_000)).toEqual([]);
     expect(log.write(1)).toEqual([]);
@@ -76,7 +76,7 @@ describe('a log whose sessions are as they should be', () => {
     expect(log.write(2)).toEqual([]);
   });
 
-  it.each([5, 6])('has closed sessions at feature level %d, and after it is raised to 6', (level) => {
+  it.each([5, 6])('deletes a closed session only from format version 6 on (starting at %d)', (level) => {
     const log = logWithSession();
     log.take({ kind: 'raiseLevel', level });
     expect([log.write(1), log.write(2, { settled: Number.MAX_SAFE_INTEGER }), log.write(1)]).toEqual([[], [], []]);
@@ -85,15 +85,15 @@ describe('a log whose sessions are as they should be', () => {
     expect([log.passes(2_000), log.write(1), log.machine.sessions.size]).toEqual([[], [], 0]);
   });
 
-  it('has a full window', () => {
+  it('expects a rejection after 1,024 unacknowledged responses', () => {
     const log = logWithSession();
     for (let sequence = 1; sequence <= 1025; sequence += 1) expect(log.write(sequence)).toEqual([]);
     expect(log.spec.counts).toMatchObject({ writes: 1024, refused: 1 });
   });
 });
 
-describe('what is wrong with a log:', () => {
-  it('a write that is applied when it comes again', () => {
+describe('the reference model of client sessions detects', () => {
+  it('a retried write that is applied twice', () => {
     const log = logWithSession();
     log.write(1);
     const revision = log.machine.revision;
@@ -102,18 +102,18 @@ describe('what is wrong with a log:', () => {
     expect(log.write(1, { lie: (applied) => ({ ...applied, events: [event] }) })).toEqual(['session-once']);
   });
 
-  it('a write that is not applied in its turn', () => {
+  it('a new write that is treated as a duplicate', () => {
     expect(logWithSession().write(1, { lie: isReplay })).toEqual(['session-once']);
   });
 
-  it('a write out of its turn, of a session that is not there, or with no room for its reply', () => {
+  it('a write that is applied out of sequence or without a session', () => {
     const ok: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'void' } } });
     const log = logWithSession();
     expect(log.write(2, { lie: ok })).toEqual(['session-once']);
     expect(new Log().write(1, { lie: ok })).toEqual(['session-once']);
   });
 
-  it('a reply that is another one the second time', () => {
+  it('a retry whose response differs from the original response', () => {
     const log = logWithSession();
     log.write(1);
     log.take(put('b', 'x'));
@@ -125,7 +125,7 @@ describe('what is wrong with a log:', () => {
     expect(log.write(1, { lie: lost })).toEqual([]);
   });
 
-  it('a session that ends early, late or on its own', () => {
+  it('a session that expires early or late', () => {
     const ended = (...expired: number[]): Lie => {
       return (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'clusterTime', expired } } });
     };
@@ -139,7 +139,7 @@ describe('what is wrong with a log:', () => {
     ]);
   });
 
-  it('a time that runs ahead of the true one', () => {
+  it('a cluster time that runs ahead of real time', () => {
     const log = logWithSession();
     expect(log.passes(10_000, { afterMs: 10 })).toEqual([]);
     expect(log.passes(20_000, { afterMs: 10 })[0]).toMatch(/the cluster's time is 20000, 199\d\d ms ahead/);

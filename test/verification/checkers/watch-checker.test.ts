@@ -51,73 +51,81 @@ function found(responses: readonly RecordedResponse[], rest: Rest = {}, compacte
 
 const good = [created, batch(a2), batch(b3, a4), progress(4), batch(a5, b5), batch(a6)];
 
-describe('a record of a watcher that was told the truth', () => {
+describe('the watch checker accepts', () => {
   it.each([
-    ['live', good, {}],
-    ['in one batch', [created, batch(...events)], {}],
-    ['of the deletes alone', [created, batch(a5)], { spec: { ...everything, noPut: true } }],
-    ['of the puts alone', [created, batch(a2, b3, a4), batch(b5, a6)], { spec: { ...everything, noDelete: true } }],
-    ['of one key', [created, batch(b3), batch(b5)], { spec: spec('b', { startRevision: 1, prevKv: true }) }],
-    ['from a key on', [created, batch(b3, b5)], { spec: { ...everything, key: 'b', rangeEnd: '\0' } }],
+    ['a correct stream of live events', good, {}],
+    ['all events in one response', [created, batch(...events)], {}],
+    ['only deletes under the NOPUT filter', [created, batch(a5)], { spec: { ...everything, noPut: true } }],
     [
-      'from now on',
+      'only puts under the NODELETE filter',
+      [created, batch(a2, b3, a4), batch(b5, a6)],
+      { spec: { ...everything, noDelete: true } },
+    ],
+    ['a watch of one key', [created, batch(b3), batch(b5)], { spec: spec('b', { startRevision: 1, prevKv: true }) }],
+    ['a watch of an open-ended range', [created, batch(b3, b5)], { spec: { ...everything, key: 'b', rangeEnd: '\0' } }],
+    [
+      'a watch without a start revision',
       [{ kind: 'created', revision: 4 }, batch(a5, b5), batch(a6)],
       { spec: { ...everything, startRevision: 0 } },
     ],
-    ['from the future', [{ kind: 'created', revision: 1 }, batch(a6)], { spec: { ...everything, startRevision: 6 } }],
-    ['canceled early', [created, batch(a2), { kind: 'canceled', compactRevision: 0 }], {}],
-    ['not yet told all', [created, batch(a2)], { demandedUpTo: undefined }],
+    [
+      'a watch from a future revision',
+      [{ kind: 'created', revision: 1 }, batch(a6)],
+      { spec: { ...everything, startRevision: 6 } },
+    ],
+    ['a watch that is canceled early', [created, batch(a2), { kind: 'canceled', compactRevision: 0 }], {}],
+    ['a watch that has not caught up yet', [created, batch(a2)], { demandedUpTo: undefined }],
   ] as const)('%s', (_, responses, rest) => {
     expect(found(responses, rest)).toEqual([]);
   });
 
-  it('in fragments that were asked for', () => {
+  it('fragmented responses if the watcher requested them', () => {
     const part: RecordedResponse = { kind: 'events', revision: 5, events: [a5], isFragment: true };
     const responses = [created, batch(a2, b3, a4), part, batch(b5), batch(a6)];
     expect(found(responses, { spec: { ...everything, fragment: true } })).toEqual([]);
   });
 
-  it('without what was before, where a compaction took it', () => {
+  it('an event without prevKv if the previous revision was compacted', () => {
     expect(found([created, batch(a2, b3), batch({ ...a4, prevKv: undefined })], { demandedUpTo: 4 }, 4)).toEqual([]);
   });
 
-  it('ended by a compaction', () => {
+  it('a watch that a compaction cancels', () => {
     expect(found([created, batch(a2), { kind: 'canceled', compactRevision: 5 }], {}, 5)).toEqual([]);
   });
 });
 
-describe('a record with one lie', () => {
+describe('the watch checker detects', () => {
   it.each([
-    ['events swapped', 'ordered', [created, batch(a2), batch(a4), batch(b3), batch(a5, b5), batch(a6)]],
+    ['swapped events', 'ordered', [created, batch(a2), batch(a4), batch(b3), batch(a5, b5), batch(a6)]],
+    ['swapped events within a transaction', 'ordered', [created, batch(a2, b3, a4), batch(b5, a5), batch(a6)]],
+    ['a duplicate event', 'unique', [created, batch(a2), batch(a2, b3, a4), batch(a5, b5), batch(a6)]],
+    ['a missing event', 'reliable', [created, batch(a2), batch(a4), batch(a5, b5), batch(a6)]],
+    ['a missing last event', 'reliable', [created, batch(a2), batch(b3, a4), batch(a5, b5)]],
+    ['a wrong value', 'reliable', [created, batch({ ...a2, kv: { ...a2.kv, value: 'x' } }), batch(b3, a4, a5, b5, a6)]],
+    ['a wrong delete cause', 'reliable', [created, batch(a2, b3, a4, { ...a5, cause: 'leaseExpired' }, b5, a6)]],
+    ['a revision split across two responses', 'atomic', [created, batch(a2, b3, a4), batch(a5), batch(b5), batch(a6)]],
+    ['a partially delivered revision', 'atomic', [created, batch(a2, b3, a4), batch(a5), batch(a6)]],
+    ['a missing first event', 'resumable', [created, batch(b3, a4), batch(a5, b5), batch(a6)]],
     [
-      'an event of a transaction before the one before it',
-      'ordered',
-      [created, batch(a2, b3, a4), batch(b5, a5), batch(a6)],
+      'a progress notification ahead of its events',
+      'bookmarkable',
+      [created, batch(a2), progress(4), batch(b3, a4), batch(a5, b5, a6)],
     ],
-    ['an event twice', 'unique', [created, batch(a2), batch(a2, b3, a4), batch(a5, b5), batch(a6)]],
-    ['an event left out', 'reliable', [created, batch(a2), batch(a4), batch(a5, b5), batch(a6)]],
-    ['the last event left out', 'reliable', [created, batch(a2), batch(b3, a4), batch(a5, b5)]],
-    ['another value', 'reliable', [created, batch({ ...a2, kv: { ...a2.kv, value: 'x' } }), batch(b3, a4, a5, b5, a6)]],
-    ['another cause', 'reliable', [created, batch(a2, b3, a4, { ...a5, cause: 'leaseExpired' }, b5, a6)]],
-    ['a revision in two batches', 'atomic', [created, batch(a2, b3, a4), batch(a5), batch(b5), batch(a6)]],
-    ['half a revision', 'atomic', [created, batch(a2, b3, a4), batch(a5), batch(a6)]],
-    ['the first event left out', 'resumable', [created, batch(b3, a4), batch(a5, b5), batch(a6)]],
-    ['progress before the events', 'bookmarkable', [created, batch(a2), progress(4), batch(b3, a4), batch(a5, b5, a6)]],
     [
-      'progress that goes back',
+      'a progress revision that decreases',
       'bookmarkable',
       [created, batch(a2, b3, a4), progress(4), progress(3), batch(a5, b5, a6)],
     ],
     [
-      'a header ahead of its events',
+      'a header revision ahead of its events',
       'bookmarkable',
       [created, { kind: 'events', revision: 6, events: [a2] }, batch(b3, a4, a5, b5, a6)],
     ],
-    ['a prevKv too old', 'prevKv', [created, batch(a2, b3, a4), batch({ ...a5, prevKv: a2.kv }, b5), batch(a6)]],
-    ['a prevKv of nothing', 'prevKv', [created, batch({ ...a2, prevKv: b3.kv }, b3, a4), batch(a5, b5), batch(a6)]],
-    ['no prevKv', 'prevKv', [created, batch(a2, b3, { ...a4, prevKv: undefined }), batch(a5, b5), batch(a6)]],
+    ['an outdated prevKv', 'prevKv', [created, batch(a2, b3, a4), batch({ ...a5, prevKv: a2.kv }, b5), batch(a6)]],
+    ['a prevKv for a new key', 'prevKv', [created, batch({ ...a2, prevKv: b3.kv }, b3, a4), batch(a5, b5), batch(a6)]],
+    ['a missing prevKv', 'prevKv', [created, batch(a2, b3, { ...a4, prevKv: undefined }), batch(a5, b5), batch(a6)]],
     [
-      'a creation that is none',
+      'an update that is reported as a creation',
       'isCreate',
       [
         created,
@@ -126,16 +134,16 @@ describe('a record with one lie', () => {
         batch(a6),
       ],
     ],
-    ['events before its creation', 'protocol', [batch(a2), created, batch(b3, a4, a5, b5, a6)]],
-    ['a second creation', 'protocol', [created, batch(a2), created, batch(b3, a4, a5, b5, a6)]],
+    ['events before the created response', 'protocol', [batch(a2), created, batch(b3, a4, a5, b5, a6)]],
+    ['a second created response', 'protocol', [created, batch(a2), created, batch(b3, a4, a5, b5, a6)]],
     [
       'an empty batch',
       'protocol',
       [...good.slice(0, 3), { kind: 'events', revision: 4, events: [] }, ...good.slice(3)],
     ],
-    ['events after the end', 'protocol', [...good, { kind: 'canceled', compactRevision: 0 }, progress(6)]],
+    ['a response after the cancellation', 'protocol', [...good, { kind: 'canceled', compactRevision: 0 }, progress(6)]],
     [
-      'an end by a compaction that never was',
+      'a cancellation for a compaction that never happened',
       'protocol',
       [created, batch(a2), { kind: 'canceled', compactRevision: 5 }],
     ],
@@ -143,12 +151,12 @@ describe('a record with one lie', () => {
     expect(found(responses)).toContain(property);
   });
 
-  it('events of another key, or of a kind that was not asked for', () => {
+  it('events outside the key range, or of a filtered type', () => {
     expect(found(good, { spec: { ...everything, rangeEnd: 'b' } })).toContain('filtered');
     expect(found(good, { spec: { ...everything, noDelete: true } })).toContain('filtered');
   });
 
-  it('events before the start, from the past and from the future', () => {
+  it('events before the start revision', () => {
     expect(found(good, { spec: { ...everything, startRevision: 5 } })).toContain('resumable');
     expect(
       found([{ kind: 'created', revision: 4 }, batch(a4), batch(a5, b5, a6)], {
@@ -157,13 +165,13 @@ describe('a record with one lie', () => {
     ).toContain('resumable');
   });
 
-  it('progress before a start in the future', () => {
+  it('a progress notification before a future start revision', () => {
     expect(found([created, progress(4), batch(a6)], { spec: { ...everything, startRevision: 6 } })).toEqual([
       'bookmarkable',
     ]);
   });
 
-  it('a delete at the compacted revision left out', () => {
+  it('a missing delete event at the compacted revision', () => {
     const deletes = { ...everything, noPut: true, startRevision: 5 };
     expect(found([{ kind: 'created', revision: 4 }], { spec: deletes }, 5)).toEqual(['reliable']);
     expect(
@@ -178,7 +186,7 @@ describe('a record with one lie', () => {
     ).toEqual(['reliable']);
   });
 
-  it('a fragment that was not requested, and one without its end', () => {
+  it('an unrequested fragment, and a missing last fragment', () => {
     const part: RecordedResponse = { kind: 'events', revision: 5, events: [a5], isFragment: true };
     expect(found([created, batch(a2, b3, a4), part, batch(b5), batch(a6)])).toContain('atomic');
     const unfinished = { spec: { ...everything, fragment: true }, demandedUpTo: 4 };

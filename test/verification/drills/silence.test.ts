@@ -3,9 +3,9 @@ import { longestSilence } from './silence.js';
 
 it.each([
   ['between two writes', [110, 150, 160], 40],
-  ['before the first one', [170, 180], 70],
-  ['after the last one', [110, 120], 80],
-  ['all the time', [], 100],
-])('finds the longest silence %s', (_, writes, longest) => {
+  ['before the first write', [170, 180], 70],
+  ['after the last write', [110, 120], 80],
+  ['if there are no writes', [], 100],
+])('longestSilence finds the longest gap without a write %s', (_, writes, longest) => {
   expect(longestSilence(writes, 100, 200)).toBe(longest);
 });

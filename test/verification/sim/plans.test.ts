@@ -49,7 +49,7 @@ it.each<{ name: string; plan: Partial<Plan>; covers: readonly string[] }>([
     plan: { voters: 3, clients: 1, leaseClients: 4 },
     covers: ['crash', 'lease keepAlive ok', 'leases expired'],
   },
-])('a cluster of $name passes all checks under faults', async ({ plan, covers }) => {
+])('a simulated cluster of $name passes all checks under faults', async ({ plan, covers }) => {
   const missing = new Set(covers);
   const first = firstSeed();
   for (let seed = first; seed < first + RUNS; seed += 1) {
@@ -60,12 +60,12 @@ it.each<{ name: string; plan: Partial<Plan>; covers: readonly string[] }>([
   expect([...missing]).toEqual([]);
 });
 
-it.each([3, 5])('a cluster of %i members passes all checks with refused peer connections', async (voters) => {
+it.each([3, 5])('a simulated cluster of %i members passes all checks with refused peer connections', async (voters) => {
   const { violation } = await runPlan({ ...drawPlan(REFUSAL_SEEDS.from), ...BASE, voters, faultyMs: 4000 });
   expect(violation).toBeUndefined();
 });
 
-it('leases with releaseOnDisconnect pass all checks under one-sided closes and late notices', async () => {
+it('leases with releaseOnDisconnect pass all checks under half-open connections and late close events', async () => {
   const plan = { ...drawPlan(DISCONNECT_SEEDS_FROM), ...BASE, voters: 3, recipeClients: 6, faultyMs: 20_000 };
   const { violation, counts } = await runPlan(plan);
   expect(violation).toBeUndefined();

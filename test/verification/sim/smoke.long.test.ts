@@ -37,7 +37,7 @@ it('the simulated cluster passes seeds with many faults, with many clients, and 
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);
 });
 
-it('the recipes fill the quota and the heap, and drain them without an operator', async () => {
+it('the SDK recipes recover without an operator after they fill the quota and the heap in simulation', async () => {
   const results = await passedRuns([106, 165, 170, 181, 188].map((offset) => FULL_STORE_SEEDS.from + offset));
   const sumOf = (name: string): number => results.reduce((sum, { counts }) => sum + (counts[name] ?? 0), 0);
   const below = Object.entries(FULL_STORE_FLOORS).filter(([name, floor]) => sumOf(name) < floor);

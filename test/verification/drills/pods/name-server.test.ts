@@ -15,13 +15,13 @@ beforeEach(async () => {
 });
 afterEach(() => server.stop());
 
-it('returns A records, and NODATA for other record types', async () => {
+it('the test DNS server returns A records, and NODATA for other record types', async () => {
   names.set('pod-0.service', ['10.0.0.1', '10.0.0.2']);
   expect(await resolver.resolve4('Pod-0.service')).toEqual(['10.0.0.1', '10.0.0.2']);
   await expect(resolver.resolve6('pod-0.service')).rejects.toMatchObject({ code: 'ENODATA' });
 });
 
-it('caches NXDOMAIN for a while after the name appears', async () => {
+it('the test DNS server caches NXDOMAIN for a while after the name appears', async () => {
   await expect(resolver.resolve4('late')).rejects.toMatchObject({ code: 'ENOTFOUND' });
   names.set('late', ['10.0.0.3']);
   await expect(resolver.resolve4('late')).rejects.toMatchObject({ code: 'ENOTFOUND' });

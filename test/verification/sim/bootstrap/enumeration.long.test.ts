@@ -28,11 +28,14 @@ async function mutated(name: string, replacement: Replacement): Promise<Decide> 
   return load({}, createRequire(file));
 }
 
-it.each(Object.entries(SCENARIOS))('%s', (_, scenario) => {
+it.each(Object.entries(SCENARIOS))('in every startup order, %s', (_, scenario) => {
   expect(enumerate(decide, scenario)).toBeGreaterThan(scenario.setups.length * 5);
 });
 
-it.each(RULE_MUTANTS)('the enumeration fails if $bug', async ({ bug, scenario, violation, ...replacement }) => {
-  const broken = await mutated(bug, replacement);
-  expect(() => enumerate(broken, SCENARIOS[scenario])).toThrow(violation);
-});
+it.each(RULE_MUTANTS)(
+  'the bootstrap model checker detects the injected bug: $bug',
+  async ({ bug, scenario, violation, ...replacement }) => {
+    const broken = await mutated(bug, replacement);
+    expect(() => enumerate(broken, SCENARIOS[scenario])).toThrow(violation);
+  },
+);

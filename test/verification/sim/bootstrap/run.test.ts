@@ -32,7 +32,7 @@ function disagreeing(question: Question): Rounds {
   };
 }
 
-describe('bootstrap in any order, while members crash and lose their disks', () => {
+describe('the simulation of bootstrap with crashes and disk loss', () => {
   it(`has no violation in ${SEEDS} seeds`, () => {
     const counts = { withoutLoss: 0, afterLoss: 0, stranded: 0 };
     for (let seed = 1; seed <= SEEDS; seed += 1) {
@@ -47,7 +47,7 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
 
   it.each<[string, string, BootstrapOptions['roundsOf'], number?]>([
     [
-      'silence is taken for an empty disk',
+      'an unreachable peer counts as empty',
       'may have seen it vote',
       (question) => ({
         bootstrapDisks: own(question),
@@ -58,7 +58,7 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
       }),
     ],
     [
-      'a member votes with what it has forgotten',
+      'a member votes after losing its disk',
       'may have seen it vote',
       (question) => {
         const rounds = realRounds(question);
@@ -76,13 +76,13 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
     ],
     // Only about one seed in 80,000 catches this mutant, so the search starts near such a seed.
     [
-      'one round of answers is enough',
+      'a member bootstraps after one round of probes',
       'may have seen it vote',
       (question) => ({ bootstrapDisks: own(question), evaluate: (answers) => verdictOf(question, answers) }),
       25_000,
     ],
-    ['members need not agree on the disks', 'begins at', disagreeing],
-  ])('finds it when %s', (_, violation, roundsOf, from = 1) => {
+    ['members need not agree on the disk IDs', 'begins at', disagreeing],
+  ])('detects the injected bug: %s', (_, violation, roundsOf, from = 1) => {
     expect(isFound(violation, { roundsOf }, from)).toBe(true);
   });
 });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Frontier } from './frontier.js';
 import { Visited, highShare, lowShare } from './visited.js';
 
-test('rows come back as they were pushed, also across chunks', () => {
+test("the model checker's state queue returns rows in insertion order, also across chunks", () => {
   const frontier = new Frontier();
   const rows = 300_000;
   for (let number = 0; number < rows; number += 1)
@@ -18,7 +18,7 @@ test('rows come back as they were pushed, also across chunks', () => {
   expect({ seen, wrong, left: frontier.length }).toEqual({ seen: rows, wrong: 0, left: 0 });
 });
 
-test('a visit can end the drain', () => {
+test("the model checker's state queue stops draining when the callback returns false", () => {
   const frontier = new Frontier();
   for (let number = 0; number < 10; number += 1) frontier.push(Int32Array.from([number]), 1);
   const seen: number[] = [];
@@ -26,7 +26,7 @@ test('a visit can end the drain', () => {
   expect(seen).toEqual([0, 1, 2]);
 });
 
-test('a state is new once', () => {
+test("the model checker's visited set reports each state as new exactly once", () => {
   const visited = new Visited(1000);
   const bits = (number: number) => [highShare(1, number), lowShare(1, number)] as const;
   for (let number = 0; number < 1000; number += 1) expect(visited.add(...bits(number))).toBe(true);

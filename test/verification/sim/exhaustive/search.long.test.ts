@@ -9,13 +9,13 @@ import { SEARCHES, type SearchName } from './searches.js';
 import { formatViolation } from './trace.js';
 import { needsExplore } from '../../../harness/requirements.js';
 
-describe.runIf(needsExplore())('large spaces', () => {
+describe.runIf(needsExplore())('the Raft model checker on large state spaces', () => {
   test.each<{ name: SearchName; statesMax: number; depth: number; termsLed: number; committed: number }>([
     { name: 'elections', statesMax: 2_500_000, depth: 14, termsLed: 1, committed: 1 },
     { name: 'forced', statesMax: 2_000_000, depth: 15, termsLed: 2, committed: 2 },
     { name: 'succession', statesMax: 1_500_000, depth: 20, termsLed: 2, committed: 3 },
     { name: 'membership', statesMax: 1_500_000, depth: 17, termsLed: 2, committed: 3 },
-  ])('$name: nothing breaks', ({ name, statesMax, ...atLeast }) => {
+  ])('finds no violation in the scenario $name', ({ name, statesMax, ...atLeast }) => {
     const search = new Search({ bounds: SEARCHES[name], build: SOUND, statesMax });
     const result = search.run();
     const story = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
@@ -26,7 +26,7 @@ describe.runIf(needsExplore())('large spaces', () => {
     expect(result.committed).toBeGreaterThanOrEqual(atLeast.committed);
   });
 
-  test('two elections with pre-votes, completely', () => {
+  test('finds no violation in any state of two elections with pre-vote', () => {
     const bounds = { ...SEARCHES.elections, proposals: 0, crashes: 0, duplicates: 0 };
     const result = new Search({ bounds, build: SOUND, statesMax: 2_000_000 }).run();
     expect(result).toMatchObject({ isComplete: true, violation: undefined, termsLed: 2, committed: 2 });

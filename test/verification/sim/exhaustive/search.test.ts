@@ -46,7 +46,7 @@ function searched(
   return { search, result: search.run() };
 }
 
-describe('small spaces, completely', () => {
+describe('the Raft model checker on small state spaces', () => {
   test.each([
     { name: 'one election and a proposal', bounds: { campaigns: 1, proposals: 1 }, states: 20_000, committed: 2 },
     { name: 'one election and a crash each', bounds: { campaigns: 1, crashes: 3 }, states: 2_000, committed: 1 },
@@ -57,14 +57,14 @@ describe('small spaces, completely', () => {
       states: 30_000,
       committed: 2,
     },
-  ])('$name: nothing breaks', ({ bounds, states, committed }) => {
+  ])('finds no violation in any state of $name', ({ bounds, states, committed }) => {
     const { result } = searched(bounds);
     expect(result).toMatchObject({ isComplete: true, violation: undefined, committed });
     expect(result.termsLed).toBe(bounds.campaigns);
     expect(result.states).toBeGreaterThan(states);
   });
 
-  test('from three members to four and back: nothing breaks, and it comes to that', () => {
+  test('finds no violation while a fourth voter is added and one voter is removed', () => {
     const sizes = new Set<string>();
     const search = new Search({
       bounds: {
@@ -84,23 +84,23 @@ describe('small spaces, completely', () => {
     expect([...sizes]).toEqual(expect.arrayContaining(['1: 1 2 3', '2: 1 2 3 4', '3: 1 3 4', '3: 1 2 4', '3: 1 2 3']));
   });
 
-  test('a search that must end early says so', () => {
+  test('reports an incomplete search when it reaches its state limit', () => {
     const search = new Search({ bounds: { ...STILL, campaigns: 1, proposals: 1 }, build: SOUND, statesMax: 1000 });
     expect(search.run()).toMatchObject({ isComplete: false, violation: undefined, states: 1000 });
   });
 });
 
-describe('planted faults', () => {
+describe('the Raft model checker with an injected bug', () => {
   const elections = { campaigns: 2, crashes: 1 } as const;
   test.each([
     {
-      name: 'a driver that does not wait for the disk',
+      name: 'a vote that is sent before fsync',
       build: HASTY_DRIVER,
       bounds: elections,
       violation: 'a vote leaves before it is durable',
     },
     {
-      name: 'what comes of a driver that does not wait for the disk',
+      name: 'an unsafe commit if messages are sent before fsync',
       build: withoutDurabilityCheck(HASTY_DRIVER),
       bounds: elections,
       violation: 'committed without a durable quorum',
@@ -112,7 +112,7 @@ describe('planted faults', () => {
       violation: 'a vote leaves before it is durable',
     },
     {
-      name: 'what comes of a disk that lies about syncs',
+      name: 'an unsafe commit if the disk ignores fsync',
       build: withoutDurabilityCheck(LYING_DISK),
       bounds: elections,
       violation: 'committed without a durable quorum',
@@ -135,14 +135,14 @@ describe('planted faults', () => {
       bounds: { voters: 4, elections: 'forced', campaigns: 2 } as const,
       violation: 'two leaders in one term',
     },
-  ])('$name', ({ build, bounds, violation }) => {
+  ])('detects $name', ({ build, bounds, violation }) => {
     const { result } = searched(bounds, build);
     expect(result.violation?.message).toContain(violation);
     // The correct build has no violation within the same number of states.
     expect(searched(bounds, SOUND, result.states).result.violation).toBeUndefined();
   });
 
-  test('the shortest way from a forgotten vote to two leaders is told step by step', () => {
+  test('prints the shortest trace from a lost vote to two leaders', () => {
     const { search, result } = searched(elections, withoutDurabilityCheck(FORGETFUL_DISK));
     const story = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
     expect(story.filter((line) => /^ *\d+\./.test(line))).toHaveLength(15);
@@ -153,14 +153,14 @@ describe('planted faults', () => {
   });
 });
 
-describe('shortcuts', () => {
+describe('state space reduction in the Raft model checker', () => {
   test.each([
     { name: 'an election, a crash and a duplicate', bounds: { campaigns: 1, crashes: 1, duplicates: 1 } },
     {
       name: 'a second leader and a crash',
       bounds: { opening: 'led', elections: 'forced', campaigns: 1, crashes: 1 } as const,
     },
-  ])('without spent messages the same is reached: $name', ({ bounds }) => {
+  ])('dropping obsolete messages loses no reachable member state: $name', ({ bounds }) => {
     const dropping = reached(bounds, true);
     const keeping = reached(bounds, false);
     expect([dropping.isComplete, keeping.isComplete]).toEqual([true, true]);
@@ -169,7 +169,7 @@ describe('shortcuts', () => {
     expect(dropping.facts).toEqual(keeping.facts);
   });
 
-  test('members with equal fingerprints go on equally, whichever way they came', () => {
+  test('member states with equal fingerprints have equal successors', () => {
     const { graph } = searched({ campaigns: 2, proposals: 1, crashes: 1 }, SOUND, 20_000).search;
     let compared = 0;
     for (const state of graph.states.slice(0, 300)) {
@@ -189,7 +189,7 @@ describe('shortcuts', () => {
     expect(compared).toBeGreaterThan(1000);
   });
 
-  test('renamed members do the same under their new names, so that the first candidate can be called 1', () => {
+  test('permuting the member IDs does not change behavior (symmetry)', () => {
     const { graph } = searched({ campaigns: 2, proposals: 1, crashes: 1 }, SOUND, 20_000).search;
     const states = graph.states.slice(0, 400);
     for (const state of states) expect(factsOf(renamed(graph, state))).toBe(factsOf(state, rename));

@@ -25,7 +25,7 @@ const resultOf = (name: string, seeds: number, isFound = true): MutantResult => 
   found: isFound ? { seed: seeds, violation: { checker: 'check', message: 'wrong\nat all', atMs: 1 } } : undefined,
 });
 
-describe('the mutants', () => {
+describe('the mutants (deliberate bugs for mutation testing)', () => {
   it.each([...MUTANTS, ...RIGHTS_MUTANTS])('apply to the current sources: $name', (mutant) => {
     expect(mutant.replacements.length).toBeGreaterThan(0);
     for (const replacement of mutant.replacements) {
@@ -34,12 +34,12 @@ describe('the mutants', () => {
     }
   });
 
-  it('have unique names and a hazard sentence', () => {
+  it('have unique names and a sentence that describes their harm', () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
     for (const { hazard } of MUTANTS) expect(hazard).toMatch(/^[A-Z].{20,}\.$/);
   });
 
-  it('are refused by name when their text does not occur exactly once', () => {
+  it('throw an error with their name unless the text to replace occurs exactly once', () => {
     const mutant = mutantOf('a bug');
     const [replacement] = mutant.replacements;
     if (replacement === undefined) throw new Error('nothing to replace');
@@ -48,17 +48,17 @@ describe('the mutants', () => {
     expect(() => applied(mutant, replacement, 'good good')).toThrow('"a bug": its text occurs 2 times');
   });
 
-  it('are the only ones with a known seed', () => {
+  it('include every name in known-seeds.json', () => {
     const names = MUTANTS.map(({ name }) => name);
     expect(Object.keys(readKnownSeeds()).filter((name) => !names.includes(name))).toEqual([]);
   });
 });
 
-describe('the search for a seed', () => {
+describe('the search for a simulator seed that catches a mutant', () => {
   const mutant = mutantOf('a', LEASES);
   const search = { all: [], known: {}, from: 1, seeds: 8 };
 
-  it('tries the known seed, then the seeds that caught most mutants of the same focus, then new seeds', () => {
+  it('tries the known seed, then the best seeds of similar mutants, then new seeds', () => {
     const all = [mutant, ...['b', 'c', 'd'].map((name) => mutantOf(name, LEASES)), mutantOf('e')];
     const known = { a: 5, b: 6, c: 7, d: 7, e: 8 };
     const seeds = [...plansFor(mutant, { all, known, from: 1000, seeds: 3 })].map(({ seed }) => seed);
@@ -67,13 +67,13 @@ describe('the search for a seed', () => {
     expect([...plansFor(mutant, { all, known, from: 1, seeds: 0 })].map(({ seed }) => seed)).toEqual([5]);
   });
 
-  it('runs only plans with the feature, and most of them without other features', () => {
+  it('runs only simulations that use the mutated feature, mostly without other features', () => {
     const plans = [...plansFor(mutant, search)];
     expect(plans.filter(({ leaseClients }) => leaseClients > 0)).toHaveLength(8);
     expect(plans.filter((plan) => plan.watchClients + plan.sessionClients === 0).length).toBeGreaterThanOrEqual(6);
   });
 
-  it.each([...new Set(MUTANTS.map(({ focus }) => focus))])('finds plans for focus %#', (focus) => {
+  it.each([...new Set(MUTANTS.map(({ focus }) => focus))])('finds seeds that exercise feature set %#', (focus) => {
     expect(new Set([...plansFor(mutantOf('a', focus), search)].map(({ seed }) => seed)).size).toBe(8);
   });
 
@@ -122,7 +122,7 @@ describe('the command line of sim:mutants', () => {
     return options;
   };
 
-  it('takes every flag', () => {
+  it('parses every flag', () => {
     expect(parse()).toMatchObject({ mutants: all, from: 1, seeds: 2000, known: false, record: false });
     expect(parse('--only', 'read', '--seeds', '5', '--from', '3', '--workers', '1', '--known')).toEqual({
       mutants: all.slice(1),
@@ -141,7 +141,7 @@ describe('the command line of sim:mutants', () => {
     ]);
   });
 
-  it('helps', () => {
+  it('prints help even if other flags are invalid', () => {
     expect(parseMutantsOptions(['--help', '--seeds', 'x'], all)).toBe('help');
   });
 

@@ -8,14 +8,14 @@ const spread = (of: (plan: Plan) => number): { min: number; max: number } => ({
   max: Math.max(...plans.map(of)),
 });
 
-describe('plans', () => {
+describe('random simulator configurations', () => {
   it('are the same for the same seed, and differ between seeds', () => {
     expect(drawPlan(7)).toEqual(drawPlan(7));
     expect(new Set(plans.map((plan) => JSON.stringify({ ...plan, seed: 0 }))).size).toBe(plans.length);
     expect(drawPlan(7 + 2 ** 32)).not.toEqual({ ...drawPlan(7), seed: 7 + 2 ** 32 });
   });
 
-  it('leave each kind of fault out, have each alone with few others, and each at every strength', () => {
+  it('vary which faults occur, how many, and at what intensity', () => {
     for (const kind of FAULT_KINDS.filter((one) => one !== 'releaseChange' && one !== 'diskLoss')) {
       const strengths = plans.map(({ faults }) => faults[kind]).filter((one) => one !== undefined);
       expect(strengths.length).toBeGreaterThan(75);
@@ -27,7 +27,7 @@ describe('plans', () => {
     expect(spread(({ faults }) => Object.keys(faults).length).max).toBeGreaterThanOrEqual(15);
   });
 
-  it('have members of two releases in a quarter of the later seeds', () => {
+  it('mix two releases in a quarter of the seeds from 1,000,000 on', () => {
     const later = Array.from({ length: 400 }, (_, place) => drawPlan(1_000_000 + place));
     const mixed = later.filter(({ faults }) => faults.releaseChange !== undefined);
     expect(mixed.length).toBeGreaterThan(70);
@@ -35,7 +35,7 @@ describe('plans', () => {
     expect(plans.every(({ faults }) => faults.releaseChange === undefined)).toBe(true);
   });
 
-  it('have schedules in a third of the last seeds, and in none before', () => {
+  it('have cron clients in a third of the seeds from 1,000,000,000 on, and in none before', () => {
     const last = Array.from({ length: 400 }, (_, place) => drawPlan(1_000_000_000 + place));
     const some = last.filter(({ cronClients }) => cronClients > 0);
     expect(some.length).toBeGreaterThan(100);
@@ -43,7 +43,7 @@ describe('plans', () => {
     expect([...plans, drawPlan(999_999_999)].every(({ cronClients }) => cronClients === 0)).toBe(true);
   });
 
-  it('have members that lose their disks in half of the last seeds, where all have one release', () => {
+  it('have disk loss in half of the single-release seeds from 2,000,000,000 on', () => {
     const last = Array.from({ length: 400 }, (_, place) => drawPlan(2_000_000_000 + place));
     const some = last.filter(({ faults }) => faults.diskLoss !== undefined);
     expect(some.length).toBeGreaterThan(100);
@@ -52,7 +52,7 @@ describe('plans', () => {
     expect([...plans, drawPlan(1_999_999_999)].every(({ faults }) => faults.diskLoss === undefined)).toBe(true);
   });
 
-  it('lose disks beside writers alone from 4,250,000,000 on', () => {
+  it('have disk loss and only key-value clients from seed 4,250,000,000 on', () => {
     const last = Array.from({ length: 100 }, (_, place) => drawPlan(4_250_000_000 + place));
     const others = last.map(({ watchClients, leaseClients, grantClients, sessionClients, sdkGrantClients, users }) =>
       Math.max(watchClients, leaseClients, grantClients, sessionClients, sdkGrantClients, users),
@@ -62,7 +62,7 @@ describe('plans', () => {
     expect(last.every(({ faults }) => faults.diskLoss !== undefined)).toBe(true);
   });
 
-  it('cover the sizes', () => {
+  it('cover the full ranges of cluster size, client count, limits and duration', () => {
     expect(new Set(plans.map(({ voters }) => voters))).toEqual(new Set([1, 2, 3, 5, 7]));
     expect(new Set(plans.map(({ spares }) => spares))).toEqual(new Set([0, 1, 2]));
     expect(new Set(plans.map(({ watchClients }) => watchClients))).toEqual(new Set([0, 1, 2, 3, 4]));

@@ -21,8 +21,8 @@ async function minimized(checkerOf: (plan: Plan) => string | undefined) {
   return { ...found, steps, seen };
 }
 
-describe('a failing plan is made smaller', () => {
-  it('to what the failure needs, and no more', async () => {
+describe('the minimizer of failing simulator configurations', () => {
+  it('keeps only the faults, members and clients that the failure needs', async () => {
     const { plan, result, steps } = await minimized(({ faults, voters, clients, faultyMs }) =>
       (faults.crash ?? 0) >= 0.25 && voters >= 2 && clients >= 2 && faultyMs >= 700 ? 'wanted' : undefined,
     );
@@ -45,25 +45,25 @@ describe('a failing plan is made smaller', () => {
     expect(steps).toContainEqual(expect.stringContaining('pause 1 -> none'));
   });
 
-  it('to nothing at all when it always fails', async () => {
+  it('reaches one member and no faults if every configuration fails', async () => {
     const { plan, runs } = await minimized(() => 'wanted');
     expect(plan).toMatchObject({ voters: 1, spares: 0, clients: 1, faults: {} });
     expect(plan.faultyMs).toBeLessThan(150);
     expect(runs).toBeLessThan(RUNS_MAX);
   });
 
-  it('only as long as the same check fails', async () => {
+  it('keeps a reduction only if the same check still fails', async () => {
     const { plan } = await minimized(({ faults }) => ('pause' in faults ? 'wanted' : 'another'));
     expect(plan.faults).toHaveProperty('pause');
   });
 
-  it('and stays as it is when nothing can go', async () => {
+  it('returns the original configuration if no smaller one fails', async () => {
     const { plan, seen } = await minimized((candidate) => (candidate === FAKE_PLAN ? 'wanted' : undefined));
     expect(plan).toBe(FAKE_PLAN);
     expect(seen.length).toBeGreaterThan(10);
   });
 
-  it('never by a plan that is no smaller, or out of what a plan may hold', async () => {
+  it('tries only valid configurations, and none twice', async () => {
     const { seen } = await minimized(() => 'wanted');
     for (const { voters, clients, spares, faultyMs, faults } of seen) {
       expect(voters).toBeGreaterThanOrEqual(1);

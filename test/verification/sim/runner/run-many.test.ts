@@ -32,7 +32,7 @@ async function results(seeds: readonly number[], { workers = 1, stopAt, seedMsMa
 
 const seedsOf = (all: readonly SeedResult[]): readonly number[] => all.map(({ plan }) => plan.seed);
 
-describe('runs in worker processes', () => {
+describe('simulator runs in worker processes', () => {
   it('return one result per seed', async () => {
     const seeds = [1, 2, 3, 4, FAKE_SEEDS.violates, 6, 7];
     const all = await results(seeds, { workers: 2 });
@@ -42,7 +42,7 @@ describe('runs in worker processes', () => {
     expect(first).toMatchObject({ traceHash: 'hash-of-1', counts: { elections: 3 } });
   });
 
-  it('blame the seed whose worker dies, throws or rejects, and go on with another process', async () => {
+  it('report the seed whose worker dies, throws or rejects, and continue in a new process', async () => {
     const all = await results([1, FAKE_SEEDS.dies, 2, FAKE_SEEDS.throws, 3, FAKE_SEEDS.rejectsLater, 4]);
     expect(all.map(({ plan, violation }) => [plan.seed, violation?.checker])).toEqual([
       [1, undefined],
@@ -87,12 +87,12 @@ describe('runs in worker processes', () => {
   });
 });
 
-describe('the bundle of a worker', () => {
+describe('the bundle of a simulator worker', () => {
   const entry = new URL('fake-worker.ts', import.meta.url);
   const editOf = (file: string) =>
     new Map([[fileURLToPath(new URL(file, import.meta.url)), (text: string) => text.replace('hash-of-', 'edited-')]]);
 
-  it('contains the edits of its sources', async () => {
+  it('includes the requested source patches', async () => {
     const runs = new SerialRuns(await workerProgram(entry, editOf('fake-run.ts')));
     try {
       expect(await runs.run(FAKE_PLAN)).toMatchObject({ traceHash: 'edited-1' });
@@ -101,7 +101,7 @@ describe('the bundle of a worker', () => {
     }
   });
 
-  it('is rejected if it does not import an edited file', async () => {
+  it('is rejected if it does not import a patched file', async () => {
     await expect(workerProgram(entry, editOf('minimize.ts'))).rejects.toThrow(/does not contain .*minimize\.ts/);
   });
 
@@ -110,8 +110,8 @@ describe('the bundle of a worker', () => {
   });
 });
 
-describe('runs one by one', () => {
-  it('go on after one that kills its process', async () => {
+describe('sequential simulator runs', () => {
+  it('continue after a run crashes its worker process', async () => {
     const runs = new SerialRuns(FAKE);
     const checkers: (string | undefined)[] = [];
     try {

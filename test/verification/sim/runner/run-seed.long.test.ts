@@ -16,7 +16,7 @@ function shortPlan(seed: number, changes: Partial<Plan> = {}): Plan {
   return { ...drawPlan(seed), faultyMs: 5000, ...changes };
 }
 
-describe('a run', () => {
+describe('a simulator run', () => {
   it('is deterministic, with or without tracing, and differs between seeds', async () => {
     const hashes = new Set<string>();
     for (let seed = 1; seed <= REPEATED_SEEDS; seed += 1) {
@@ -31,7 +31,7 @@ describe('a run', () => {
     expect(hashes.size).toBe(REPEATED_SEEDS);
   });
 
-  it('is that of its drawn plan when only the seed is named', async () => {
+  it('derives its configuration from the seed', async () => {
     const { plan } = await runSeed(SMALL_SEED);
     expect(plan).toEqual(drawPlan(SMALL_SEED));
   });
@@ -50,7 +50,7 @@ describe('a run', () => {
   });
 });
 
-describe('over some runs', () => {
+describe('over several simulator runs', () => {
   it('every kind of fault occurs and no check fails', async () => {
     const happened = new Map(FAULT_KINDS.map((kind) => [kind, 0]));
     const shape: Partial<Plan> = { faultyMs: 7000, voters: 3, clients: 6, heartbeatMs: 50, electionMs: 250 };
@@ -90,7 +90,7 @@ class SyncIgnoringDisk extends SimDisk {
   }
 }
 
-describe('an injected violation', () => {
+describe('a violation injected into the simulator', () => {
   it('is reported for a disk that ignores syncs', async () => {
     const plan = shortPlan(3, { voters: 3, faults: {} });
     const { violation } = await runPlan(plan, {
@@ -112,7 +112,7 @@ describe('an injected violation', () => {
     expect(violation?.checker).toBe('liveness');
   });
 
-  it('is reported for a finding of the workload', async () => {
+  it('is reported if the history checker of the workload fails', async () => {
     const { violation } = await runPlan(shortPlan(3, { faults: {} }), {
       makeWorkload: () => ({
         start: () => undefined,

@@ -5,8 +5,8 @@ import type { WatchFault } from './faulty-watches.js';
 /** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };
 
-describe('correct members cause no watch violations', slow, () => {
-  it('whatever is watched, and however it is read', async () => {
+describe('the watch workload of the simulator', slow, () => {
+  it('covers resumed, canceled, rejected and compacted watches without a false violation', async () => {
     const names = ['watch events', 'watches', 'watches resumed', 'watches canceled', 'watches refused'];
     const others = ['watch progress answers', 'watch streams', 'watch streams over the wire', 'watches compacted'];
     expect(await missingCounters([...names, ...others], {})).toEqual([]);

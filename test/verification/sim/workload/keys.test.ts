@@ -32,8 +32,8 @@ function keysFor(clients: number, callsPerKey: number): Keys {
   return new Keys({ ...drawMix(plan, random), callsPerKey }, clients);
 }
 
-describe('registers', () => {
-  it('are shared by no more clients than a checker can try the orders of, and every client has one', () => {
+describe("the keys of the simulator's linearizability workload", () => {
+  it('are each shared by a bounded number of clients, and every client uses one', () => {
     const keys = keysFor(8, 1_000_000);
     const clientsOf = new Map<string, Set<number>>();
     for (let context = 0; context < 4000; context += 1) {
@@ -45,7 +45,7 @@ describe('registers', () => {
     expect(new Set(all.flatMap((clients) => [...clients])).size).toBe(8);
   });
 
-  it('retire after so many calls that name them, in whatever place, and not for calls on a retired one', () => {
+  it('are replaced after a fixed number of calls, not counting calls on replaced keys', () => {
     const keys = keysFor(1, 20);
     const first = keys.register(0, random);
     const sameSlot = (): string | undefined => {

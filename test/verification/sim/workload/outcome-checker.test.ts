@@ -30,22 +30,22 @@ function judged(
   return findings.all.map(({ checker, message }) => `${checker}: ${message}`);
 }
 
-describe('what clients were told of their writes', () => {
-  it('is borne out by the log', () => {
+describe('the checker of the write outcomes that the SDK reports', () => {
+  it('accepts outcomes that match the Raft log', () => {
     const effects = { a: 1, c: 1 };
     expect(judged(effects, { a: 'applied', b: 'notApplied', c: 'unknown', d: 'unknown' }, 2)).toEqual([]);
   });
 
   it.each([
     ['a success that never took effect', {}, { a: 'applied' }, 0],
-    ['a write that took effect though it did not happen', { a: 1 }, { a: 'notApplied' }, 1],
+    ['an applied write that was reported as not applied', { a: 1 }, { a: 'notApplied' }, 1],
     ['a write that took effect twice', { a: 2 }, { a: 'applied' }, 2],
-    ['one in doubt that took effect twice', { a: 2 }, { a: 'unknown' }, 2],
-  ] as const)('is not: %s', (_, effects, outcomes, version) => {
+    ['an indeterminate write that took effect twice', { a: 2 }, { a: 'unknown' }, 2],
+  ] as const)('detects %s', (_, effects, outcomes, version) => {
     expect(judged(effects, outcomes, version).join()).toMatch(/^sdk-outcome: c1 put .* took effect \d times$/);
   });
 
-  it('does not agree with how often a key was put', () => {
+  it('detects a key version that differs from the number of puts', () => {
     expect(judged({ a: 1 }, { a: 'applied' }, 2)).toEqual([
       'sdk-version: h.0 has version 2, after 1 puts by calls and 1 in the log',
     ]);

@@ -40,7 +40,7 @@ const table: readonly (readonly [ErrorCode, Call, 'failed' | 'unknown', 'fine' |
   ['LEASE_NOT_FOUND', put, 'unknown', 'violation'],
 ];
 
-it('what an error code says about a call on leases', () => {
+it('isLeaseRefusal accepts only the error codes that are valid rejections of each lease RPC', () => {
   const grant = { kind: 'grant', id: '7', ttl: 5 } as const;
   const [revoke, keepAlive] = [{ kind: 'revoke', id: '7' } as const, { kind: 'keepAlive', id: '7' } as const];
   for (const call of [grant, revoke]) {
@@ -55,7 +55,7 @@ it('what an error code says about a call on leases', () => {
   expect(isLeaseRefusal(keepAlive, 'LEASE_NOT_FOUND')).toBe(false);
 });
 
-describe('what an error code says about a call', () => {
+describe('the classification of error codes in the simulator', () => {
   for (const [code, call, kind, verdict] of table) {
     it(`${code} of a ${call === readOnly ? 'txn that only reads' : call.kind}: ${kind}, ${verdict}`, () => {
       const { outcome, complaint } = rejectionOf(call, new QuorateError(code));

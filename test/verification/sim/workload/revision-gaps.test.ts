@@ -18,8 +18,8 @@ function shown(revision: number, ...modRevisions: readonly number[]): Operation 
   return answered(revision, { kind: 'range', kvs, more: false, count: kvs.length });
 }
 
-describe('revisions that nobody knows the making of', () => {
-  it('are those between the ones that somebody made or saw, up to the highest that anybody heard of', () => {
+describe('RevisionGaps (revisions with no known writer)', () => {
+  it('returns each unexplained revision up to the highest observed revision', () => {
     const gaps = new RevisionGaps();
     gaps.learn(answered(2, { kind: 'put' }));
     gaps.learn(shown(6, 4));
@@ -32,14 +32,14 @@ describe('revisions that nobody knows the making of', () => {
     expect(gaps.next()).toBeUndefined();
   });
 
-  it('are not made by calls that wrote nothing', () => {
+  it('does not attribute a revision to a call that wrote nothing', () => {
     const gaps = new RevisionGaps();
     gaps.learn(answered(2, { kind: 'deleteRange', deleted: 0 }));
     gaps.learn(answered(2, { kind: 'compact' }));
     expect(gaps.next()).toEqual({ gap: 2, readAt: [1, 2] });
   });
 
-  it('are not those that the end of a lease has made', () => {
+  it('excludes revisions created by a lease expiry or revoke', () => {
     const gaps = new RevisionGaps((revision) => revision === 3);
     gaps.learn(answered(5, { kind: 'put' }));
     gaps.learn(shown(5, 2));

@@ -18,8 +18,8 @@ const HARD_TIMES: Plan['faults'] = {
 /** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };
 
-describe('correct members cause no violations', slow, () => {
-  it('when nothing goes wrong', async () => {
+describe('the key-value workload of the simulator', slow, () => {
+  it('reports no violation without faults', async () => {
     let operations = 0;
     for (const seed of [1, 2, 3]) {
       const { findings, counts } = await judgedRun({ seed });
@@ -29,7 +29,7 @@ describe('correct members cause no violations', slow, () => {
     expect(operations).toBeGreaterThan(150);
   });
 
-  it('when they crash and are cut off', async () => {
+  it('reports no violation under crashes and network partitions', async () => {
     const oks = ['put', 'txn', 'deleteRange', 'compact', 'linearizable read', 'serializable read', 'old read'];
     const codes = ['STOPPED', 'OUTCOME_UNKNOWN', 'DEADLINE_EXCEEDED', 'TIMEOUT', 'COMPACTED', 'FUTURE_REVISION'];
     const others = ['txn failed', 'txn unknown', 'put unknown', 'appends', 'transfers', 'retries', 'late answers'];
@@ -38,8 +38,8 @@ describe('correct members cause no violations', slow, () => {
   });
 });
 
-describe('clients with leases', slow, () => {
-  it('have them granted, kept, told of, revoked and ended, and the members that serve them are judged clean', async () => {
+describe('the lease workload of the simulator', slow, () => {
+  it('covers every lease RPC and lease expiry without a violation', async () => {
     const calls = ['grant', 'keepAlive', 'timeToLive', 'leases', 'revoke'].map((kind) => `lease ${kind} ok`);
     const others = [
       'leases expired',
@@ -58,8 +58,8 @@ describe('clients with leases', slow, () => {
   });
 });
 
-describe('clients of the SDK', () => {
-  it('write, read, give up and come back, and what they were told is borne out by the log', slow, async () => {
+describe('the SDK workload of the simulator', () => {
+  it('covers reads, writes, timeouts and reconnects without a violation', slow, async () => {
     const faults = { messageLoss: 0.8, partitionSymmetric: 0.5, pause: 0.5, crash: 0.5 };
     const calls = ['put', 'txn', 'deleteRange', 'linearizable read', 'session read', 'serializable read'];
     const sessions = ['session writes', 'session writes that came again', 'sessions expired'];
@@ -69,16 +69,16 @@ describe('clients of the SDK', () => {
   });
 });
 
-describe('processes with schedules', () => {
-  it('run each slot once, and go on after all that happens to them', slow, async () => {
+describe('the cron workload of the simulator', () => {
+  it('covers failed runs and crashed or closed processes without a violation', slow, async () => {
     const faults = { messageLoss: 0.5, partitionSymmetric: 0.7, pause: 0.9, wallClockJump: 0.7, crash: 0.3 };
     const names = ['cron runs', 'cron runs failed', 'cron processes died', 'cron processes closed'];
     expect(await missingCounters(names, { cronClients: 3, faults, faultyMs: 15_000 })).toEqual([]);
   });
 });
 
-describe('processes with grants of the SDK', () => {
-  it('hold nothing that the log has ended, are paused and lose, and leave nothing behind', slow, async () => {
+describe('the lock and election workload of the simulator', () => {
+  it('covers acquired, released and lost locks and paused holders without a violation', slow, async () => {
     const faults = { messageLoss: 0.5, partitionSymmetric: 0.7, pause: 0.9, clockRate: 1, wallClockJump: 0.7 };
     const grants = ['acquired', 'released', 'lost', 'not free', 'not acquired'].map((what) => `sdk grants ${what}`);
     const looks = ['sdk looks at a holding in jeopardy', 'sdk holdings looked at after a pause'];
@@ -91,42 +91,42 @@ describe('processes with grants of the SDK', () => {
 
 describe('the checkers detect a member that', slow, () => {
   const lies: readonly (readonly [string, MemberWrapper, RegExp])[] = [
-    ['names another member', wrappers.saysOtherMember, /^client: .* member 2 in the header/],
-    ['names another cluster', wrappers.saysOtherCluster, /^client: .* cluster \d+ in the header, not \d+/],
-    ['goes back in terms', wrappers.goesBackInTerms, /^client: .* term \d+ after term \d+/],
-    ['goes back in revisions', wrappers.goesBackInTime, /^client: .* revision 1 after revision \d+/],
-    ['rejects with a bug', wrappers.rejectsWith(new TypeError('x')), /^client: .* rejected with TypeError: x/],
+    ['returns a wrong member ID', wrappers.saysOtherMember, /^client: .* member 2 in the header/],
+    ['returns a wrong cluster ID', wrappers.saysOtherCluster, /^client: .* cluster \d+ in the header, not \d+/],
+    ['returns a decreasing term', wrappers.goesBackInTerms, /^client: .* term \d+ after term \d+/],
+    ['returns a decreasing revision', wrappers.goesBackInTime, /^client: .* revision 1 after revision \d+/],
+    ['throws a TypeError', wrappers.rejectsWith(new TypeError('x')), /^client: .* rejected with TypeError: x/],
     [
       'misses a key',
       wrappers.rejectsWith(new QuorateError('KEY_NOT_FOUND')),
       /^client: .* rejected with KEY_NOT_FOUND/,
     ],
     [
-      'cancels on its own',
+      'cancels a call that the client did not cancel',
       wrappers.rejectsWith(new QuorateError('CANCELED')),
       /^client: .* the client did not cancel it/,
     ],
     [
-      'calls a write a late read',
+      'fails a write with the timeout error of a read',
       wrappers.rejectsWith(new QuorateError('TIMEOUT')),
       /^client: .* rejected with TIMEOUT/,
     ],
     ['throws', wrappers.throws, /^client: .* threw Error: thrown instead of rejecting/],
-    ['settles twice', wrappers.settlesTwice, /^client: .* settled twice/],
-    ['answers other ops', wrappers.answersOtherOps, /^client: .* a deleteRange answers a put/],
+    ['responds twice', wrappers.settlesTwice, /^client: .* settled twice/],
+    ['returns the result of another operation', wrappers.answersOtherOps, /^client: .* a deleteRange answers a put/],
     ['loses writes', wrappers.losesWrites, HISTORY],
-    ['reads what is stale', wrappers.readsStale, HISTORY],
+    ['serves stale reads', wrappers.readsStale, HISTORY],
     ['applies half a transaction', wrappers.appliesHalfTxns, HISTORY],
     ['applies half a transfer', wrappers.appliesHalfTxns, /^bank: c\d saw \d of \d accounts/],
     ['writes twice', wrappers.writesTwice, HISTORY],
-    ['writes what nobody asked for', wrappers.writesUnasked, HISTORY],
+    ['writes without a request', wrappers.writesUnasked, HISTORY],
     ['takes the wrong branch', wrappers.takesTheWrongBranch, HISTORY],
-    ['ignores what a transaction is guarded by', wrappers.ignoresGuards, HISTORY],
-    ['denies writes that happened', wrappers.deniesWrites, HISTORY],
+    ['ignores the compares of a transaction', wrappers.ignoresGuards, HISTORY],
+    ['reports applied writes as failed', wrappers.deniesWrites, HISTORY],
     ['miscounts', wrappers.miscounts, HISTORY],
     ['miscounts what it deletes', wrappers.miscountsDeletes, HISTORY],
-    ['changes the past', wrappers.changesThePast, HISTORY],
-    ['forgets in the end', wrappers.forgets, HISTORY],
+    ['returns wrong data for past revisions', wrappers.changesThePast, HISTORY],
+    ['loses data at the end of the run', wrappers.forgets, HISTORY],
     ['mixes values up', wrappers.mixesValuesUp, HISTORY],
   ];
   for (const [name, wrap, expected] of lies) {

@@ -91,8 +91,8 @@ async function blocks(made: Fixture, ...all: readonly string[]): Promise<void> {
   for (const name of all) await runFor(made, made.disk.write(made.process, [[put(name, name)]], false));
 }
 
-describe('a power cut', () => {
-  it('leaves what was synced, and everything that took effect before', async () => {
+describe('a power loss on the simulated disk', () => {
+  it('keeps every write up to the last sync', async () => {
     const made = await fixture();
     await write(made, 'a', '1', true);
     await blocks(made, 'b', 'c');
@@ -108,7 +108,7 @@ describe('a power cut', () => {
     { kind: 'all', left: /^abcd$/ },
     { kind: 'first', left: /^a?b?c?d?-*$/ },
     { kind: 'last', left: /^-*a?b?c?d?$/ },
-  ])('keeps of the others $kind', async ({ kind, left }) => {
+  ])('keeps the unsynced blocks that the mode $kind selects', async ({ kind, left }) => {
     for (let seed = 1; seed <= 10; seed += 1) {
       const made = await fixture();
       await blocks(made, 'a', 'b', 'c', 'd');
@@ -128,7 +128,7 @@ describe('a power cut', () => {
     expect([...seen].sort()).toEqual(['--', '-b', 'a-', 'ab']);
   });
 
-  it('brings back what stood in the place of a lost block', async () => {
+  it('restores the previous value of a key whose unsynced write is lost', async () => {
     const made = await fixture();
     await write(made, 'a', '1', true);
     await runFor(made, made.disk.write(made.process, [[put('a', '2'), put('a', '3'), put('b', '3')]], false));
@@ -164,7 +164,7 @@ describe('a power cut', () => {
     }
   });
 
-  it('cannot take back what a start has found', async () => {
+  it('never loses data that survived an earlier power loss', async () => {
     const made = await fixture();
     await blocks(made, 'a');
     await cut(made, 'all');
@@ -173,7 +173,7 @@ describe('a power cut', () => {
   });
 });
 
-describe('a process that ends', () => {
+describe('a process that exits on the simulated disk', () => {
   it('gets no more callbacks, and its pending writes never take effect', async () => {
     const made = await fixture();
     const work = made.engine.write([put('a', '1')], { sync: true });
@@ -182,7 +182,7 @@ describe('a process that ends', () => {
     expect(made.disk.unsyncedBlocks).toBe(0);
   });
 
-  it('without losing power leaves what it has written', async () => {
+  it('keeps its unsynced writes if the power stays on', async () => {
     const made = await fixture();
     await blocks(made, 'a');
     await made.engine.close();
@@ -192,7 +192,7 @@ describe('a process that ends', () => {
     expect(await values(made, 'a')).toBe('a');
   });
 
-  it('has to be gone before another one opens the disk', async () => {
+  it('holds the disk lock until its exit, so a second open fails with LOCKED', async () => {
     const made = await fixture();
     const second = simEngine(made.disk, newProcess(made.time)).open();
     await runFor(
@@ -203,8 +203,8 @@ describe('a process that ends', () => {
   });
 });
 
-describe('a disk that fails', () => {
-  it('to write changes nothing', async () => {
+describe('an I/O error on the simulated disk', () => {
+  it('during a write leaves the data unchanged', async () => {
     const made = await fixture();
     made.behavior.writeError = () => new EngineError('NO_SPACE', 'full');
     await expect(write(made, 'a', '1', true)).rejects.toThrow(expect.objectContaining({ code: 'NO_SPACE' }));
@@ -212,7 +212,7 @@ describe('a disk that fails', () => {
     expect(made.disk.hasFailed).toBe(true);
   });
 
-  it('to sync makes nothing durable, and no later sync makes up for it', async () => {
+  it('during a sync leaves the write volatile, even after a later successful sync', async () => {
     const made = await fixture();
     let errors = 1;
     made.behavior.syncError = () => {
@@ -233,8 +233,8 @@ describe('a disk that fails', () => {
   });
 });
 
-describe('reads', () => {
-  it('may come back in another order than they were asked for', async () => {
+describe('reads from the simulated disk', () => {
+  it('may complete out of order', async () => {
     const made = await fixture();
     const delays = [20, 1];
     let overtaken = 0;
@@ -249,7 +249,7 @@ describe('reads', () => {
     expect(overtaken).toBe(1);
   });
 
-  it('of an iterator see the state at the moment of the call', async () => {
+  it('through an iterator see a snapshot from its creation', async () => {
     const made = await fixture();
     await write(made, 'a', '1', true);
     const iterator = made.engine.iterate({ gte: Buffer.from('m'), lt: Buffer.from('n') });
