@@ -22,12 +22,12 @@ describe('quoratectl check load', () => {
       const args = ['check', 'perf', '--time', '1s', '--folder', '/probe', '-o', 'json'];
       const { output, code, errors } = await runCtl(args, { environment });
       expect(errors).toBe('');
-      const told = JSON.parse(output);
-      expect(told).toMatchObject({ load: 's', asked: 150, failed: 0 });
-      expect(told.written).toBeGreaterThan(0);
-      expect(told.written).toBeLessThanOrEqual(150);
-      const isFastEnough = told.perSecond >= 135 && told.maxMs <= 500;
-      expect([told.passed, code]).toEqual(isFastEnough ? [true, 0] : [false, 1]);
+      const report = JSON.parse(output);
+      expect(report).toMatchObject({ load: 's', asked: 150, failed: 0 });
+      expect(report.written).toBeGreaterThan(0);
+      expect(report.written).toBeLessThanOrEqual(150);
+      const isFastEnough = report.perSecond >= 135 && report.maxMs <= 500;
+      expect([report.passed, code]).toEqual(isFastEnough ? [true, 0] : [false, 1]);
       const client = await connect(server);
       expect((await client.kv.list('/probe/')).entries).toEqual([]);
       await client.close();
@@ -47,7 +47,7 @@ describe('quoratectl check load', () => {
   it('counts failed writes, and rejects when aborted', async () => {
     const fails = (number: number): Promise<void> =>
       number % 2 === 0 ? Promise.resolve() : Promise.reject(new Error());
-    // Each takes one write, and all do so at once: how long this process stands still changes nothing.
+    // Each writer starts one write immediately, so a pause of this process cannot change the count.
     const load = { perSecond: 100, writers: 10, ms: 100 };
     expect(await applyLoad(load, fails, never)).toMatchObject({ failed: 5 });
     const ended = AbortSignal.abort();
@@ -66,9 +66,9 @@ describe('quoratectl check disk', () => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-disk-'));
     try {
       const { output, code } = await runCtl(['check', 'disk', folder, '--time', '1s', '-o', 'json']);
-      const told = JSON.parse(output);
-      expect(told.syncs).toBeGreaterThan(0);
-      expect([told.passed, code]).toEqual(told.p99Ms <= 10 ? [true, 0] : [false, 1]);
+      const report = JSON.parse(output);
+      expect(report.syncs).toBeGreaterThan(0);
+      expect([report.passed, code]).toEqual(report.p99Ms <= 10 ? [true, 0] : [false, 1]);
       expect(await readdir(folder)).toEqual([]);
     } finally {
       await rm(folder, { recursive: true });

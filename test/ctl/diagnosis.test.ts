@@ -16,7 +16,7 @@ afterEach(() => members?.stop());
 async function transcriptOf(fakes: readonly FakeMember[]): Promise<Transcript> {
   members = await FakeMembers.start(fakes);
   const known = members.addresses.map((address, place) => {
-    // As wide as it was.
+    // The placeholder keeps the column width.
     return [address, `127.0.0.1:${'ABCDEFG'[place]}`.padEnd(address.length, '.')] as const;
   });
   const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', XDG_CONFIG_HOME: '/nonexistent' };
@@ -46,21 +46,21 @@ describe('quoratectl top', () => {
       look: { requests: [total('put', 100n, 50)] },
       later: { requests: [total('/v3lockpb.Lock/Lock', 2n, 0, { timed: 0n, failed: 1n }), total('put', 400n, 950)] },
     },
-    // Its process is another one by then.
+    // This member restarts between the two samples.
     b: {
       look: { upMs: 9_000n, requests: [total('put', 7_000n, 7_000)] },
       later: { upMs: 50n, requests: [total('put', 100n, 300)] },
     },
     c: { look: { requests: [total('read', 9n, 9)] } },
   });
-  const asked = async (format: string): Promise<string> => {
+  const runTop = async (format: string): Promise<string> => {
     members = await FakeMembers.start(busy);
     const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
     return (await runCtl(['top', '--times', '1', '--interval', '100ms', '-o', format], { environment })).output;
   };
 
   it('sorts request types by rate, and shows the rate of each member', async () => {
-    const [, shown = ''] = (await asked('table')).split('Busiest requests:\n');
+    const [, shown = ''] = (await runTop('table')).split('Busiest requests:\n');
     const lines = shown.trimEnd().split('\n');
     expect(lines.map((line) => line.replace(/\d+\.\d\b/g, 'N').replace(/ +/g, ' '))).toEqual([
       'REQUEST REQUESTS/S FAILED/S AVERAGE BY MEMBER',
@@ -73,7 +73,7 @@ describe('quoratectl top', () => {
     const folder = (name: string, reads: bigint, writes: bigint) => ({ folder: Buffer.from(name), reads, writes });
     const looks = {
       a: { look: { upMs: 600_000n, folders: [folder('/app/', 60n, 0n), folder('', 6n, 0n)] } },
-      // For half a minute.
+      // This member has been up for 30 seconds.
       b: { look: { upMs: 30_000n, folders: [folder('/app/', 0n, 60n), folder('/\u001b[2J/', 3n, 0n)] } },
     };
     members = await FakeMembers.start(three(looks));
@@ -94,7 +94,7 @@ describe('quoratectl top', () => {
   });
 
   it('-o json lists all request types for each member', async () => {
-    const [a, b, c] = JSON.parse(await asked('json'));
+    const [a, b, c] = JSON.parse(await runTop('json'));
     expect(a.requests).toMatchObject([{ name: 'put', averageMs: 3 }, { name: '/v3lockpb.Lock/Lock' }]);
     expect(a.requests[1].averageMs).toBeUndefined();
     expect(a.requests[0].perSecond / a.requests[1].failedPerSecond).toBeCloseTo(300);
@@ -238,7 +238,7 @@ it('quoratectl corrects displayed times for the clock skew of each member', asyn
 });
 
 it('quoratectl put suggests doctor, and reports no unreachable member, when a request times out', async () => {
-  // As a member without a leader, which has no session to give.
+  // Imitates a member without a leader, which cannot open a session.
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   await once(silent, 'listening');
   const endpoint = `127.0.0.1:${(silent.address() as AddressInfo).port}`;

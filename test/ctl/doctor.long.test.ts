@@ -20,13 +20,13 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
 
   const start = async (spec: MemberSpec): Promise<Member> => ({ spec, process: await startMember('quorate', spec) });
   const at = (place: number): Member => members[place] as Member;
-  const asked = (place: number) => ({
+  const optionsFor = (place: number) => ({
     environment: { QUORATE_ENDPOINTS: at(place).spec.endpoint, XDG_CONFIG_HOME: root },
   });
   /** Level and code of each finding. */
   const findings = async (place = 0): Promise<readonly string[]> =>
-    (await runCtl(['doctor', '-o', 'raw'], asked(place))).output.split('\n').filter(Boolean);
-  const says = async (place = 0): Promise<string> => (await runCtl(['doctor'], asked(place))).output;
+    (await runCtl(['doctor', '-o', 'raw'], optionsFor(place))).output.split('\n').filter(Boolean);
+  const doctorOutput = async (place = 0): Promise<string> => (await runCtl(['doctor'], optionsFor(place))).output;
 
   beforeAll(async () => {
     root = await mkdtemp(join(tmpdir(), 'quorate-doctor-'));
@@ -67,12 +67,14 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
     clients.push(client);
     const holder = new RunningCommand(
       ['locks', 'run', 'z', '--ttl', '20s', '--', 'sh', '-c', 'echo held; exec sleep 100'],
-      asked(0).environment,
+      optionsFor(0).environment,
     );
     await expect.poll(() => holder.output).toBe('held\n');
     const waiting = client.mutex('z').acquire();
     holder.signal('SIGSTOP');
-    await expect.poll(() => says()).toMatch(/the holder of mutex z, \S+ \d+: sh.* has not renewed its lease for \d+s/);
+    await expect
+      .poll(() => doctorOutput())
+      .toMatch(/the holder of mutex z, \S+ \d+: sh.* has not renewed its lease for \d+s/);
     holder.signal('SIGTERM');
     holder.signal('SIGCONT');
     await (await waiting).release();
@@ -86,19 +88,19 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
       await delay(100);
     }
     await expect.poll(() => findings()).toContainEqual(expect.stringMatching(/busy-process$/));
-    expect(await says()).toContain('the event loop of m3 is repeatedly blocked');
+    expect(await doctorOutput()).toContain('the event loop of m3 is repeatedly blocked');
   });
 
   it.sequential('reports a member that responds to clients but is unreachable for its peers', async ({ expect }) => {
     const leader = await leaderPlace();
     const cut = (leader + 1) % 3;
-    // Nothing that its peers say reaches it, and what it says itself goes unanswered.
+    // Blocks all peer traffic to this member, including responses.
     for (const [place, proxy] of proxies.entries()) if (place === cut) await proxy.refuse();
     at(cut).process.signal('SIGSTOP');
     await delay(2_500);
     at(cut).process.signal('SIGCONT');
     const name = at(cut).spec.name;
-    await expect.poll(() => says(leader)).toMatch(new RegExp(`has not reached ${name}`));
+    await expect.poll(() => doctorOutput(leader)).toMatch(new RegExp(`has not reached ${name}`));
     expect(await findings(leader)).toContain('warning link-broken');
     await proxies[cut]?.listen();
     await expect.poll(() => findings(leader)).not.toContain('warning link-broken');
@@ -108,11 +110,11 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
     at(1).process.signal('SIGKILL');
     await at(1).process.exited;
     await expect.poll(() => findings()).toContain('warning member-silent');
-    expect(await says()).toMatch(/m2 is unreachable: connection refused/);
+    expect(await doctorOutput()).toMatch(/m2 is unreachable: connection refused/);
     at(2).process.signal('SIGKILL');
     await at(2).process.exited;
     await expect.poll(() => findings()).toContain('critical no-leader');
-    const { output, code } = await runCtl(['status'], asked(0));
+    const { output, code } = await runCtl(['status'], optionsFor(0));
     expect(output).toMatch(/1 of 3 voters reachable, and an election needs 2\. Missing: m2 \(.*\); m3 \(/);
     expect(code).toBe(1);
     for (const place of [1, 2]) members[place] = await start(at(place).spec);
@@ -120,7 +122,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
   });
 
   async function leaderPlace(): Promise<number> {
-    const { output } = await runCtl(['status', '-o', 'raw'], asked(0));
+    const { output } = await runCtl(['status', '-o', 'raw'], optionsFor(0));
     const place = members.findIndex(({ spec }) => output.includes(`${spec.name} leader`));
     return place === -1 ? 0 : place;
   }
@@ -144,7 +146,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor with TLS'
     const doctor = () => runCtl(['doctor'], { environment });
     try {
       await expect.poll(async () => (await doctor()).output).toMatch(/the certificate of m1 expires in 4d/);
-      // The member reads its files again by itself, but takes none that has expired already.
+      // The member reloads its certificate, but rejects one that has already expired.
       authority.issue('member', { fromDays: -3, toDays: 20 / 86_400 });
       await expect.poll(async () => (await doctor()).errors).toMatch(/certificate has expired/);
       expect((await doctor()).errors).toContain('renew the certificate or its CA');

@@ -19,20 +19,20 @@ import { needs } from '../harness/requirements.js';
 import { isExploring, runs } from '../harness/seed.js';
 import { childrenOf, type CommandEnd, ctlMain, RunningCommand } from './running-command.js';
 
-/** Each in turn. */
+/** The trials cycle through these faults. */
 const faults = ['stopped', 'killed', 'partitioned', 'watchdog killed', 'child killed'] as const;
 type Fault = (typeof faults)[number];
 
 const TRIALS = runs({ always: faults.length, exploring: 200 });
-/** A busy machine renews late: that is another test's business. */
+/** Long enough that late keepalives on a busy machine do not lose the lock. */
 const TTL_MS = isExploring ? 3_000 : 6_000;
-/** So long after the next holder has the lock nothing may be written. */
+/** How long the test checks for writes after the next holder has acquired the lock. */
 const QUIET_MS = 150;
 
 const needsScript = (): boolean => needs('script from util-linux', spawnSync('script', ['--version']).status === 0);
 
 describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !isExploring }, () => {
-  // Whoever is cut off must not find the member by another way.
+  // A partitioned client must not discover a direct address of the member.
   const cluster = useMembers('quorate', 1, ['--advertise-client-urls', 'http://127.0.0.1:1']);
   const folder = mkdtempSync(join(tmpdir(), 'quorate-locks-run-'));
   const run = (endpoint: string, ...args: readonly string[]): RunningCommand =>
@@ -57,8 +57,8 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
   it('reports an unreachable cluster instead of a held lock if --wait ends during an outage', async ({ expect }) => {
     const proxy = await FaultProxy.start(endpoint);
     const holding = await client.mutex('away').acquire();
-    const patience = ['--wait', '12s', '--timeout', '5s'];
-    const waiting = run(proxy.endpoint, 'away', ...patience, '--if-held', 'skip', '--', 'true');
+    const timeouts = ['--wait', '12s', '--timeout', '5s'];
+    const waiting = run(proxy.endpoint, 'away', ...timeouts, '--if-held', 'skip', '--', 'true');
     try {
       await expect.poll(() => isWaitedFor('away')).toBe(true);
       await proxy.refuse();
@@ -82,7 +82,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
       const beats = (): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
       const proxy = await FaultProxy.start(endpoint);
       const worker = `while :; do echo $EPOCHREALTIME >> '${file}'; sleep 0.01; done`;
-      // It does not end when it is asked to.
+      // The command ignores SIGTERM.
       const script = `trap '' TERM; (${worker}) & wait; wait`;
       const holder = run(proxy.endpoint, name, '--ttl', `${TTL_MS}ms`, '--', 'bash', '-c', script);
       try {
@@ -121,13 +121,13 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     const file = join(folder, 'signals');
     const script = `trap 'echo TERM >> ${file}; exit 3' TERM; trap 'echo HUP >> ${file}' HUP; echo ready >> ${file}; while :; do sleep 0.05; done`;
     const holder = run(endpoint, 'signalled', '--', 'bash', '-c', script);
-    const told = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
-    await expect.poll(told).toBe('ready\n');
+    const readLog = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
+    await expect.poll(readLog).toBe('ready\n');
     holder.signal('SIGHUP');
-    await expect.poll(told).toBe('ready\nHUP\n');
+    await expect.poll(readLog).toBe('ready\nHUP\n');
     holder.signal('SIGTERM');
     expect(await holder.ended).toEqual({ code: 3, signal: null });
-    expect(told()).toBe('ready\nHUP\nTERM\n');
+    expect(readLog()).toBe('ready\nHUP\nTERM\n');
   });
 
   describe.for<[string, string[]]>([
@@ -207,11 +207,11 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     await once(silent, 'listening');
     const waiting = run(`127.0.0.1:${(silent.address() as AddressInfo).port}`, 'any', '--', 'true');
     await expect.poll(() => waiting.errors).toContain('waiting for the lock');
-    const askedAt = performance.now();
+    const signalledAt = performance.now();
     waiting.signal('SIGINT');
     expect(await waiting.ended).toEqual({ code: 130, signal: null });
-    // It would wait for a minute.
-    expect(performance.now() - askedAt).toBeLessThan(20_000);
+    // Without the signal, the command would wait for a minute.
+    expect(performance.now() - signalledAt).toBeLessThan(20_000);
     silent.close();
   });
 
@@ -283,7 +283,7 @@ async function happens(fault: Fault, holder: RunningCommand, proxy: FaultProxy):
       process.kill(watchdog, 'SIGKILL');
       return;
     case 'child killed':
-      // The shell ends, its grandchild goes on.
+      // Kills the shell and leaves its grandchild running.
       for (const shell of childrenOf(watchdog)) process.kill(shell, 'SIGKILL');
   }
 }

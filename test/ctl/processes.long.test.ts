@@ -27,7 +27,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
   const shell = async (script: string): Promise<string> => (await run('bash', ['-c', script], { env })).stdout;
 
   it('loads the SDK only for commands that contact the cluster', async () => {
-    // Tells the address of each module that is loaded.
+    // Prints the URL of each loaded module.
     const hooks = 'export const load = (url, context, next) => (process._rawDebug(url), next(url, context));';
     const hooked = `import { register } from 'node:module'; register('data:text/javascript,${encodeURIComponent(hooks)}');`;
     const importing = ['--import', `data:text/javascript,${encodeURIComponent(hooked)}`];
@@ -61,10 +61,10 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
   });
 
   it('exits with 2 on Ctrl-D at the password prompt', async () => {
-    // Ctrl-D, once the question is there.
+    // Sends Ctrl-D once the prompt appears.
     const typing = `(while ! grep -q Password '${folder}/asked'; do sleep 0.1; done; printf '\\004'; sleep 1)`;
-    const asking = `${typing} | script -qefc 'quoratectl get k --user root' '${folder}/asked'`;
-    await expect(shell(`touch '${folder}/asked'; ${asking}`)).rejects.toMatchObject({ code: 2 });
+    const prompting = `${typing} | script -qefc 'quoratectl get k --user root' '${folder}/asked'`;
+    await expect(shell(`touch '${folder}/asked'; ${prompting}`)).rejects.toMatchObject({ code: 2 });
   });
 
   it('completes commands, options and keys in bash, and quotes shell metacharacters', async () => {
@@ -79,7 +79,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
     expect(await complete('locks', '')).toEqual(['ls', 'show', 'run', 'force']);
     expect(await complete('get', '--pre')).toEqual(['--prefix']);
     expect(await complete('get', '-o', 'j')).toEqual(['json', 'jsonl']);
-    // Names come in time or not at all.
+    // Key completion returns nothing if it times out, so the test polls.
     await expect.poll(() => complete('get', 'p')).toEqual(['plain']);
     let quoted = '';
     await expect.poll(async () => ([quoted = ''] = await complete('get', 'a'))).toHaveLength(1);

@@ -42,10 +42,10 @@ export class Transcript {
       ...this.#hostOptions,
       ...(input !== undefined && { input }),
     });
-    const said = outcome.errors === '' ? '' : `stderr:\n${outcome.errors}`;
+    const printed = outcome.errors === '' ? '' : `stderr:\n${outcome.errors}`;
     const code = outcome.code === 0 ? '' : `exit code ${outcome.code}\n`;
     const end = outcome.output === '' || outcome.output.endsWith('\n') ? '' : '⏎\n';
-    this.#text += `$ quoratectl ${this.#normalize(command)}\n${this.#normalize(outcome.output)}${end}${this.#normalize(said)}${code}\n`;
+    this.#text += `$ quoratectl ${this.#normalize(command)}\n${this.#normalize(outcome.output)}${end}${this.#normalize(printed)}${code}\n`;
     return outcome;
   }
 

@@ -188,7 +188,7 @@ it('quoratectl members commands match their output snapshot', async () => {
   await text.all('members promote m1');
   await text.all('members lead m1');
   await text.all('members lead nobody');
-  // One at a time learns.
+  // The cluster allows only one learner at a time.
   for (const format of ['table', 'json', 'raw']) {
     const { output: own } = await text.one(`members ls -o raw`);
     await text.one(`members add http://127.0.0.1:11000 --learner -o ${format}`);

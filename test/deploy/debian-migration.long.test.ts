@@ -14,7 +14,7 @@ import { needsInstalled } from '../harness/requirements.js';
 const ETCD_UNIT = '/lib/systemd/system/etcd.service';
 const ETCD_DEFAULTS = '/etc/default/etcd';
 const OWN_UNIT = '/etc/systemd/system/quorate.service';
-const PATIENCE = { timeout: 90_000, interval: 500 };
+const POLL_OPTIONS = { timeout: 90_000, interval: 500 };
 const systemd = resolve(import.meta.dirname, '../../deploy/systemd');
 
 /** Moves the system paths in a file or script into the machine's folder, and removes the parts that need root. */
@@ -105,7 +105,7 @@ it.runIf(hasPackage).each([1, 3])(
       const voters = members.map(
         ({ name, peerUrl, endpoint }) => `${name === 'm1' ? hostname() : name}, ${peerUrl}, http://${endpoint}, false`,
       );
-      await expect.poll(listed, PATIENCE).toEqual(voters.sort());
+      await expect.poll(listed, POLL_OPTIONS).toEqual(voters.sort());
     }
 
     await Promise.all(members.map(createMachine));

@@ -41,13 +41,13 @@ it('a joining member logs the peer URL that the cluster expects if its own URL d
     'initial-cluster': `a=http://127.0.0.1:${otherPort},b=http://127.0.0.1:${ownPort}`,
     'listen-peer-urls': `http://127.0.0.1:${ownPort}`,
   });
-  const asked = new AbortController();
+  const controller = new AbortController();
   const logged = new Promise((resolve) => {
     const logger = { ...silentLogger, warn: (_: string, facts?: object) => resolve(JSON.stringify(facts)) };
-    joinCluster(config, { certificates: undefined, logger, signal: asked.signal }).catch(() => undefined);
+    joinCluster(config, { certificates: undefined, logger, signal: controller.signal }).catch(() => undefined);
   });
   expect(await logged).toContain('it expects a new member at http://10.0.0.4:2380');
-  asked.abort();
+  controller.abort();
 });
 
 it('a joining member requests admission first, so it takes no old ID from a stale member list', async () => {

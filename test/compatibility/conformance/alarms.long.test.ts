@@ -27,7 +27,7 @@ import { callOn } from '../../server/rpc/call-on.js';
 import { comparableOutput, etcdctl } from './etcdctl.js';
 
 const MEMBER = 7n;
-/** Met after some 20 puts. etcd takes a little for itself. */
+/** Reached after about 20 puts, including etcd's own overhead. */
 const QUOTA_BYTES = 2 * 1024 * 1024;
 const LARGE = Buffer.alloc(100_000, 'v');
 const PUTS_MAX = 200;
@@ -43,49 +43,49 @@ const deleteOp: RequestOp = {
 const txnOf = (success: readonly RequestOp[], failure: readonly RequestOp[] = []): TxnRequest =>
   TxnRequest.fromPartial({ success: [...success], failure: [...failure] });
 
-type Ask = <Request, Response>(
+type Send = <Request, Response>(
   service: { readonly fullName: string },
   method: UnaryMethod<Request, Response>,
   request: Request,
 ) => Promise<string>;
 
-/** Of one member: "ok", or its refusal in full. */
-function asker(members: Members): { readonly client: Client; readonly ask: Ask } {
+/** Connects to one member. `send` returns "ok" or the full error. */
+function connectTo(members: Members): { readonly client: Client; readonly send: Send } {
   const client = new Client(members.endpoints[0] ?? '', credentials.createInsecure());
   onTestFinished(() => client.close());
-  const ask: Ask = (service, method, request) =>
+  const send: Send = (service, method, request) =>
     callOn(client, service, method, request).then(
       () => 'ok',
       ({ code, details }: { readonly code: number; readonly details: string }) => `${code} ${details}`,
     );
-  return { client, ask };
+  return { client, send };
 }
 
-/** `revision`: to be compacted. */
-async function everything(ask: Ask, revision: bigint): Promise<Readonly<Record<string, string>>> {
+/** `revision` is the target of the Compact call. */
+async function everything(send: Send, revision: bigint): Promise<Readonly<Record<string, string>>> {
   const lease = { ID: 100n + revision, TTL: 60n };
-  const told: Record<string, string> = {};
+  const results: Record<string, string> = {};
   const note = async (name: string, answer: Promise<string>): Promise<void> => {
-    told[name] = await answer;
+    results[name] = await answer;
   };
-  await note('range', ask(KVDefinition, range, RangeRequest.fromPartial({ key })));
-  await note('put', ask(KVDefinition, put, PutRequest.fromPartial({ key, value })));
-  await note('put without a key', ask(KVDefinition, put, PutRequest.fromPartial({ value })));
+  await note('range', send(KVDefinition, range, RangeRequest.fromPartial({ key })));
+  await note('put', send(KVDefinition, put, PutRequest.fromPartial({ key, value })));
+  await note('put without a key', send(KVDefinition, put, PutRequest.fromPartial({ value })));
   await note(
     'put that keeps a value',
-    ask(KVDefinition, put, PutRequest.fromPartial({ key: value, ignoreValue: true })),
+    send(KVDefinition, put, PutRequest.fromPartial({ key: value, ignoreValue: true })),
   );
-  await note('txn with a put', ask(KVDefinition, txn, txnOf([putOp])));
-  await note('txn with a put elsewhere', ask(KVDefinition, txn, txnOf([], [putOp])));
-  await note('txn with a delete', ask(KVDefinition, txn, txnOf([deleteOp])));
-  await note('delete', ask(KVDefinition, deleteRange, DeleteRangeRequest.fromPartial({ key })));
-  await note('compact', ask(KVDefinition, compact, CompactionRequest.fromPartial({ revision })));
-  await note('grant', ask(LeaseDefinition, LeaseDefinition.methods.leaseGrant, lease));
-  await note('lock', ask(LockDefinition, LockDefinition.methods.lock, { name: key, lease: 1n }));
+  await note('txn with a put', send(KVDefinition, txn, txnOf([putOp])));
+  await note('txn with a put elsewhere', send(KVDefinition, txn, txnOf([], [putOp])));
+  await note('txn with a delete', send(KVDefinition, txn, txnOf([deleteOp])));
+  await note('delete', send(KVDefinition, deleteRange, DeleteRangeRequest.fromPartial({ key })));
+  await note('compact', send(KVDefinition, compact, CompactionRequest.fromPartial({ revision })));
+  await note('grant', send(LeaseDefinition, LeaseDefinition.methods.leaseGrant, lease));
+  await note('lock', send(LockDefinition, LockDefinition.methods.lock, { name: key, lease: 1n }));
   const candidate = { name: value, lease: 1n, value };
-  await note('campaign', ask(ElectionDefinition, ElectionDefinition.methods.campaign, candidate));
-  await note('revoke', ask(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID: 2n }));
-  return told;
+  await note('campaign', send(ElectionDefinition, ElectionDefinition.methods.campaign, candidate));
+  await note('revoke', send(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID: 2n }));
+  return results;
 }
 
 describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Maintenance.Alarm', () => {
@@ -100,9 +100,9 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Mainten
     { timeout: 60_000 },
     async (type, wanted) => {
       const run = async (members: Members): Promise<unknown> => {
-        const { client, ask } = asker(members);
-        for (const ID of [1n, 2n]) await ask(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 600n });
-        await ask(KVDefinition, put, PutRequest.fromPartial({ key, value }));
+        const { client, send } = connectTo(members);
+        for (const ID of [1n, 2n]) await send(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 600n });
+        await send(KVDefinition, put, PutRequest.fromPartial({ key, value }));
         const { header } = await callOn(client, KVDefinition, put, PutRequest.fromPartial({ key, value }));
         const change = async (action: AlarmAction): Promise<unknown> => {
           const request = { action, memberID: MEMBER, alarm: type };
@@ -111,9 +111,9 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Mainten
         const raised = [await change(AlarmAction.ACTIVATE), await change(AlarmAction.ACTIVATE)];
         const listed = await change(AlarmAction.GET);
         const { errors } = await callOn(client, MaintenanceDefinition, status, {});
-        const refused = await everything(ask, header?.revision ?? 0n);
+        const refused = await everything(send, header?.revision ?? 0n);
         const cleared = [await change(AlarmAction.DEACTIVATE), await change(AlarmAction.DEACTIVATE)];
-        const after = await ask(KVDefinition, put, PutRequest.fromPartial({ key, value }));
+        const after = await send(KVDefinition, put, PutRequest.fromPartial({ key, value }));
         return { raised, listed, errors, refused, cleared, after };
       };
       const [expected, actual] = await Promise.all([run(reference()), run(subject())]);
@@ -127,7 +127,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Mainten
     { timeout: 60_000 },
     async (folder) => {
       const run = async (members: Members): Promise<unknown> => {
-        const { client } = asker(members);
+        const { client } = connectTo(members);
         const request = { action: AlarmAction.ACTIVATE, memberID: MEMBER, alarm: AlarmType.NOSPACE };
         await callOn(client, MaintenanceDefinition, alarm, request);
         const outputs = [];
@@ -154,26 +154,26 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('the storage quota',
 
   it('rejects puts when exceeded and accepts them after space is freed, as in etcd', { timeout: 120_000 }, async () => {
     const run = async (members: Members): Promise<readonly string[]> => {
-      const { client, ask } = asker(members);
-      const putLarge = (): Promise<string> => ask(KVDefinition, put, PutRequest.fromPartial({ key, value: LARGE }));
+      const { client, send } = connectTo(members);
+      const putLarge = (): Promise<string> => send(KVDefinition, put, PutRequest.fromPartial({ key, value: LARGE }));
       const ctl = async (...args: string[]): Promise<unknown> =>
         comparableOutput(await etcdctl(members.endpoints, args), members);
       let refusal = await putLarge();
       for (let puts = 1; refusal === 'ok' && puts < PUTS_MAX; puts += 1) refusal = await putLarge();
-      const told = [
+      const results = [
         refusal,
         await ctl('alarm', 'list'),
         await ctl('endpoint', 'health'),
         await ctl('put', 'small', 'v'),
       ];
-      told.push(await ctl('get', 'small'), await ctl('del', 'k'));
+      results.push(await ctl('get', 'small'), await ctl('del', 'k'));
       const { header } = await callOn(client, KVDefinition, range, RangeRequest.fromPartial({ key }));
-      told.push(await ctl('compact', `${header?.revision}`), await ctl('defrag'));
-      // Ours may have cleared it by itself.
+      results.push(await ctl('compact', `${header?.revision}`), await ctl('defrag'));
+      // Quorate may have cleared the alarm automatically.
       await ctl('alarm', 'disarm');
-      told.push(await ctl('alarm', 'list'), await ctl('endpoint', 'health'), await putLarge());
-      // Ids and revisions are their own.
-      return told.map((one) => JSON.stringify(one).replaceAll(/\d{2,}/g, 'N'));
+      results.push(await ctl('alarm', 'list'), await ctl('endpoint', 'health'), await putLarge());
+      // IDs and revisions differ between the clusters.
+      return results.map((one) => JSON.stringify(one).replaceAll(/\d{2,}/g, 'N'));
     };
     const [expected, actual] = await Promise.all([run(reference()), run(subject())]);
     expect(actual).toEqual(expected);

@@ -7,7 +7,7 @@ import { RawClient } from '../../harness/raw-client.js';
 import { authScript, type Difference, DIFFERENCES, type Step, type Who } from './auth-script.js';
 import { printable } from './printable.js';
 
-/** One client of one member, as several users. */
+/** A connection to one member, with the tokens of several users. */
 class Session {
   readonly #client: RawClient;
   readonly #tokens = new Map<Who, string>([['liar', 'a.lie']]);
@@ -16,13 +16,13 @@ class Session {
     this.#client = new RawClient(endpoint);
   }
 
-  /** What must be equal. */
+  /** Returns the part of the response that must be equal. */
   async ask({ who, path, request, answerType, logsIn }: Step): Promise<string> {
     const answer = await this.#client.call(path, request, 30_000, this.#tokens.get(who));
     if (!answer.ok) return `code ${answer.code}: ${answer.text}`;
     const { header, token, TTL, ...body } = answerType.decode(answer.bytes) as Answer;
     if (token !== undefined && logsIn !== undefined) this.#tokens.set(logsIn, token);
-    // Time passes.
+    // The remaining TTL depends on timing.
     const isAlive = TTL !== undefined && TTL > 0n;
     return printable({ ...body, revision: header?.revision, hasToken: token !== undefined, isAlive });
   }

@@ -46,7 +46,7 @@ async function fill(endpoint: string): Promise<void> {
   await run(endpoint, 'user', 'grant-role', 'alice', 'shop');
 }
 
-/** Alone, in a folder of its own. */
+/** Plans a single-member cluster in its own directory. */
 async function planMember(name: string): Promise<MemberSpec> {
   const root = join(folder, name);
   await mkdir(root);
@@ -62,7 +62,7 @@ function placesOf({ dataDir, name, initialCluster, peerUrl }: MemberSpec): reado
   );
 }
 
-/** Answers what `quorate restore` says. */
+/** Returns the output of `quorate restore`. */
 async function restore(file: string, spec: MemberSpec, ...flags: readonly string[]): Promise<string> {
   const args = [quorateMain, 'restore', file, ...placesOf(spec), ...flags];
   const command = await startProcess({ command: process.execPath, args, logFile: `${spec.logFile}.restore` });
@@ -70,7 +70,7 @@ async function restore(file: string, spec: MemberSpec, ...flags: readonly string
   return command.logTail();
 }
 
-/** What clients can see, without the ids of a cluster. */
+/** Returns the data that clients can read, without cluster and member IDs. */
 async function seen(endpoint: string, revision: number): Promise<unknown> {
   const parsed = async (...args: readonly string[]): Promise<Record<string, unknown>> => {
     const { header: _, ...rest } = JSON.parse(await run(endpoint, ...args, '-w', 'json'));
@@ -101,7 +101,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'etcdctl', 'quorate'))('a backup', () =
       await until('etcd on the backup', 30_000, async () => ((await restored.status())?.leader ?? 0n) || undefined);
       expect(await seen(spec.endpoint, KEYS + 5)).toEqual(await seen(endpoint, KEYS + 5));
 
-      // What is wrong with a file shows only when etcd changes it.
+      // etcd detects some defects of the file only when it writes to it.
       const { revision } = await restored.client.put('after', 'x');
       await run(spec.endpoint, 'del', 'k/00', '--prefix');
       await run(spec.endpoint, 'compact', String(revision), '--physical');
@@ -163,7 +163,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'etcdctl', 'quorate'))('a backup', () =
       await run(etcd.endpoint, 'put', 'after', 'x', ...asRoot);
       await run(etcd.endpoint, 'snapshot', 'save', `${file}.again`, ...asRoot);
 
-      // The lock may have been released since, for all that etcd knows.
+      // The lock may have been released while etcd had the data.
       expect(await restore(`${file}.again`, again)).toContain(' 2 users, 0 locks');
       await start(again, 'quorate');
       await run(again.endpoint, 'auth', 'disable', ...asRoot);

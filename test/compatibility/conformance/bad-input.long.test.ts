@@ -65,7 +65,7 @@ describe.each([...programs])('invalid input to %s', (program) => {
   });
 });
 
-/** What a refused request must leave as it is; asking proves that the member serves, from a fresh linearizable read. */
+/** Returns the state that a rejected request must not change. The linearizable read also proves that the member serves. */
 async function state(client: RawClient): Promise<object> {
   const range = await sendCall(client, { kind: 'range', request: plainRange(key) });
   const hash = await client.call('/etcdserverpb.Maintenance/HashKV', HashKVRequest.encode({ revision: 0n }).finish());

@@ -12,7 +12,7 @@ import { etcdctl } from './etcdctl.js';
 const waitMs = 60_000;
 const deleted = ['c/deleted', 'c/txn', 'c/revoked', 'c/expired'];
 
-/** What one client has shown so far. */
+/** The output of one client so far. */
 interface Watch {
   shown(): string;
   end(): void;
@@ -28,7 +28,7 @@ function etcdctlWatch(endpoint: string, args: readonly string[]): Watch {
   return { shown: () => shown, end: () => child.kill('SIGKILL') };
 }
 
-/** How events are cut into messages is open, and so are the ids in headers and of leases. */
+/** Ignores the batching of events, header IDs and lease IDs. */
 function jsonWatch(endpoint: string): Watch {
   const watch = etcdctlWatch(endpoint, ['-w', 'json']);
   const events = (): readonly unknown[] => {
@@ -64,7 +64,7 @@ async function deleteInEveryWay(endpoint: string): Promise<void> {
   await run(['lease', 'revoke', long]);
 }
 
-async function shownOf(program: Program): Promise<Readonly<Record<string, string>>> {
+async function outputOf(program: Program): Promise<Readonly<Record<string, string>>> {
   const cluster = await Cluster.start({ program, size: 1 });
   const endpoint = cluster.members[0]?.spec.endpoint ?? '';
   const client = new Etcd3({ hosts: `http://${endpoint}` });
@@ -77,14 +77,14 @@ async function shownOf(program: Program): Promise<Readonly<Record<string, string
   // The last deletion names its key for the second time; JSON has keys in base64.
   const isComplete = (watch: Watch): boolean =>
     ['c/expired', Buffer.from('c/expired').toString('base64')].some((name) => watch.shown().split(name).length > 2);
-  const allTold = (): Promise<true> =>
+  const allDelivered = (): Promise<true> =>
     until('every watch to tell all', waitMs, async () => [...watches.values()].every(isComplete) || undefined);
   try {
     await watchAll('live');
     await deleteInEveryWay(endpoint);
-    await allTold();
+    await allDelivered();
     await watchAll('from history');
-    await allTold();
+    await allDelivered();
     return Object.fromEntries([...watches].map(([name, watch]) => [name, watch.shown()]));
   } finally {
     for (const watch of watches.values()) watch.end();
@@ -97,7 +97,7 @@ describe.skipIf(!requirePeer('etcd', 'quorate', 'etcdctl'))(
   'the delete cause that Quorate adds to watch events',
   () => {
     it('does not change the output of etcdctl and the npm package etcd3', { timeout: 240_000 }, async () => {
-      const [theirs, ours] = await Promise.all([shownOf('etcd'), shownOf('quorate')]);
+      const [theirs, ours] = await Promise.all([outputOf('etcd'), outputOf('quorate')]);
       expect(ours).toEqual(theirs);
       expect(Object.keys(ours)).toHaveLength(6);
       for (const key of deleted) expect(ours['etcdctl live']).toContain(`DELETE\n${key}\nv\n${key}\n`);

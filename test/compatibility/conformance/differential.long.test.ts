@@ -22,7 +22,7 @@ const gatewayCalls = Math.ceil(calls / 10);
 const timeoutMs = 120_000 + calls * 30;
 const sweptRevisionsMax = 300;
 
-/** Every kind of answer that a full run must have met, or the generator has lost its aim. */
+/** The response kinds that the generator must cover in a full run. */
 const expectedAnswers = [
   'range of more than 12 keys',
   'range of no keys',
@@ -62,13 +62,18 @@ const expectedAnswers = [
   'compact: etcdserver: mvcc: required revision is a future revision',
 ];
 
-interface Door extends Caller {
+interface Transport extends Caller {
   close(): void;
 }
 
-type DoorKind = new (endpoint: string) => Door;
+type TransportClass = new (endpoint: string) => Transport;
 
-async function runLockstep(reference: Members, subject: Members, count: number, ClientOf: DoorKind): Promise<Lockstep> {
+async function runLockstep(
+  reference: Members,
+  subject: Members,
+  count: number,
+  ClientOf: TransportClass,
+): Promise<Lockstep> {
   const clients = [reference, subject].map((members) => new ClientOf(members.endpoints[0] ?? ''));
   const [expected, actual] = clients;
   if (expected === undefined || actual === undefined) throw new Error('two members are needed');
@@ -98,14 +103,19 @@ async function runLockstep(reference: Members, subject: Members, count: number, 
   return lockstep;
 }
 
-function differentialSuite(title: string, subjectProgram: Program, count: number, door: DoorKind = RawClient): void {
+function differentialSuite(
+  title: string,
+  subjectProgram: Program,
+  count: number,
+  transport: TransportClass = RawClient,
+): void {
   describe.skipIf(!requirePeer('etcd', subjectProgram))(title, () => {
     const reference = useMembers('etcd', 1);
     const subject = useMembers(subjectProgram, 1);
 
     it(`returns equal responses to ${count} random requests`, { timeout: timeoutMs }, async () => {
       console.info(`seed ${seed}, ${count} calls`);
-      const lockstep = await runLockstep(reference(), subject(), count, door);
+      const lockstep = await runLockstep(reference(), subject(), count, transport);
       if (count >= 20_000) expect([...lockstep.tally.keys()]).toEqual(expect.arrayContaining(expectedAnswers));
     });
   });

@@ -201,7 +201,7 @@ async function putAll(client: Etcd3, values: Readonly<Record<string, string>>): 
   for (const [key, value] of Object.entries(values)) await client.put(key).value(value);
 }
 
-/** An idempotent request, repeated while no leader stands or a host is found dead; the client itself gives up early. */
+/** Retries an idempotent request through elections and dead hosts, because etcd3 stops retrying early. */
 async function untilDone<T>(request: () => PromiseLike<T>): Promise<T> {
   const deadline = Date.now() + timeoutMs;
   for (;;) {

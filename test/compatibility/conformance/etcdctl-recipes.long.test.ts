@@ -12,10 +12,10 @@ import { requirePeer, targetProgram } from '../../harness/etcd.js';
 import { callOn } from '../../server/rpc/call-on.js';
 import { EtcdctlProcess } from './etcdctl-process.js';
 
-/** Two elections fit in between two renewals: a first one without a winner is nobody's fault. */
+/** Allows two elections between keepalives, in case of a split vote. */
 const ttlSeconds = 6;
-/** Of etcdctl's client, of an election and of a lease: generous, because what is measured is who is told, not when. */
-const patienceMs = 25_000;
+/** A generous timeout: the tests check the order of holders, not the latency. */
+const waitTimeoutMs = 25_000;
 const timeoutMs = 90_000;
 
 const endpointsOf = (cluster: Cluster): readonly string[] => cluster.members.map(({ spec }) => spec.endpoint);
@@ -23,14 +23,14 @@ const endpointsOf = (cluster: Cluster): readonly string[] => cluster.members.map
 async function keysBelow(cluster: Cluster, prefix: string): Promise<readonly string[]> {
   const [member] = cluster.running;
   if (member === undefined) throw new Error('nobody runs');
-  return until('the keys', patienceMs, async () => {
+  return until('the keys', waitTimeoutMs, async () => {
     const answer = await member.client.range({ key: `${prefix}/`, rangeEnd: `${prefix}0` }).catch(() => undefined);
     return answer?.kvs.toSorted((a, b) => a.createRevision - b.createRevision).map(({ key }) => key);
   });
 }
 
-async function untilPlaces(cluster: Cluster, prefix: string, count: number): Promise<void> {
-  await until(`${count} places`, patienceMs, async () => {
+async function untilQueueLength(cluster: Cluster, prefix: string, count: number): Promise<void> {
+  await until(`${count} places`, waitTimeoutMs, async () => {
     return (await keysBelow(cluster, prefix)).length === count || undefined;
   });
 }
@@ -45,7 +45,7 @@ async function killLeader(cluster: Cluster): Promise<ClusterMember> {
 const holds = ({ lines, exit }: EtcdctlProcess): boolean => lines.length > 0 && exit === undefined;
 
 async function untilHolds(process: EtcdctlProcess, what: string): Promise<void> {
-  await until(what, patienceMs, async () => holds(process) || undefined).catch((error: Error) => {
+  await until(what, waitTimeoutMs, async () => holds(process) || undefined).catch((error: Error) => {
     throw new Error(`${error.message}: ${process.lines.join(' ')} ${process.errors}`);
   });
 }
@@ -55,7 +55,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
     await withCluster({ program: targetProgram }, async (cluster) => {
       const start = async (places: number): Promise<EtcdctlProcess> => {
         const lock = EtcdctlProcess.start(endpointsOf(cluster), ['lock', 'l', `--ttl=${ttlSeconds}`]);
-        await untilPlaces(cluster, 'l', places);
+        await untilQueueLength(cluster, 'l', places);
         return lock;
       };
       const [first, second, third, fourth] = [await start(1), await start(2), await start(3), await start(4)];
@@ -64,7 +64,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
       await untilHolds(first, 'the first');
       expect(first.lines[0]).toBe((await keysBelow(cluster, 'l'))[0]);
 
-      // A kept lease outlives the leader.
+      // A lease with keepalives survives the leader crash.
       const dead = await killLeader(cluster);
       await cluster.untilLeadership();
       await delay((ttlSeconds + 2) * 1000);
@@ -75,7 +75,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
       await untilHolds(second, 'the second, after the first gave it back');
       expect(holders()).toEqual([2]);
 
-      // Whoever dies with the lock holds it until its lease ends.
+      // A killed holder keeps the lock until its lease expires.
       second.signal('SIGKILL');
       const killedAt = performance.now();
       await untilHolds(third, 'the third, after the second died');
@@ -85,7 +85,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
 
       await dead.start();
       await cluster.untilSettled();
-      // Nobody leads when it is given back: etcdctl may give up, then the lease decides.
+      // The release happens without a leader. If etcdctl times out, the lease expiry releases the lock.
       await killLeader(cluster);
       third.signal('SIGINT');
       await untilHolds(fourth, 'the fourth, after the third gave it back to nobody');
@@ -93,7 +93,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
       expect(holders()).toEqual([4]);
       fourth.signal('SIGINT');
       expect(await fourth.exited).toEqual({ code: 0, signal: null });
-      await untilPlaces(cluster, 'l', 0);
+      await untilQueueLength(cluster, 'l', 0);
     });
   });
 
@@ -119,40 +119,42 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl elect: ${target
       });
       const start = async (value: string, places: number): Promise<EtcdctlProcess> => {
         const candidate = EtcdctlProcess.start(endpoints, ['elect', 'e', value]);
-        await untilPlaces(cluster, 'e', places);
+        await untilQueueLength(cluster, 'e', places);
         return candidate;
       };
       const [a, b, c] = [await start('a', 1), await start('b', 2), await start('c', 3)];
       const keys = await keysBelow(cluster, 'e');
       await untilHolds(a, 'a');
       expect(a.lines).toEqual([keys[0], 'a']);
-      const heard = async (lines: number): Promise<void> => {
+      const untilObserved = async (lines: number): Promise<void> => {
         for (const listener of listeners) {
-          await until('a listener', patienceMs, async () => listener.lines.length >= lines || undefined).catch(() => {
-            throw new Error(`heard only ${listener.lines.join(' ')}; ${listener.errors}`);
-          });
+          await until('a listener', waitTimeoutMs, async () => listener.lines.length >= lines || undefined).catch(
+            () => {
+              throw new Error(`heard only ${listener.lines.join(' ')}; ${listener.errors}`);
+            },
+          );
         }
       };
-      await heard(2);
+      await untilObserved(2);
 
       const dead = await killLeader(cluster);
       await cluster.untilLeadership();
       await proclaim(cluster, keys[0] ?? '', 'a2');
-      await heard(4);
+      await untilObserved(4);
       expect([a, b, c].map(holds)).toEqual([true, false, false]);
 
       a.signal('SIGINT');
       expect(await a.exited).toEqual({ code: 0, signal: null });
       await untilHolds(b, 'b, after a gave it back');
       expect([b, c].map(holds)).toEqual([true, false]);
-      await heard(6);
+      await untilObserved(6);
       await dead.start();
       await cluster.untilSettled();
       await killLeader(cluster);
       await revoke(cluster, leaseIn(keys[1] ?? ''));
       await untilHolds(c, 'c, after the lease of b was revoked');
       expect(await b.exited).toMatchObject({ code: expect.any(Number) });
-      await heard(8);
+      await untilObserved(8);
       for (const { lines } of listeners) {
         expect(lines).toEqual([keys[0], 'a', keys[0], 'a2', keys[1], 'b', keys[2], 'c']);
       }
@@ -164,9 +166,9 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl elect: ${target
 
 const leaseIn = (key: string): bigint => BigInt(`0x${key.split('/')[1] ?? ''}`);
 
-/** At any member that runs, as often as it takes. */
+/** Retries at the running members until the call succeeds. */
 async function onSome(cluster: Cluster, call: (client: Client) => Promise<unknown>): Promise<void> {
-  await until('an answer', patienceMs, async () => {
+  await until('an answer', waitTimeoutMs, async () => {
     const [member] = cluster.running;
     const client = new Client(member?.spec.endpoint ?? '', credentials.createInsecure());
     const isDone = await call(client).then(
@@ -178,19 +180,19 @@ async function onSome(cluster: Cluster, call: (client: Client) => Promise<unknow
   });
 }
 
-/** The election service speaks for the leader that etcdctl is. */
+/** Calls Proclaim with the leader key of an etcdctl process. */
 async function proclaim(cluster: Cluster, key: string, value: string): Promise<void> {
   const [member] = cluster.running;
   const created = (await member?.client.range({ key }))?.kvs[0]?.createRevision ?? 0;
   const leader = { name: Buffer.from('e'), key: Buffer.from(key), rev: BigInt(created), lease: leaseIn(key) };
   const request = { leader, value: Buffer.from(value) };
   await onSome(cluster, (client) =>
-    callOn(client, ElectionDefinition, ElectionDefinition.methods.proclaim, request, patienceMs),
+    callOn(client, ElectionDefinition, ElectionDefinition.methods.proclaim, request, waitTimeoutMs),
   );
 }
 
 async function revoke(cluster: Cluster, ID: bigint): Promise<void> {
   await onSome(cluster, (client) =>
-    callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID }, patienceMs),
+    callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID }, waitTimeoutMs),
   );
 }

@@ -50,11 +50,11 @@ export class GatewayCaller implements Caller {
 
   #post(url: string, body: string): Promise<{ readonly status: number; readonly body: string }> {
     return new Promise((resolve, reject) => {
-      const asking = request(`http://${this.endpoint}${url}`, { method: 'POST', agent: this.#agent }, (answer) => {
-        text(answer).then((said) => resolve({ status: answer.statusCode ?? 0, body: said }), reject);
+      const outgoing = request(`http://${this.endpoint}${url}`, { method: 'POST', agent: this.#agent }, (answer) => {
+        text(answer).then((content) => resolve({ status: answer.statusCode ?? 0, body: content }), reject);
       });
-      asking.on('error', reject);
-      asking.end(body);
+      outgoing.on('error', reject);
+      outgoing.end(body);
     });
   }
 }

@@ -20,7 +20,7 @@ describe.skipIf(!isPossible)('the JSON gateway', () => {
   let folder = '';
 
   /** Everything that the script has started ends with it. */
-  async function play(name: string): Promise<readonly string[]> {
+  async function runScript(name: string): Promise<readonly string[]> {
     const apart = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
     const { stdout } = await run('unshare', [...apart, 'bash', script(name), folder, quorate]);
     return stdout.trim().split('\n');
@@ -33,13 +33,13 @@ describe.skipIf(!isPossible)('the JSON gateway', () => {
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
   it('passes the test suite of the Python client etcd3gw', async () => {
-    const said = await play('etcd3gw');
-    expect(said.at(-1)).toBe('OK');
-    expect(said.join('\n')).toMatch(/Ran [2-9]\d tests/);
+    const output = await runScript('etcd3gw');
+    expect(output.at(-1)).toBe('OK');
+    expect(output.join('\n')).toMatch(/Ran [2-9]\d tests/);
   });
 
   it('lets Patroni bootstrap, fail over, and rejoin the old primary as a replica', async () => {
-    expect(await play('patroni')).toEqual([
+    expect(await runScript('patroni')).toEqual([
       'pg1 is master',
       'pg2 is replica',
       'pg2 is master',

@@ -8,46 +8,46 @@ import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 import { requirePeer, useMembers } from '../../harness/etcd.js';
 
-interface Heard {
+interface HttpResponse {
   readonly status: number | undefined;
   readonly type: string | undefined;
   readonly body: unknown;
 }
 
-interface Asked {
+interface HttpRequest {
   readonly path: string;
   readonly body: string;
-  /** Of a stream that does not end: after so many messages the client has heard enough. */
+  /** Closes an endless stream after this many messages. */
   readonly lines?: number;
   readonly method?: string;
 }
 
-function ask(endpoint: string, { path, body, lines = Infinity, method = 'POST' }: Asked): Promise<Heard> {
+function send(endpoint: string, { path, body, lines = Infinity, method = 'POST' }: HttpRequest): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
-    const asking = request(`http://${endpoint}${path}`, { method, agent: false }, (answer) => {
-      const hear = (said: string): void =>
-        resolve({ status: answer.statusCode, type: answer.headers['content-type'], body: comparable(said) });
+    const outgoing = request(`http://${endpoint}${path}`, { method, agent: false }, (answer) => {
+      const finish = (content: string): void =>
+        resolve({ status: answer.statusCode, type: answer.headers['content-type'], body: comparable(content) });
       if (lines === Infinity) {
-        text(answer).then(hear, reject);
+        text(answer).then(finish, reject);
         return;
       }
-      let said = '';
+      let content = '';
       answer.on('data', (chunk: Buffer) => {
-        said += chunk.toString();
-        if (said.split('\n').length <= lines) return;
-        hear(said);
-        asking.destroy();
+        content += chunk.toString();
+        if (content.split('\n').length <= lines) return;
+        finish(content);
+        outgoing.destroy();
       });
     });
-    asking.on('error', reject);
-    asking.end(method === 'POST' ? body : undefined);
+    outgoing.on('error', reject);
+    outgoing.end(method === 'POST' ? body : undefined);
   });
 }
 
-/** Each line by itself; without what no two members have in common. */
-function comparable(said: string): unknown {
+/** Parses each line, and drops the fields that always differ between members. */
+function comparable(content: string): unknown {
   const own = new Set(['cluster_id', 'member_id', 'raft_term', 'delete_cause']);
-  return said
+  return content
     .trim()
     .split('\n')
     .map((line) => {
@@ -62,12 +62,12 @@ function comparable(said: string): unknown {
 const base64 = (plain: string): string => Buffer.from(plain).toString('base64');
 const [a, b, c] = ['a', 'b', 'c'].map(base64);
 
-function post(path: string, body: unknown = {}, lines?: number): Asked {
-  const said = typeof body === 'string' ? body : JSON.stringify(body);
-  return { path, body: said, ...(lines !== undefined && { lines }) };
+function post(path: string, body: unknown = {}, lines?: number): HttpRequest {
+  const content = typeof body === 'string' ? body : JSON.stringify(body);
+  return { path, body: content, ...(lines !== undefined && { lines }) };
 }
 
-const requests: readonly Asked[] = [
+const requests: readonly HttpRequest[] = [
   post('/v3/kv/put', { key: a, value: b }),
   post('/v3beta/kv/put', { key: a, value: c, prevKv: true }),
   post('/v3/kv/put', { key: b, value: '', lease: 9 }),
@@ -123,21 +123,22 @@ const requests: readonly Asked[] = [
 ];
 
 /** Requests that match no route. etcd responds in JSON, and Quorate in plain text. */
-const unrouted: readonly (readonly [asked: Asked, etcdStatus: number, quorateStatus: number, message: string])[] = [
-  [post('/v3/kv/nothing'), 404, 404, 'Not Found'],
-  [{ path: '/v3/kv/put', body: '', method: 'PUT' }, 501, 405, 'Method Not Allowed'],
-  [{ path: '/v3/kv/put', body: '', method: 'GET' }, 501, 405, 'Method Not Allowed'],
-];
+const unrouted: readonly (readonly [input: HttpRequest, etcdStatus: number, quorateStatus: number, message: string])[] =
+  [
+    [post('/v3/kv/nothing'), 404, 404, 'Not Found'],
+    [{ path: '/v3/kv/put', body: '', method: 'PUT' }, 501, 405, 'Method Not Allowed'],
+    [{ path: '/v3/kv/put', body: '', method: 'GET' }, 501, 405, 'Method Not Allowed'],
+  ];
 
 /** Converts an error of etcd to Quorate's form, which repeats the text in `error` and has status 412 for code 9. */
-function withQuorateError(heard: Heard): Heard {
-  if (heard.status === 200) return heard;
-  const [failure] = heard.body as { readonly code: number; readonly message: string }[];
-  const status = failure?.code === 9 ? 412 : heard.status;
-  return { ...heard, status, body: [{ ...failure, error: failure?.message }] };
+function withQuorateError(results: HttpResponse): HttpResponse {
+  if (results.status === 200) return results;
+  const [failure] = results.body as { readonly code: number; readonly message: string }[];
+  const status = failure?.code === 9 ? 412 : results.status;
+  return { ...results, status, body: [{ ...failure, error: failure?.message }] };
 }
 
-const senseless: readonly Asked[] = [
+const malformed: readonly HttpRequest[] = [
   post('/v3/kv/range', '{"key":"!"}'),
   post('/v3/kv/range', '{"key":12}'),
   post('/v3/kv/range', '{"key":"YQ==","limit":"x"}'),
@@ -151,26 +152,26 @@ const senseless: readonly Asked[] = [
 describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
   const etcd = useMembers('etcd', 1);
   const quorate = useMembers('quorate', 1);
-  const both = (asked: Asked): Promise<readonly Heard[]> =>
-    Promise.all([etcd(), quorate()].map(({ endpoints }) => ask(endpoints[0] ?? '', asked)));
+  const both = (input: HttpRequest): Promise<readonly HttpResponse[]> =>
+    Promise.all([etcd(), quorate()].map(({ endpoints }) => send(endpoints[0] ?? '', input)));
 
   it("returns the same status, content type and body as etcd's gateway", async () => {
-    const heard: (readonly [theirs: object, ours: object])[] = [];
-    for (const asked of requests) {
-      const [theirs, ours] = await both(asked);
-      heard.push([
-        { asked, ...(theirs && withQuorateError(theirs)) },
-        { asked, ...ours },
+    const results: (readonly [theirs: object, ours: object])[] = [];
+    for (const input of requests) {
+      const [theirs, ours] = await both(input);
+      results.push([
+        { input, ...(theirs && withQuorateError(theirs)) },
+        { input, ...ours },
       ]);
     }
-    expect(heard.map(([, ours]) => ours)).toEqual(heard.map(([theirs]) => theirs));
+    expect(results.map(([, ours]) => ours)).toEqual(results.map(([theirs]) => theirs));
   });
 
   it('rejects malformed requests with the same HTTP status and gRPC code as etcd', async () => {
-    const numbers = ({ status, body }: Heard): unknown => [status, (body as { code: number }[])[0]?.code];
-    for (const asked of senseless) {
-      const [theirs, ours] = (await both(asked)).map(numbers);
-      expect.soft([asked.body, ours]).toEqual([asked.body, theirs]);
+    const numbers = ({ status, body }: HttpResponse): unknown => [status, (body as { code: number }[])[0]?.code];
+    for (const input of malformed) {
+      const [theirs, ours] = (await both(input)).map(numbers);
+      expect.soft([input.body, ours]).toEqual([input.body, theirs]);
     }
   });
 
@@ -181,8 +182,8 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
 
   it.each(unrouted)(
     'returns a plain-text error for the unrouted request %j',
-    async (asked, etcdStatus, quorateStatus, message) => {
-      expect(await both(asked)).toMatchObject([
+    async (input, etcdStatus, quorateStatus, message) => {
+      expect(await both(input)).toMatchObject([
         { status: etcdStatus, type: 'application/json', body: [{ message }] },
         { status: quorateStatus, type: 'text/plain; charset=utf-8', body: [message] },
       ]);

@@ -7,7 +7,7 @@ import { connect as connectTcp } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { bytesField } from './wire.js';
 
-const patienceMs = 10_000;
+const waitTimeoutMs = 10_000;
 const bombBytes = 64 * 1024 * 1024;
 const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 
@@ -74,7 +74,7 @@ function overTcp(endpoint: string, bytes: Buffer): Promise<string> {
       socket.destroy();
       resolve(how);
     };
-    socket.setTimeout(patienceMs, () => finish('left open'));
+    socket.setTimeout(waitTimeoutMs, () => finish('left open'));
     socket.on('error', () => finish('connection reset'));
     socket.on('close', () => finish('connection closed'));
     socket.resume();
@@ -86,7 +86,7 @@ function overTcp(endpoint: string, bytes: Buffer): Promise<string> {
 function overGrpc(endpoint: string, body: Buffer, headers: Readonly<Record<string, string>> = {}): Promise<string> {
   const session = connectHttp2(`http://${endpoint}`);
   return new Promise<string>((resolve) => {
-    session.setTimeout(patienceMs, () => resolve('left open'));
+    session.setTimeout(waitTimeoutMs, () => resolve('left open'));
     session.on('error', (error) => resolve(`connection error: ${error.message}`));
     sendRequest(session, body, headers, resolve);
   }).finally(() => session.destroy());

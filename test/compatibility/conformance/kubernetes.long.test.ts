@@ -34,8 +34,8 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
     await rm(folder, { recursive: true, force: true });
   }, TIMEOUT_MS);
 
-  /** Until the API server has carried it out: while the members elect a leader, it says that it cannot. */
-  const insist = (method: string, path: string, body?: KubeObject): Promise<number> =>
+  /** Retries the request while the API server fails during a leader election. */
+  const sendWithRetry = (method: string, path: string, body?: KubeObject): Promise<number> =>
     until(`${method} ${path}`, TIMEOUT_MS, async () => {
       const { status } = await server.ask(method, path, body);
       return status < 500 ? status : undefined;
@@ -45,8 +45,8 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
     'creates, paginates, updates and deletes objects',
     async () => {
       const names = Array.from({ length: 25 }, (_, number) => `page-${String(number).padStart(2, '0')}`);
-      for (const name of names) expect(await insist('POST', MAPS, configMap(name, { at: name }))).toBe(201);
-      expect(await insist('POST', MAPS, configMap('page-00', {}))).toBe(409);
+      for (const name of names) expect(await sendWithRetry('POST', MAPS, configMap(name, { at: name }))).toBe(201);
+      expect(await sendWithRetry('POST', MAPS, configMap('page-00', {}))).toBe(409);
 
       const listed: string[] = [];
       const pages: number[] = [];
@@ -61,10 +61,10 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
       expect(pages).toEqual([10, 10, 5]);
 
       const stale = (await server.ask('GET', `${MAPS}/page-00`)).body as KubeObject;
-      expect(await insist('PUT', `${MAPS}/page-00`, { ...stale, data: { at: 'first' } })).toBe(200);
-      expect(await insist('PUT', `${MAPS}/page-00`, { ...stale, data: { at: 'second' } })).toBe(409);
+      expect(await sendWithRetry('PUT', `${MAPS}/page-00`, { ...stale, data: { at: 'first' } })).toBe(200);
+      expect(await sendWithRetry('PUT', `${MAPS}/page-00`, { ...stale, data: { at: 'second' } })).toBe(409);
       expect((await server.ask('GET', `${MAPS}/page-00`)).body).toMatchObject({ data: { at: 'first' } });
-      for (const name of names) expect(await insist('DELETE', `${MAPS}/${name}`)).toBe(200);
+      for (const name of names) expect(await sendWithRetry('DELETE', `${MAPS}/${name}`)).toBe(200);
       expect((await server.ask('GET', `${MAPS}?labelSelector=made%3Dhere`)).body.items).toEqual([]);
     },
     TIMEOUT_MS,
@@ -83,18 +83,18 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
         }
       })();
       const { leader } = await cluster.untilSettled();
-      expect(await insist('POST', MAPS, configMap('counter', { at: '0' }))).toBe(201);
+      expect(await sendWithRetry('POST', MAPS, configMap('counter', { at: '0' }))).toBe(201);
       for (let at = 1; at <= 60; at += 1) {
         if (at === 20) leader.kill();
         if (at === 40) await leader.start();
-        expect(await insist('PUT', `${MAPS}/counter`, configMap('counter', { at: String(at) }))).toBe(200);
+        expect(await sendWithRetry('PUT', `${MAPS}/counter`, configMap('counter', { at: String(at) }))).toBe(200);
       }
-      expect(await insist('POST', MAPS, configMap('last', {}))).toBe(201);
+      expect(await sendWithRetry('POST', MAPS, configMap('last', {}))).toBe(201);
       await watching;
 
-      const told = events.filter(({ object }) => object.metadata.name === 'counter').map(({ object }) => object);
-      // A change may have been made although nobody could say so, and then once more: that one changes nothing.
-      expect(told.map(({ data }) => Number(data?.['at']))).toEqual(Array.from({ length: 61 }, (_, at) => at));
+      const delivered = events.filter(({ object }) => object.metadata.name === 'counter').map(({ object }) => object);
+      // An update with an unknown outcome may be retried. The retry changes nothing.
+      expect(delivered.map(({ data }) => Number(data?.['at']))).toEqual(Array.from({ length: 61 }, (_, at) => at));
       const revisions = events.map(({ object }) => Number(object.metadata.resourceVersion));
       expect(revisions).toEqual([...new Set(revisions)].toSorted((a, b) => a - b));
     },
@@ -104,8 +104,8 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
   it(
     'shares its objects with a second API server, which compacts old revisions',
     async () => {
-      const listOf = async (asked: ApiServer): Promise<unknown> => {
-        const { items = [] } = (await asked.ask('GET', '/api/v1/namespaces')).body;
+      const listOf = async (apiServer: ApiServer): Promise<unknown> => {
+        const { items = [] } = (await apiServer.ask('GET', '/api/v1/namespaces')).body;
         return items.map(({ metadata }) => [metadata.name, metadata.resourceVersion]);
       };
       const { body } = await server.ask('GET', MAPS);
@@ -115,7 +115,9 @@ describe.skipIf(!requirePeer(targetProgram, 'kube-apiserver'))(`kube-apiserver o
       try {
         expect(await listOf(second)).toEqual(await listOf(server));
         await until('the compaction', TIMEOUT_MS, async () => {
-          expect(await insist('PUT', `${MAPS}/last`, configMap('last', { at: String(performance.now()) }))).toBe(200);
+          expect(await sendWithRetry('PUT', `${MAPS}/last`, configMap('last', { at: String(performance.now()) }))).toBe(
+            200,
+          );
           return (await server.ask('GET', old)).status === 410 ? true : undefined;
         });
       } finally {

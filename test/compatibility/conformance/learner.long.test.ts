@@ -35,13 +35,13 @@ const aKey = Buffer.from('k');
 const serializable = RangeRequest.encode(RangeRequest.fromPartial({ key: aKey, serializable: true })).finish();
 const linearizable = RangeRequest.encode(RangeRequest.fromPartial({ key: aKey })).finish();
 
-interface Asked {
+interface MethodCall {
   readonly path: string;
   readonly kind: { readonly requestStream: boolean; readonly responseStream: boolean };
   readonly request: Buffer;
 }
 
-const calls: readonly Asked[] = [
+const calls: readonly MethodCall[] = [
   ...services.flatMap(({ fullName, methods }) =>
     Object.values(methods).map((kind) => ({ path: `/${fullName}/${kind.name}`, kind, request: nothing })),
   ),
@@ -53,16 +53,16 @@ const calls: readonly Asked[] = [
 ];
 
 /** The outcome of each call, in words. */
-async function ask(endpoint: string): Promise<readonly string[]> {
+async function callEveryMethod(endpoint: string): Promise<readonly string[]> {
   const client = new Client(endpoint, credentials.createInsecure());
-  const told: string[] = [];
+  const outcomes: string[] = [];
   for (const { path, kind, request } of calls) {
     const { code, text } = await OpenStream.ofKind(kind, client, path, request).ended;
     const outcome = code === 0 ? 'served' : `${code} ${text}`;
-    told.push(`${path} ${request.toString('hex')}: ${outcome}`);
+    outcomes.push(`${path} ${request.toString('hex')}: ${outcome}`);
   }
   client.close();
-  return told;
+  return outcomes;
 }
 
 /**
@@ -99,8 +99,8 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl'))('a learner', () => {
       await ours.close();
       await rm(root, { recursive: true, force: true });
     });
-    const expected = (await ask(await startEtcdLearner(root))).map(withKnownDifferences);
-    const actual = await ask(`127.0.0.1:${ours.port}`);
+    const expected = (await callEveryMethod(await startEtcdLearner(root))).map(withKnownDifferences);
+    const actual = await callEveryMethod(`127.0.0.1:${ours.port}`);
     const isServed = (line = ''): boolean => !/: 12 unknown method/.test(line);
     const compared = actual
       .map((line, at) => [expected[at], line] as const)

@@ -29,7 +29,7 @@ const timeoutMs = 120_000;
 const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
 
-/** Of one answer what two clusters must agree in. */
+/** The part of a response that must be equal in both clusters. */
 type Comparable = object | string;
 
 interface LeaseCalls {
@@ -75,7 +75,7 @@ function leaseCalls(endpoint: string): LeaseCalls {
       return shown(answer, (message) => ({
         ...message,
         header: 'a header',
-        // A second or two may pass, more here than there.
+        // The remaining TTLs may differ by a second or two.
         TTL: message.TTL > 10n ? message.grantedTTL - message.TTL < 10n : message.TTL,
         keys: message.keys.map((key) => key.toString('latin1')).toSorted(),
       }));
@@ -83,7 +83,7 @@ function leaseCalls(endpoint: string): LeaseCalls {
     list: async () => {
       const request = LeaseLeasesRequest.encode({}).finish();
       const answer = await call('LeaseLeases', request, (bytes) => LeaseLeasesResponse.decode(bytes));
-      // Of those that this suite has named: what a member chose is its own.
+      // Compares only the IDs that this suite chose, because server-chosen IDs differ.
       return shown(answer, ({ leases }) => ({
         leases: leases
           .map(({ ID }) => ID)
@@ -110,7 +110,7 @@ const revoke = (ID: bigint): Call => [`revoke ${ID}`, (calls) => calls.revoke(ID
 const left = (ID: bigint, keys?: boolean): Call => [`time to live of ${ID}`, (calls) => calls.timeToLive(ID, keys)];
 const list: Call = ['list', (calls) => calls.list()];
 
-/** What is left behind is revoked at the end: `base` makes the ids of one member's turn its own. */
+/** The script revokes its leases at the end. `base` gives each member's run distinct lease IDs. */
 const script = (base: bigint): readonly Call[] => [
   grant(base + 1n, 1000n),
   grant(base + 1n, 1000n),
@@ -184,10 +184,10 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
           const calls = leaseCalls(cluster.endpoints[number - 1] ?? '');
           const base = BigInt(number) * 1_000_000n;
           for (const id of [base, -base]) await calls.grant(id, 300n);
-          const told = await renewalsOf(cluster.endpoints[number - 1] ?? '', base);
+          const results = await renewalsOf(cluster.endpoints[number - 1] ?? '', base);
           for (const id of [base, -base]) await calls.revoke(id);
           calls.close();
-          return told;
+          return results;
         }),
       );
       expect(expected).toHaveLength(10);
@@ -269,9 +269,9 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
     const keeper = spawn('etcdctl', ['--endpoints', endpoints.join(','), 'lease', 'keep-alive', kept], {
       env: { PATH: process.env['PATH'], ETCDCTL_API: '3' },
     });
-    let said = '';
+    let summaryOf = '';
     keeper.stdout.on('data', (data: Buffer) => {
-      said += data.toString();
+      summaryOf += data.toString();
     });
     try {
       for (const [key, id] of [
@@ -280,7 +280,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
       ] as const) {
         expect((await etcdctl(endpoints, ['put', key, 'v', `--lease=${id}`])).exitCode).toBe(0);
       }
-      await expect.poll(() => said).toContain('keepalived with TTL(3)');
+      await expect.poll(() => summaryOf).toContain('keepalived with TTL(3)');
       await subject().restart(await leaderOf(subject()));
       const end = performance.now() + 10_000;
       while (performance.now() < end) {
@@ -291,7 +291,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
     } finally {
       keeper.kill('SIGKILL');
     }
-    expect(said).not.toContain('expired');
+    expect(summaryOf).not.toContain('expired');
     const from = performance.now();
     const value = async (): Promise<string> => (await etcdctl(endpoints, ['get', 'kept'])).stdout;
     await expect.poll(value, { interval: 100 }).toBe('');
@@ -299,15 +299,15 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
   });
 });
 
-/** One answer after the other, and how the stream ends once the client has said all. */
+/** Returns the keepalive responses in order, and the stream's status after the client half-closes. */
 function renewalsOf(endpoint: string, base: bigint): Promise<readonly string[]> {
   const client = new Client(endpoint, credentials.createInsecure());
   const pass = (bytes: Buffer): Buffer => bytes;
   const call = client.makeBidiStreamRequest('/etcdserverpb.Lease/LeaseKeepAlive', pass, pass);
-  const told: string[] = [];
+  const results: string[] = [];
   call.on('data', (bytes: Buffer) => {
     const { ID, TTL, header } = LeaseKeepAliveResponse.decode(bytes);
-    told.push(`${ID} for ${TTL}, at ${typeof header?.revision}`);
+    results.push(`${ID} for ${TTL}, at ${typeof header?.revision}`);
   });
   for (const ID of [base, -base, base, 0n, base + 1n, -1n, INT64_MIN, INT64_MAX, -base]) {
     call.write(Buffer.from(LeaseKeepAliveRequest.encode({ ID }).finish()));
@@ -317,7 +317,7 @@ function renewalsOf(endpoint: string, base: bigint): Promise<readonly string[]> 
     call.on('error', reject);
     call.on('status', ({ code }: { code: number }) => {
       client.close();
-      resolve([...told, `ended with ${code}`]);
+      resolve([...results, `ended with ${code}`]);
     });
   });
 }

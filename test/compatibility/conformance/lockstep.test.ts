@@ -26,7 +26,7 @@ function rangeAnswer(value: string): RawAnswer {
   return { ok: true, bytes: Buffer.from(RangeResponse.encode({ header, kvs: [kv], more: false, count: 1n }).finish()) };
 }
 
-/** A member that gives the listed answers, whatever it is asked. */
+/** A fake member that returns the listed responses to any request. */
 function scripted(...answers: readonly RawAnswer[]): Caller {
   const left = [...answers];
   return { call: async () => left.shift() ?? { ok: false, code: 2, text: 'the script has ended' } };

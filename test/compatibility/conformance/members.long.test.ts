@@ -15,7 +15,7 @@ type Arguments = (target: Target) => Promise<readonly string[]>;
 const NEW_URL = 'http://127.0.0.1:1';
 const peerUrlOf = ({ cluster }: Target, number: number): string => cluster.members[number - 1]?.spec.peerUrl ?? '';
 
-/** In this order: each leaves the members as the next one needs them. */
+/** Each step depends on the membership that the previous step leaves. */
 const steps: readonly (readonly [title: string, endpoint: 'leader' | 'follower' | 1, args: Arguments])[] = [
   ['an address that a member has', 1, async (at) => ['member', 'add', 'm4', `--peer-urls=${peerUrlOf(at, 1)}`]],
   ['an address that is none', 1, async () => ['member', 'add', 'm4', '--peer-urls=nonsense']],
@@ -55,7 +55,7 @@ async function idIn(cluster: Members, name: string): Promise<string> {
   return line?.split(',')[0] ?? '';
 }
 
-/** Both clusters begin with the same leader, so that the same members are asked, and the same one goes. */
+/** Gives both clusters the same leader, so that each step reaches members in the same roles. */
 async function letFirstLead(cluster: Members): Promise<void> {
   const leader = await endpointOf(cluster, 'leader');
   if (leader !== cluster.endpoints[0]) await etcdctl([leader], ['move-leader', await idIn(cluster, 'm1')]);
@@ -65,7 +65,7 @@ async function run(cluster: Members, which: 'leader' | 'follower' | 1, args: Arg
   const idOf = (name: string): Promise<string> => idIn(cluster, name);
   const endpoint = await endpointOf(cluster, which);
   const output = comparableOutput(await etcdctl([endpoint], await args({ cluster, idOf })), cluster, true);
-  // The members stand in the order of their ids there, which are drawn.
+  // The output is sorted by member ID, which is random.
   const stdout = output.stdout.replace(/(INITIAL_CLUSTER=")([^"]*)/, (_, name: string, list: string) => {
     return `${name}${list.split(',').toSorted().join()}`;
   });
@@ -77,7 +77,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('etcdctl member comm
   const subject = useMembers('quorate', 3);
 
   it('have the same output and exit codes as against etcd', { timeout: 240_000 }, async () => {
-    // etcd counts a member that it has reached for five seconds.
+    // etcd counts a peer as healthy only after five seconds of connection.
     await delay(6_000);
     await Promise.all([reference(), subject()].map(letFirstLead));
     for (const [title, which, args] of steps) {

@@ -16,10 +16,10 @@ import { type Cluster, type ClusterMember, until, withCluster } from '../../harn
 import { requirePeer, targetProgram } from '../../harness/etcd.js';
 
 const ttlSeconds = 4;
-const patienceMs = 25_000;
+const waitTimeoutMs = 25_000;
 const timeoutMs = 90_000;
 
-/** Through all members, another one first for each client. */
+/** Connects to all members. Each client starts at a different member. */
 function connect(cluster: Cluster, place: number): Etcd3 {
   const { members } = cluster;
   const order = [...members.slice(place % members.length), ...members.slice(0, place % members.length)];
@@ -38,9 +38,9 @@ async function killLeader(cluster: Cluster): Promise<ClusterMember> {
   return leader;
 }
 
-/** What may be repeated, repeated while no leader stands or a host is found dead. */
+/** Retries an idempotent call through elections and dead hosts. */
 async function untilDone<T>(request: () => PromiseLike<T>): Promise<T> {
-  const deadline = performance.now() + patienceMs;
+  const deadline = performance.now() + waitTimeoutMs;
   for (;;) {
     try {
       return await request();
@@ -74,11 +74,11 @@ describe.skipIf(!requirePeer(targetProgram))(`lock() of etcd3 from npm: ${target
       await dead.start();
       await cluster.untilSettled();
       await killLeader(cluster);
-      // Whoever loses its lease loses the lock with it.
+      // Revoking the lease releases the lock.
       const lost = (await second.leaseId()) ?? expect.fail('no lease');
       await untilDone(async () => {
         const revoked = clients[0]?.leaseClient.leaseRevoke({ ID: lost });
-        // A call before may have done it without a word.
+        // An earlier attempt may have succeeded without a response.
         await revoked?.catch((error: unknown) => error instanceof EtcdLeaseInvalidError || Promise.reject(error));
       });
       const third = lockOf(2);
@@ -89,15 +89,15 @@ describe.skipIf(!requirePeer(targetProgram))(`lock() of etcd3 from npm: ${target
   });
 });
 
-/** Told by `change`, with every word twice in a row told once: the client repeats itself after a reconnection. */
+/** Records `change` events without consecutive duplicates, which etcd3 emits after a reconnect. */
 function leadersOf(observer: ElectionObserver): readonly string[] {
-  const told: string[] = [];
-  const tell = (leader: string | undefined): void => {
-    if (leader !== undefined && told.at(-1) !== leader) told.push(leader);
+  const observed: string[] = [];
+  const record = (leader: string | undefined): void => {
+    if (leader !== undefined && observed.at(-1) !== leader) observed.push(leader);
   };
-  tell(observer.leader());
-  observer.on('change', tell);
-  return told;
+  record(observer.leader());
+  observer.on('change', record);
+  return observed;
 }
 
 describe.skipIf(!requirePeer(targetProgram))(`election() of etcd3 from npm: ${targetProgram}`, () => {
@@ -107,53 +107,53 @@ describe.skipIf(!requirePeer(targetProgram))(`election() of etcd3 from npm: ${ta
       const elected: string[] = [];
       const campaigns: Campaign[] = [];
       const errors: unknown[] = [];
-      const stand = async (value: string, place: number): Promise<Campaign> => {
+      const startCampaign = async (value: string, place: number): Promise<Campaign> => {
         const election = electionOf(place);
         const campaign = election.campaign(value);
         campaign.on('elected', () => elected.push(value));
         campaign.on('error', (error: unknown) => errors.push(error));
         campaigns.push(campaign);
-        await until('a candidate', patienceMs, async () => {
+        await until('a candidate', waitTimeoutMs, async () => {
           const { kvs } = await connect(cluster, 0).namespace('election/e/').getAll().exec();
           return kvs.length === campaigns.length || undefined;
         });
         return campaign;
       };
-      const first = await stand('a', 0);
-      /** The winner may hear of it after the observers. */
+      const first = await startCampaign('a', 0);
+      /** The winner may be notified after the observers. */
       const won = (value: string): Promise<unknown> =>
-        until(value, patienceMs, async () => elected.includes(value) || undefined);
+        until(value, waitTimeoutMs, async () => elected.includes(value) || undefined);
       await won('a');
-      const second = await stand('b', 1);
-      const third = await stand('c', 2);
+      const second = await startCampaign('b', 1);
+      const third = await startCampaign('c', 2);
       const observers = await Promise.all([1, 2].map((place) => electionOf(place).observe()));
-      const told = observers.map(leadersOf);
-      const heard = (leader: string): Promise<unknown> =>
-        until(leader, patienceMs, async () => told.every((each) => each.at(-1) === leader) || undefined);
-      await heard('a');
+      const observed = observers.map(leadersOf);
+      const untilObserved = (leader: string): Promise<unknown> =>
+        until(leader, waitTimeoutMs, async () => observed.every((each) => each.at(-1) === leader) || undefined);
+      await untilObserved('a');
 
       const dead = await killLeader(cluster);
       await cluster.untilLeadership();
       await untilDone(() => first.proclaim('a2'));
-      await heard('a2');
+      await untilObserved('a2');
       await delay((ttlSeconds + 2) * 1000);
       expect(elected).toEqual(['a']);
       await untilDone(() => first.resign());
-      await heard('b');
+      await untilObserved('b');
       await won('b');
       expect(elected).toEqual(['a', 'b']);
       await dead.start();
       await cluster.untilSettled();
       await killLeader(cluster);
       await untilDone(() => second.resign());
-      await heard('c');
+      await untilObserved('c');
       await won('c');
       expect(elected).toEqual(['a', 'b', 'c']);
       expect(await untilDone(() => electionOf(0).leader())).toBe('c');
       expect(errors).toEqual([]);
       for (const observer of observers) await observer.cancel();
       await untilDone(() => third.resign());
-      expect(told).toEqual([
+      expect(observed).toEqual([
         ['a', 'a2', 'b', 'c'],
         ['a', 'a2', 'b', 'c'],
       ]);

@@ -24,7 +24,7 @@ interface Headed {
 }
 
 /** A call that may still be pending. `outcome` is set when it ends. */
-export class Waiting {
+export class PendingCall {
   outcome: string | undefined;
   #cancel = (): void => undefined;
 
@@ -42,7 +42,7 @@ export class Waiting {
   }
 
   /** Resolves with the outcome. Rejects if the call is still pending after the suite's timeout. */
-  async told(): Promise<string> {
+  async result(): Promise<string> {
     return until('an answer', timeoutMs, async () => this.outcome);
   }
 }
@@ -59,27 +59,32 @@ export class RecipeClient {
   }
 
   grant(ID: bigint, TTL = 600n): Promise<string> {
-    return this.#words(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL }, () => 'granted');
+    return this.#callAsText(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL }, () => 'granted');
   }
 
   revoke(ID: bigint): Promise<string> {
-    return this.#words(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID }, () => 'revoked');
+    return this.#callAsText(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID }, () => 'revoked');
   }
 
   put(key: string, value: string, lease = 0n): Promise<string> {
     const request = PutRequest.fromPartial({ key: bytes(key), value: bytes(value), lease });
-    return this.#words(KVDefinition, KVDefinition.methods.put, request, () => 'put');
+    return this.#callAsText(KVDefinition, KVDefinition.methods.put, request, () => 'put');
   }
 
   /** Rewrites a key without changing its value or lease. */
   touch(key: string): Promise<string> {
     const request = PutRequest.fromPartial({ key: bytes(key), ignoreValue: true, ignoreLease: true });
-    return this.#words(KVDefinition, KVDefinition.methods.put, request, () => 'touched');
+    return this.#callAsText(KVDefinition, KVDefinition.methods.put, request, () => 'touched');
   }
 
   remove(key: string): Promise<string> {
     const request = DeleteRangeRequest.fromPartial({ key: bytes(key) });
-    return this.#words(KVDefinition, KVDefinition.methods.deleteRange, request, ({ deleted }) => `removed ${deleted}`);
+    return this.#callAsText(
+      KVDefinition,
+      KVDefinition.methods.deleteRange,
+      request,
+      ({ deleted }) => `removed ${deleted}`,
+    );
   }
 
   /** Returns all keys in the store. */
@@ -87,7 +92,7 @@ export class RecipeClient {
     const everything = RangeRequest.fromPartial({ key: bytes('\0'), rangeEnd: bytes('\0') });
     const answer = await this.#call(KVDefinition, KVDefinition.methods.range, everything);
     if ('error' in answer) throw new Error(answer.error);
-    return answer.message.kvs.map(inWords);
+    return answer.message.kvs.map(formatKeyValue);
   }
 
   /** Resolves once the store has `count` keys, which means that the pending calls have joined the queue. */
@@ -95,10 +100,10 @@ export class RecipeClient {
     await until(`${count} keys`, timeoutMs, async () => (await this.store()).length === count || undefined);
   }
 
-  lock(name: string, lease: bigint, deadlineMs = timeoutMs): Waiting {
+  lock(name: string, lease: bigint, deadlineMs = timeoutMs): PendingCall {
     const { lock } = LockDefinition.methods;
-    return new Waiting(({ cancelled }) =>
-      this.#words(
+    return new PendingCall(({ cancelled }) =>
+      this.#callAsText(
         LockDefinition,
         lock,
         { name: bytes(name), lease },
@@ -110,13 +115,13 @@ export class RecipeClient {
   }
 
   unlock(key: string): Promise<string> {
-    return this.#words(LockDefinition, LockDefinition.methods.unlock, { key: bytes(key) }, () => 'unlocked');
+    return this.#callAsText(LockDefinition, LockDefinition.methods.unlock, { key: bytes(key) }, () => 'unlocked');
   }
 
-  campaign(name: string, lease: bigint, value: string, deadlineMs = timeoutMs): Waiting {
+  campaign(name: string, lease: bigint, value: string, deadlineMs = timeoutMs): PendingCall {
     const { campaign } = ElectionDefinition.methods;
-    return new Waiting(({ cancelled }) =>
-      this.#words(
+    return new PendingCall(({ cancelled }) =>
+      this.#callAsText(
         ElectionDefinition,
         campaign,
         { name: bytes(name), lease, value: bytes(value) },
@@ -128,45 +133,47 @@ export class RecipeClient {
     );
   }
 
-  proclaim(leader: Proof | undefined, value: string): Promise<string> {
+  proclaim(leader: LeaderKeyFields | undefined, value: string): Promise<string> {
     const request = { leader: leaderKey(leader), value: bytes(value) };
-    return this.#words(ElectionDefinition, ElectionDefinition.methods.proclaim, request, () => 'proclaimed');
+    return this.#callAsText(ElectionDefinition, ElectionDefinition.methods.proclaim, request, () => 'proclaimed');
   }
 
-  resign(leader: Proof | undefined): Promise<string> {
+  resign(leader: LeaderKeyFields | undefined): Promise<string> {
     const request = { leader: leaderKey(leader) };
-    return this.#words(ElectionDefinition, ElectionDefinition.methods.resign, request, () => 'resigned');
+    return this.#callAsText(ElectionDefinition, ElectionDefinition.methods.resign, request, () => 'resigned');
   }
 
   leader(name: string): Promise<string> {
     const request = { name: bytes(name) };
-    return this.#words(ElectionDefinition, ElectionDefinition.methods.leader, request, ({ kv }) => inWords(kv));
+    return this.#callAsText(ElectionDefinition, ElectionDefinition.methods.leader, request, ({ kv }) =>
+      formatKeyValue(kv),
+    );
   }
 
   /** Observes an election, and records each response and the end of the stream in order. */
-  observe(name: string): { readonly told: readonly string[]; cancel(): void } {
+  observe(name: string): { readonly responses: readonly string[]; cancel(): void } {
     const path = `/${ElectionDefinition.fullName}/${ElectionDefinition.methods.observe.name}`;
     const request = encodeMessage(LeaderRequest, { name: bytes(name) });
     const call = this.#client.makeServerStreamRequest(path, passBytes, passBytes, request, new Metadata());
-    const told: string[] = [];
+    const responses: string[] = [];
     call.on('data', (answer: Buffer) => {
       const { kv, header } = decodeMessage(LeaderResponse, answer);
-      told.push(`${inWords(kv)} @${header?.revision}`);
+      responses.push(`${formatKeyValue(kv)} @${header?.revision}`);
     });
-    call.on('error', ({ code, details }: ServiceError) => told.push(`code ${code}: ${details}`));
-    return { told, cancel: () => call.cancel() };
+    call.on('error', ({ code, details }: ServiceError) => responses.push(`code ${code}: ${details}`));
+    return { responses, cancel: () => call.cancel() };
   }
 
-  async #words<Request, Response extends Headed>(
+  async #callAsText<Request, Response extends Headed>(
     service: { readonly fullName: string },
     method: UnaryMethod<Request, Response>,
     request: Request,
-    said: (response: Response) => string,
+    format: (response: Response) => string,
     deadlineMs = timeoutMs,
     cancelled: (cancel: () => void) => void = () => undefined,
   ): Promise<string> {
     const answer = await this.#call(service, method, request, { deadline: Date.now() + deadlineMs }, cancelled);
-    return 'error' in answer ? answer.error : `${said(answer.message)} @${answer.message.header?.revision}`;
+    return 'error' in answer ? answer.error : `${format(answer.message)} @${answer.message.header?.revision}`;
   }
 
   #call<Request, Response>(
@@ -196,19 +203,19 @@ export class RecipeClient {
   }
 }
 
-export interface Proof {
+export interface LeaderKeyFields {
   readonly key: string;
   readonly rev: bigint;
   readonly lease: bigint;
 }
 
-function leaderKey(proof: Proof | undefined): LeaderKey | undefined {
+function leaderKey(proof: LeaderKeyFields | undefined): LeaderKey | undefined {
   if (proof === undefined) return undefined;
   const [name = ''] = proof.key.split('/');
   return { name: bytes(name), key: bytes(proof.key), rev: proof.rev, lease: proof.lease };
 }
 
-function inWords(kv: KeyValue | undefined): string {
+function formatKeyValue(kv: KeyValue | undefined): string {
   if (kv === undefined) return 'nothing';
   const { key, value, createRevision, modRevision, version, lease } = kv;
   return `${masked(text(key))}=${text(value)} created ${createRevision} mod ${modRevision} version ${version} lease ${maskedId(lease)}`;

@@ -7,9 +7,9 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { bytesFrom } from '../../../server/lib/bytes.js';
 import { type Method, pathOf } from '../../integration/auth/call-rules.js';
-import { type Cast, drawCast } from '../../integration/auth/cast.js';
-import { callOf, castCalls, type EncodedCall, loginCall, tokenIn } from '../../integration/auth/cast-calls.js';
-import { Draw } from '../../integration/auth/draw.js';
+import { type Accounts, randomAccounts } from '../../integration/auth/accounts.js';
+import { callOf, setupCalls, type EncodedCall, loginCall, tokenIn } from '../../integration/auth/account-calls.js';
+import { ArgumentGenerator } from '../../integration/auth/argument-generator.js';
 import { OPEN_END, type Span } from '../../integration/auth/key-space.js';
 import * as kv from '../../integration/auth/kv-requests.js';
 import { requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
@@ -20,8 +20,8 @@ import { printable } from './printable.js';
 
 const KV = KVDefinition.methods;
 
-/** What both understand. */
-class EtcdDraw extends Draw {
+/** Generates only requests that both servers support. */
+class EtcdArgumentGenerator extends ArgumentGenerator {
   /** A range that ends before it begins has no keys to protect, and etcd's rule for it is an accident. */
   override span(): Span {
     for (;;) {
@@ -35,11 +35,11 @@ interface Request extends EncodedCall {
   readonly text: string;
 }
 
-const requests: readonly ((draw: Draw) => Request)[] = [
-  (draw) => requestOf(KV.range, kv.range(draw)),
-  (draw) => requestOf(KV.put, kv.put(draw)),
-  (draw) => requestOf(KV.deleteRange, kv.deletion(draw)),
-  (draw) => requestOf(KV.txn, kv.txn(draw)),
+const requests: readonly ((generator: ArgumentGenerator) => Request)[] = [
+  (generator) => requestOf(KV.range, kv.range(generator)),
+  (generator) => requestOf(KV.put, kv.put(generator)),
+  (generator) => requestOf(KV.deleteRange, kv.deletion(generator)),
+  (generator) => requestOf(KV.txn, kv.txn(generator)),
 ];
 
 function requestOf<Message>(method: Method<Message>, message: Message): Request {
@@ -60,21 +60,21 @@ class Member {
     this.#client = new RawClient(endpoint);
   }
 
-  async set(cast: Cast): Promise<void> {
-    for (const call of castCalls(cast)) await this.#done('', call);
-    for (const actor of cast.actors) {
-      if (actor.login === 'valid') this.#tokens.set(actor.name, tokenIn(await this.#done('', loginCall(actor))));
+  async set(accounts: Accounts): Promise<void> {
+    for (const call of setupCalls(accounts)) await this.#done('', call);
+    for (const user of accounts.users) {
+      if (user.login === 'valid') this.#tokens.set(user.name, tokenIn(await this.#done('', loginCall(user))));
     }
   }
 
-  /** With what the request refers to. */
-  async isDenied({ actor, leases }: Draw, { path, request }: EncodedCall): Promise<boolean> {
+  /** Creates the leases that the request refers to, and returns whether the request is denied. */
+  async isDenied({ user, leases }: ArgumentGenerator, { path, request }: EncodedCall): Promise<boolean> {
     for (const [ID, { keys }] of leases) {
       await this.#done('root', callOf(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 1_000n }));
       for (const key of keys)
         await this.#done('root', callOf(KVDefinition, KV.put, { key: bytesFrom(key), lease: ID }));
     }
-    const answer = await this.#client.call(path, request, 30_000, this.#tokens.get(actor.name));
+    const answer = await this.#client.call(path, request, 30_000, this.#tokens.get(user.name));
     return !answer.ok && answer.code === 7 && answer.text === 'etcdserver: permission denied';
   }
 
@@ -91,29 +91,30 @@ class Member {
 
 describe.skipIf(!requirePeer('etcd', targetProgram))('key permissions', () => {
   const random = streamOf(firstSeed(), 'rights');
-  const cast = drawCast(random);
+  const accounts = randomAccounts(random);
   const reference = useMembers('etcd', 1, ['--bcrypt-cost=4']);
   const subject = useMembers(targetProgram, 1);
   let members: readonly Member[] = [];
 
   beforeAll(async () => {
     members = [reference(), subject()].map(({ endpoints }) => new Member(endpoints[0]));
-    for (const member of members) await member.set(cast);
+    for (const member of members) await member.set(accounts);
   });
   afterAll(() => members.forEach((member) => member.close()));
 
   it('allow and deny the same random requests as in etcd, except where etcd omits a check', {
     timeout: 600_000,
   }, async () => {
-    const actors = cast.actors.filter(({ login }) => login === 'valid');
+    const users = accounts.users.filter(({ login }) => login === 'valid');
     const counts = { allowed: 0, denied: 0, forgotten: 0 };
     for (let number = 0; number < runs({ always: 2_000, exploring: 20_000 }); number += 1) {
-      const draw = new EtcdDraw(random, pick(random, actors), number);
-      const request = draw.pick(requests)(draw);
-      if (OWN_WORDS.test(request.text) || [...draw.leases.values()].some(({ names }) => names.length > 0)) continue;
-      const [expected, actual] = await Promise.all(members.map((member) => member.isDenied(draw, request)));
+      const generator = new EtcdArgumentGenerator(random, pick(random, users), number);
+      const request = generator.pick(requests)(generator);
+      if (OWN_WORDS.test(request.text) || [...generator.leases.values()].some(({ names }) => names.length > 0))
+        continue;
+      const [expected, actual] = await Promise.all(members.map((member) => member.isDenied(generator, request)));
       if (actual === true && expected === false && FORGOTTEN.test(request.text)) counts.forgotten += 1;
-      else expect(actual, `${draw.actor.name} asks for ${request.text}`).toBe(expected);
+      else expect(actual, `${generator.user.name} asks for ${request.text}`).toBe(expected);
       counts[actual === true ? 'denied' : 'allowed'] += 1;
     }
     for (const count of Object.values(counts)) expect(count).toBeGreaterThan(50);

@@ -70,7 +70,7 @@ class Subject {
     return this.#call('KV/Compact', CompactionRequest.encode(request).finish());
   }
 
-  /** What each watcher of each stream was told, once nothing more comes. */
+  /** Waits until the streams are quiet, and returns the responses of each watcher. */
   async told(): Promise<unknown> {
     const count = (): number => this.#streams.reduce((sum, { responses }) => sum + responses.length, 0);
     for (let before = -1; before !== count(); ) {
@@ -107,7 +107,7 @@ function comparable({ responses }: WatchClient): unknown {
   return { answers, events };
 }
 
-const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
+const scenarios: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
   'live events': async (subject) => {
     await subject.put('a', '1');
     const watch = await subject.open();
@@ -174,7 +174,7 @@ const scenes: Readonly<Record<string, (subject: Subject) => Promise<void>>> = {
     await subject.grant(2n, 2n);
     for (const key of ['m', 'c', '\xff', 'a', 'b']) await subject.put(key, 'revoked', 1n);
     for (const key of ['z', 'y', 'x']) await subject.put(key, 'expired', 2n);
-    // Both of these have moved away before the end.
+    // These two keys are detached from their first lease before it ends.
     await subject.put('b', 'kept');
     await subject.put('y', 'moved', 1n);
     const watch = await subject.open();
@@ -219,20 +219,24 @@ async function revisionOf(subject: Subject): Promise<number> {
 }
 
 describe.skipIf(!requirePeer('etcd', 'quorate'))('the Watch service', () => {
-  it.each(Object.entries(scenes))('sends the same responses as etcd for %s', { timeout: 120_000 }, async (_, scene) => {
-    const clusters = await Promise.all(programs.map((program) => Cluster.start({ program, size: 1 })));
-    const subjects = clusters.map(({ members }) => new Subject(members[0]?.spec.endpoint ?? ''));
-    try {
-      await Promise.all(subjects.map(scene));
-      // On a busy machine the rest of a large answer can take longer than the pause that counts as its end.
-      const areEqual = async (): Promise<void> => {
-        const [byEtcd, byQuorate] = await Promise.all(subjects.map((subject) => subject.told()));
-        expect(byQuorate).toEqual(byEtcd);
-      };
-      await vi.waitFor(areEqual, { timeout: 30_000 });
-    } finally {
-      for (const subject of subjects) subject.close();
-      await Promise.all(clusters.map((cluster) => cluster.end()));
-    }
-  });
+  it.each(Object.entries(scenarios))(
+    'sends the same responses as etcd for %s',
+    { timeout: 120_000 },
+    async (_, scenario) => {
+      const clusters = await Promise.all(programs.map((program) => Cluster.start({ program, size: 1 })));
+      const subjects = clusters.map(({ members }) => new Subject(members[0]?.spec.endpoint ?? ''));
+      try {
+        await Promise.all(subjects.map(scenario));
+        // On a busy machine the rest of a large answer can take longer than the pause that counts as its end.
+        const areEqual = async (): Promise<void> => {
+          const [byEtcd, byQuorate] = await Promise.all(subjects.map((subject) => subject.told()));
+          expect(byQuorate).toEqual(byEtcd);
+        };
+        await vi.waitFor(areEqual, { timeout: 30_000 });
+      } finally {
+        for (const subject of subjects) subject.close();
+        await Promise.all(clusters.map((cluster) => cluster.end()));
+      }
+    },
+  );
 });

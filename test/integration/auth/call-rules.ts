@@ -38,14 +38,14 @@ export interface Caller {
 }
 
 /** The cluster state that authorization depends on. */
-export interface Holdings {
+export interface LeaseState {
   readonly leases: ReadonlyMap<bigint, Attached>;
   /** The lock names of each acquire attempt. */
   readonly attempts: ReadonlyMap<string, readonly string[]>;
 }
 
 /** The authorization rule of an RPC. `everybody` includes unauthenticated callers. */
-export type Rule = 'everybody' | ((caller: Caller, request: Uint8Array, holdings: Holdings) => boolean);
+export type Rule = 'everybody' | ((caller: Caller, request: Uint8Array, leaseState: LeaseState) => boolean);
 
 const anyUser = (): boolean => true;
 const rootOnly = ({ rights }: Caller): boolean => rights.isRoot;
@@ -57,15 +57,15 @@ const spanOf = ({ key, rangeEnd }: { readonly key: Buffer; readonly rangeEnd: Bu
 
 const NOTHING: Attached = { keys: [], names: [] };
 
-const attachedTo = ({ leases }: Holdings, lease: bigint): Attached => leases.get(lease) ?? NOTHING;
+const attachedTo = ({ leases }: LeaseState, lease: bigint): Attached => leases.get(lease) ?? NOTHING;
 
 function mayPut(
   { rights }: Caller,
   { key, prevKv, lease }: Pick<PutRequest, 'key' | 'prevKv' | 'lease'>,
-  holdings: Holdings,
+  leaseState: LeaseState,
 ): boolean {
   const name = text(key);
-  return rights.writes(name) && (!prevKv || rights.reads(name)) && rights.writesAttached(attachedTo(holdings, lease));
+  return rights.writes(name) && (!prevKv || rights.reads(name)) && rights.writesAttached(attachedTo(leaseState, lease));
 }
 
 function mayDelete({ rights }: Caller, request: DeleteRangeRequest): boolean {
@@ -77,22 +77,22 @@ function mayCompare({ rights }: Caller, compare: Compare): boolean {
   return compare.target === Target.GRANT ? rights.readsNames([text(compare.key)]) : rights.readsSpan(spanOf(compare));
 }
 
-function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): boolean {
+function mayDo(caller: Caller, { request }: RequestOp, leaseState: LeaseState): boolean {
   switch (request?.$case) {
     case 'requestRange':
       return caller.rights.readsSpan(spanOf(request.value));
     case 'requestPut':
-      return mayPut(caller, request.value, holdings);
+      return mayPut(caller, request.value, leaseState);
     case 'requestDeleteRange':
       return mayDelete(caller, request.value);
     case 'requestTxn':
-      return mayTransact(caller, request.value, holdings);
+      return mayTransact(caller, request.value, leaseState);
     case 'requestFence':
       return caller.rights.writes(text(request.value.key)) && caller.rights.reads(text(request.value.key));
     case 'requestRelease':
-      return caller.rights.writesNames([text(request.value.name)]) && mayMoveAttempt(caller, request.value, holdings);
+      return caller.rights.writesNames([text(request.value.name)]) && mayMoveAttempt(caller, request.value, leaseState);
     case 'requestAdd':
-      return mayPut(caller, { ...request.value, prevKv: true }, holdings);
+      return mayPut(caller, { ...request.value, prevKv: true }, leaseState);
     case 'requestAppend':
     case 'requestEnqueue':
     case 'requestClaim': {
@@ -103,7 +103,7 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
       };
       const lease = 'lease' in request.value ? request.value.lease : 0n;
       if (request.$case !== 'requestAppend' && !caller.rights.readsSpan(span)) return false;
-      return caller.rights.writesSpan(span) && caller.rights.writesAttached(attachedTo(holdings, lease));
+      return caller.rights.writesSpan(span) && caller.rights.writesAttached(attachedTo(leaseState, lease));
     }
     case undefined:
       return true;
@@ -111,36 +111,39 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
 }
 
 /** Both branches of a transaction must be authorized, whichever one runs. */
-function mayTransact(caller: Caller, { compare, success, failure }: TxnRequest, holdings: Holdings): boolean {
+function mayTransact(caller: Caller, { compare, success, failure }: TxnRequest, leaseState: LeaseState): boolean {
   return (
     compare.every((each) => mayCompare(caller, each)) &&
-    [...success, ...failure].every((each) => mayDo(caller, each, holdings))
+    [...success, ...failure].every((each) => mayDo(caller, each, leaseState))
   );
 }
 
-function mayAcquire({ rights }: Caller, { names, lease }: GrantAcquireRequest, holdings: Holdings): boolean {
-  return rights.writesNames(names.map(text)) && rights.writesAttached(attachedTo(holdings, lease));
+function mayAcquire({ rights }: Caller, { names, lease }: GrantAcquireRequest, leaseState: LeaseState): boolean {
+  return rights.writesNames(names.map(text)) && rights.writesAttached(attachedTo(leaseState, lease));
 }
 
-const mayMoveAttempt = ({ rights }: Caller, { attempt }: { readonly attempt: string }, holdings: Holdings): boolean =>
-  rights.writesNames(holdings.attempts.get(attempt) ?? []);
+const mayMoveAttempt = (
+  { rights }: Caller,
+  { attempt }: { readonly attempt: string },
+  leaseState: LeaseState,
+): boolean => rights.writesNames(leaseState.attempts.get(attempt) ?? []);
 
-const mayEndOrRenew = ({ rights }: Caller, { ID }: { readonly ID: bigint }, holdings: Holdings): boolean =>
-  rights.writesAttached(attachedTo(holdings, ID));
+const mayEndOrRenew = ({ rights }: Caller, { ID }: { readonly ID: bigint }, leaseState: LeaseState): boolean =>
+  rights.writesAttached(attachedTo(leaseState, ID));
 
 function maySeeLease(
   { rights }: Caller,
   { ID, keys }: { readonly ID: bigint; readonly keys: boolean },
-  holdings: Holdings,
+  leaseState: LeaseState,
 ): boolean {
-  return !keys || rights.reads(...attachedTo(holdings, ID).keys);
+  return !keys || rights.reads(...attachedTo(leaseState, ID).keys);
 }
 
 /** etcd's lock recipe puts a key under the name's prefix with the caller's lease, and then reads the whole prefix. */
-function mayQueue({ rights }: Caller, name: string, lease: bigint, holdings: Holdings): boolean {
+function mayQueue({ rights }: Caller, name: string, lease: bigint, leaseState: LeaseState): boolean {
   // Without a lease, the member grants one, so the key ends in an arbitrary hexadecimal ID.
   const key = `${name}/${lease === 0n ? '1' : BigInt.asUintN(64, lease).toString(16)}`;
-  return rights.readsNames([name]) && rights.writes(key) && rights.writesAttached(attachedTo(holdings, lease));
+  return rights.readsNames([name]) && rights.writes(key) && rights.writesAttached(attachedTo(leaseState, lease));
 }
 
 /** Proclaim and Resign compare the leader key and then write it. */
@@ -151,9 +154,9 @@ function mayMoveLeader({ rights }: Caller, leader: LeaderKey | undefined): boole
 
 /** Describing a range of names requires read access to the range itself and to the prefix of every name in it. */
 function mayDescribe({ rights }: Caller, { name, rangeEnd }: GrantDescribeRequest): boolean {
-  const asked = spanOf({ key: name, rangeEnd });
-  if (asked.key !== '' && asked.rangeEnd === '') return rights.readsNames([asked.key]);
-  const span = { key: asked.key || '\0', rangeEnd: asked.rangeEnd || OPEN_END };
+  const range = spanOf({ key: name, rangeEnd });
+  if (range.key !== '' && range.rangeEnd === '') return rights.readsNames([range.key]);
+  const span = { key: range.key || '\0', rangeEnd: range.rangeEnd || OPEN_END };
   return rights.readsSpan(span) && rights.readsNames(keysIn(span));
 }
 
@@ -173,11 +176,11 @@ export function pathOf(service: Service, method: { readonly name: string }): str
 function rule<Message>(
   service: Service,
   method: Method<Message>,
-  may: (caller: Caller, request: Message, holdings: Holdings) => boolean,
+  may: (caller: Caller, request: Message, leaseState: LeaseState) => boolean,
 ): readonly [string, Rule] {
   return [
     pathOf(service, method),
-    (caller, bytes, holdings) => may(caller, method.requestType.decode(bytes), holdings),
+    (caller, bytes, leaseState) => may(caller, method.requestType.decode(bytes), leaseState),
   ];
 }
 
@@ -208,16 +211,18 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(LeaseDefinition, LEASE.leaseKeepAlive, mayEndOrRenew),
   rule(LeaseDefinition, LEASE.leaseTimeToLive, maySeeLease),
   rule(LeaseDefinition, LEASE.leaseLeases, anyUser),
-  rule(LockDefinition, LOCK.lock, (caller, { name, lease }, held) => mayQueue(caller, text(name), lease, held)),
+  rule(LockDefinition, LOCK.lock, (caller, { name, lease }, leaseState) =>
+    mayQueue(caller, text(name), lease, leaseState),
+  ),
   rule(LockDefinition, LOCK.unlock, ({ rights }, { key }) => rights.writes(text(key))),
-  rule(ElectionDefinition, ELECTION.campaign, (caller, { name, lease }, held) =>
-    mayQueue(caller, text(name), lease, held),
+  rule(ElectionDefinition, ELECTION.campaign, (caller, { name, lease }, leaseState) =>
+    mayQueue(caller, text(name), lease, leaseState),
   ),
   rule(
     ElectionDefinition,
     ELECTION.proclaim,
-    (caller, { leader }, held) =>
-      mayMoveLeader(caller, leader) && caller.rights.writesAttached(attachedTo(held, leader?.lease ?? 0n)),
+    (caller, { leader }, leaseState) =>
+      mayMoveLeader(caller, leader) && caller.rights.writesAttached(attachedTo(leaseState, leader?.lease ?? 0n)),
   ),
   rule(ElectionDefinition, ELECTION.resign, (caller, { leader }) => mayMoveLeader(caller, leader)),
   rule(ElectionDefinition, ELECTION.leader, ({ rights }, { name }) => rights.readsNames([text(name)])),
@@ -269,33 +274,33 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(AuthDefinition, AUTH.roleRevokePermission, rootOnly),
 ]);
 
-export type Asked = NonNullable<Request['request']>;
+export type SessionRequest = NonNullable<Request['request']>;
 
 /** Returns whether the caller may make this session request. */
-export function maySend(caller: Caller, asked: Asked, holdings: Holdings): boolean {
+export function maySend(caller: Caller, request: SessionRequest, leaseState: LeaseState): boolean {
   const { rights } = caller;
-  switch (asked.$case) {
+  switch (request.$case) {
     case 'read':
-      return asked.value.range === undefined || rights.readsSpan(spanOf(asked.value.range));
+      return request.value.range === undefined || rights.readsSpan(spanOf(request.value.range));
     case 'put':
-      return mayPut(caller, asked.value, holdings);
+      return mayPut(caller, request.value, leaseState);
     case 'deleteRange':
-      return mayDelete(caller, asked.value);
+      return mayDelete(caller, request.value);
     case 'txn':
-      return mayTransact(caller, asked.value, holdings);
+      return mayTransact(caller, request.value, leaseState);
     case 'compact':
       return rights.isRoot;
     case 'leaseRevoke':
     case 'leaseKeepAlive':
-      return mayEndOrRenew(caller, asked.value, holdings);
+      return mayEndOrRenew(caller, request.value, leaseState);
     case 'leaseTimeToLive':
-      return maySeeLease(caller, asked.value, holdings);
+      return maySeeLease(caller, request.value, leaseState);
     case 'grantAcquire':
-      return mayAcquire(caller, asked.value, holdings);
+      return mayAcquire(caller, request.value, leaseState);
     case 'grantRelease':
     case 'grantProclaim':
     case 'grantAwait':
-      return mayMoveAttempt(caller, asked.value, holdings);
+      return mayMoveAttempt(caller, request.value, leaseState);
     case 'leaseGrant':
     case 'void':
     case 'cancel':
@@ -305,6 +310,6 @@ export function maySend(caller: Caller, asked: Asked, holdings: Holdings): boole
 }
 
 /** Returns the leases that LeaseLeases must show to the caller. */
-export function listedLeases({ rights }: Caller, { leases }: Holdings): readonly bigint[] {
+export function listedLeases({ rights }: Caller, { leases }: LeaseState): readonly bigint[] {
   return [...leases].filter(([, { keys }]) => rights.reads(...keys)).map(([id]) => id);
 }

@@ -4,74 +4,78 @@ import { LeaseDefinition, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.
 import { compareBigints } from '../../../server/lib/bytes.js';
 import type { Random } from '../../../server/lib/random.js';
 import { pick } from '../../../testing/virtual/draws.js';
-import type { Answer, Verdict } from './answer.js';
-import { type Holdings, listedLeases, pathOf } from './call-rules.js';
-import type { Actor, Cast } from './cast.js';
-import { Draw } from './draw.js';
-import type { PendingCall } from './member-line.js';
-import { type Line, type Question, type Subject, SUBJECTS, verdictOf } from './subjects.js';
+import type { AuthResult, Verdict } from './auth-result.js';
+import { type LeaseState, listedLeases, pathOf } from './call-rules.js';
+import type { TestUser, Accounts } from './accounts.js';
+import { ArgumentGenerator } from './argument-generator.js';
+import type { PendingCall } from './member-call.js';
+import { type UserClient, type TestRequest, type RequestKind, REQUEST_KINDS, verdictOf } from './request-kinds.js';
 
 export interface Case {
   readonly number: number;
-  readonly actor: Actor;
-  readonly subject: Subject;
-  readonly draw: Draw;
-  readonly question: Question;
+  readonly user: TestUser;
+  readonly requestKind: RequestKind;
+  readonly generator: ArgumentGenerator;
+  readonly testRequest: TestRequest;
 }
 
-export interface Asked {
-  readonly one: Case;
-  readonly line: Line;
+export interface SentCase {
+  readonly testCase: Case;
+  readonly client: UserClient;
   readonly pending: PendingCall;
 }
 
 const LIST = pathOf(LeaseDefinition, LeaseDefinition.methods.leaseLeases);
 const DISABLE = pathOf(AuthDefinition, AuthDefinition.methods.authDisable);
 /** The request kinds whose verdict depends on keys in many ways. They are drawn more often. */
-const RICH = SUBJECTS.filter(({ name }) =>
+const RICH = REQUEST_KINDS.filter(({ name }) =>
   /KV\/(Range|Put|Txn|DeleteRange)$|Describe$|session (read|put|txn|grantAcquire)$/.test(name),
 );
 /** The request kinds that always go through the Raft log. */
-const WRITES = SUBJECTS.filter(({ name }) =>
+const WRITES = REQUEST_KINDS.filter(({ name }) =>
   /(KV\/Put|DeleteRange|LeaseRevoke|Lock|Acquire|Release|session (put|deleteRange|leaseRevoke|grant(Acquire|Release)))$/.test(
     name,
   ),
 );
 
 /** Draws a case. Even-numbered cases iterate over all pairs of user and request kind, and odd ones are random. */
-export function drawCase(random: Random, { actors }: Cast, number: number): Case {
+export function drawCase(random: Random, { users }: Accounts, number: number): Case {
   const turn = Math.floor(number / 2);
   const isInTurn = number % 2 === 0;
-  const actor = (isInTurn ? actors[turn % actors.length] : undefined) ?? pick(random, actors);
-  const inTurn = SUBJECTS[Math.floor(turn / actors.length) % SUBJECTS.length];
-  const subject = (isInTurn ? inTurn : undefined) ?? pick(random, RICH);
+  const user = (isInTurn ? users[turn % users.length] : undefined) ?? pick(random, users);
+  const inTurn = REQUEST_KINDS[Math.floor(turn / users.length) % REQUEST_KINDS.length];
+  const requestKind = (isInTurn ? inTurn : undefined) ?? pick(random, RICH);
   // AuthDisable by root would turn off authorization for all later cases.
-  const isEnd = subject.name === DISABLE && actor.rights.isRoot;
-  return caseOf(random, actor, isEnd ? pick(random, RICH) : subject, number);
+  const isEnd = requestKind.name === DISABLE && user.rights.isRoot;
+  return caseOf(random, user, isEnd ? pick(random, RICH) : requestKind, number);
 }
 
 /** Draws a write by an authenticated user without the root role. */
-export function drawWrite(random: Random, { actors }: Cast, number: number): Case {
-  const users = actors.filter(({ login, rights }) => login === 'valid' && !rights.isRoot);
-  return caseOf(random, pick(random, users), pick(random, WRITES), number);
+export function drawWrite(random: Random, { users }: Accounts, number: number): Case {
+  const candidates = users.filter(({ login, rights }) => login === 'valid' && !rights.isRoot);
+  return caseOf(random, pick(random, candidates), pick(random, WRITES), number);
 }
 
-function caseOf(random: Random, actor: Actor, subject: Subject, number: number): Case {
-  const draw = new Draw(random, actor, number);
-  return { number, actor, subject, draw, question: subject.question(draw) };
+function caseOf(random: Random, user: TestUser, requestKind: RequestKind, number: number): Case {
+  const generator = new ArgumentGenerator(random, user, number);
+  return { number, user, requestKind, generator, testRequest: requestKind.testRequest(generator) };
 }
 
 /** Splits cases into groups that can be sent concurrently, because no case affects another's verdict in its group. */
 export function groupsOf(cases: readonly Case[]): readonly (readonly Case[])[] {
-  const isList = ({ subject }: Case): boolean => subject.name === LIST;
+  const isList = ({ requestKind }: Case): boolean => requestKind.name === LIST;
   return [
     cases.filter(isList),
-    cases.filter((one) => !isList(one) && !one.draw.deletesRange),
-    cases.filter(({ draw }) => draw.deletesRange),
+    cases.filter((testCase) => !isList(testCase) && !testCase.generator.deletesRange),
+    cases.filter(({ generator }) => generator.deletesRange),
   ];
 }
 
-export const ask = (one: Case, line: Line): Asked => ({ one, line, pending: one.question.ask(line) });
+export const send = (testCase: Case, client: UserClient): SentCase => ({
+  testCase,
+  client,
+  pending: testCase.testRequest.send(client),
+});
 
 export interface Finding {
   readonly expected: Verdict;
@@ -80,21 +84,25 @@ export interface Finding {
   readonly mismatch: string | undefined;
 }
 
-/** Compares a response with the model. Pass `actor` if the user's permissions changed after the case was drawn. */
-export function findingOf({ one, line, pending }: Asked, held: Holdings, actor = one.actor): Finding {
-  const { subject, question } = one;
-  const answer: Answer = pending.answer ?? { verdict: 'allowed', said: 'nothing' };
-  const expected = verdictOf(question, actor.login, actor, held);
-  const isServed = answer.verdict !== 'not served';
-  const who = actor.name === '' ? 'an anonymous user' : actor.name;
-  const title = `case ${one.number}, ${who} asks member ${line.member} for ${subject.name}`;
-  const mismatch = (text: string) => ({ expected, isServed, mismatch: `${title} ${question.text()}: ${text}` });
-  if (isServed && answer.verdict !== expected) return mismatch(`${expected}, but ${answer.verdict}: ${answer.said}`);
-  if (subject.name === LIST && expected === 'allowed') {
-    const { leases } = LeaseLeasesResponse.decode(answer.message ?? new Uint8Array());
-    const seen = leases.map(({ ID }) => ID).filter((id) => held.leases.has(id));
-    const [told, right] = [seen, listedLeases(actor, held)].map((ids) => [...ids].sort(compareBigints).join());
-    if (told !== right) return mismatch(`a list of leases ${right}, but ${told}`);
+/** Compares a response with the model. Pass `user` if the user's permissions changed after the case was drawn. */
+export function findingOf(
+  { testCase, client, pending }: SentCase,
+  leaseState: LeaseState,
+  user = testCase.user,
+): Finding {
+  const { requestKind, testRequest } = testCase;
+  const result: AuthResult = pending.result ?? { verdict: 'allowed', detail: 'nothing' };
+  const expected = verdictOf(testRequest, user.login, user, leaseState);
+  const isServed = result.verdict !== 'not served';
+  const who = user.name === '' ? 'an anonymous user' : user.name;
+  const title = `case ${testCase.number}, ${who} asks member ${client.member} for ${requestKind.name}`;
+  const mismatch = (text: string) => ({ expected, isServed, mismatch: `${title} ${testRequest.text()}: ${text}` });
+  if (isServed && result.verdict !== expected) return mismatch(`${expected}, but ${result.verdict}: ${result.detail}`);
+  if (requestKind.name === LIST && expected === 'allowed') {
+    const { leases } = LeaseLeasesResponse.decode(result.message ?? new Uint8Array());
+    const seen = leases.map(({ ID }) => ID).filter((id) => leaseState.leases.has(id));
+    const [actual, right] = [seen, listedLeases(user, leaseState)].map((ids) => [...ids].sort(compareBigints).join());
+    if (actual !== right) return mismatch(`a list of leases ${right}, but ${actual}`);
   }
   return { expected, isServed, mismatch: undefined };
 }

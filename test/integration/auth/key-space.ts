@@ -1,5 +1,5 @@
 /**
- * A small key space that represents all keys: any two different ranges with boundaries in `MARKS` differ in some key of
+ * A small key space that represents all keys: any two different ranges with boundaries in `BOUNDARIES` differ in some key of
  * `KEYS`. Keys are byte strings, as in server/lib/bytes.ts.
  */
 
@@ -12,12 +12,12 @@ export const NAMES = ['b', 'c', 'd', 'd/m'] as const;
 /**
  * The range boundaries, sorted. They include each letter's prefix range, from `/` to `0`, and a nested name within it.
  */
-export const MARKS: readonly string[] = ['a', 'b', 'c', 'd', 'e'].flatMap((letter) =>
+export const BOUNDARIES: readonly string[] = ['a', 'b', 'c', 'd', 'e'].flatMap((letter) =>
   ['', '\0', '/', '/m', '/m/', '/m0', '0'].map((rest) => letter + rest),
 );
 
 /** The lowest key, each boundary, its immediate successor, and a key that no range selects on its own. */
-export const KEYS: readonly string[] = ['\0', ...MARKS.flatMap((mark) => [mark, `${mark}\0`, `${mark}\0\u0001`])];
+export const KEYS: readonly string[] = ['\0', ...BOUNDARIES.flatMap((mark) => [mark, `${mark}\0`, `${mark}\0\u0001`])];
 
 export interface Span {
   readonly key: string;

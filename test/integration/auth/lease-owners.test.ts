@@ -44,7 +44,7 @@ async function started() {
   const as = (user: User, { kv, leases, grants } = leader) => {
     const options = { caller: leader.node.machine.auth.user(user)?.login ?? 0 };
     const run = (work: Promise<unknown>) => cluster.run(codeOf(work));
-    const wish = (names: string[]) =>
+    const acquireRequest = (names: string[]) =>
       GrantAcquireRequest.fromPartial({
         attempt: names.join(''),
         names: names.map((name) => Buffer.from(name)),
@@ -58,7 +58,7 @@ async function started() {
         codeOf(kv.txn({ kind: 'txn', compares: [], success: [putCommand(key, '', LEASE)], failure: [] }, options)),
       txn: (success: TxnOp[], failure: TxnOp[]) =>
         run(kv.txn({ kind: 'txn', compares: [], success, failure }, options)),
-      acquire: (...names: string[]) => run(grants.acquire(acquireFrom(wish(names)), options)),
+      acquire: (...names: string[]) => run(grants.acquire(acquireFrom(acquireRequest(names)), options)),
     };
   };
   return { cluster, leader, as };

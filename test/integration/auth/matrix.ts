@@ -3,15 +3,15 @@
  * compares the verdicts with the model. A run is fully determined by its seed.
  */
 import { streamOf } from '../../../testing/virtual/draws.js';
-import type { Verdict } from './answer.js';
-import type { Holdings } from './call-rules.js';
-import { ask, type Asked, type Case, drawCase, drawWrite, findingOf, groupsOf } from './cases.js';
-import { type Actor, drawCast } from './cast.js';
-import { placeHoldings } from './holdings.js';
+import type { Verdict } from './auth-result.js';
+import type { LeaseState } from './call-rules.js';
+import { send, type SentCase, type Case, drawCase, drawWrite, findingOf, groupsOf } from './cases.js';
+import { type TestUser, randomAccounts } from './accounts.js';
+import { createLeaseState } from './lease-state.js';
 import { Rights } from './rights.js';
-import { SessionLine } from './session-line.js';
-import { Stage } from './stage.js';
-import type { Line } from './subjects.js';
+import { UserSession } from './user-session.js';
+import { AuthCluster } from './auth-cluster.js';
+import type { UserClient } from './request-kinds.js';
 
 export interface MatrixResult {
   /** How often the model expected each verdict. */
@@ -20,7 +20,7 @@ export interface MatrixResult {
   readonly notServed: ReadonlySet<string>;
 }
 
-type Lines = ReadonlyMap<Actor, readonly Line[]>;
+type UserClients = ReadonlyMap<TestUser, readonly UserClient[]>;
 
 /** The number of cases per cluster. Each cluster has its own users and roles. */
 const CASES_A_CLUSTER = 2_000;
@@ -54,76 +54,78 @@ export class Matrix {
 
   async #runCluster(from: number, to: number): Promise<void> {
     const random = streamOf(this.#seed, `cluster ${from}`);
-    const cast = drawCast(random);
-    const stage = new Stage(3, { checkInvariants: false });
-    await stage.set(cast);
-    const lines = new Map(cast.actors.map((actor) => [actor, linesOf(stage, actor)]));
+    const accounts = randomAccounts(random);
+    const cluster = new AuthCluster(3, { checkInvariants: false });
+    await cluster.setUp(accounts);
+    const clients = new Map(accounts.users.map((user) => [user, clientsOf(cluster, user)]));
     for (let number = from; number < to; number += CASES_A_WAVE) {
       const length = Math.min(CASES_A_WAVE, to - number);
       await this.#runWave(
-        stage,
-        lines,
-        Array.from({ length }, (_, place) => drawCase(random, cast, number + place)),
+        cluster,
+        clients,
+        Array.from({ length }, (_, place) => drawCase(random, accounts, number + place)),
       );
     }
-    const late = Array.from({ length: LATE_CASES }, (_, place) => drawWrite(random, cast, to + place));
-    await this.#runLate(stage, lines, late);
+    const late = Array.from({ length: LATE_CASES }, (_, place) => drawWrite(random, accounts, to + place));
+    await this.#runLate(cluster, clients, late);
   }
 
-  async #runWave(stage: Stage, lines: Lines, wave: readonly Case[]): Promise<void> {
-    const held = await placeHoldings(stage.until, rootOf(lines), wave);
+  async #runWave(cluster: AuthCluster, clients: UserClients, wave: readonly Case[]): Promise<void> {
+    const leaseState = await createLeaseState(cluster.until, rootOf(clients), wave);
     for (const group of groupsOf(wave)) {
-      const asked = group.flatMap((one) => (lines.get(one.actor) ?? []).map((line) => ask(one, line)));
-      await answered(stage, asked, TIMEOUT_MS);
-      for (const each of asked) this.#check(each, held);
+      const sent = group.flatMap((testCase) =>
+        (clients.get(testCase.user) ?? []).map((client) => send(testCase, client)),
+      );
+      await untilResponses(cluster, sent, TIMEOUT_MS);
+      for (const each of sent) this.#check(each, leaseState);
     }
   }
 
   /**
    * Sends writes to a member that has not yet applied the revocation of all roles. They must be denied at apply time.
    */
-  async #runLate(stage: Stage, lines: Lines, wave: readonly Case[]): Promise<void> {
-    const held = await placeHoldings(stage.until, rootOf(lines), wave);
-    const leader = (await stage.nodes.untilLeader()).node.id;
-    const behind = stage.nodes.ids.find((id) => id !== leader) ?? 0n;
-    stage.nodes.cutOneWay(leader, behind);
-    await stage.revokeRoles(wave.map(({ actor }) => actor));
-    const asked = wave.flatMap((one) => {
-      const line = lines.get(one.actor)?.find(({ member }) => member === behind);
-      return line === undefined ? [] : [ask(one, line)];
+  async #runLate(cluster: AuthCluster, clients: UserClients, wave: readonly Case[]): Promise<void> {
+    const leaseState = await createLeaseState(cluster.until, rootOf(clients), wave);
+    const leader = (await cluster.nodes.untilLeader()).node.id;
+    const behind = cluster.nodes.ids.find((id) => id !== leader) ?? 0n;
+    cluster.nodes.cutOneWay(leader, behind);
+    await cluster.revokeRoles(wave.map(({ user }) => user));
+    const sent = wave.flatMap((testCase) => {
+      const client = clients.get(testCase.user)?.find(({ member }) => member === behind);
+      return client === undefined ? [] : [send(testCase, client)];
     });
-    await stage.clock.advance(TIMEOUT_MS);
-    stage.nodes.heal();
-    await answered(stage, asked, LATE_TIMEOUT_MS);
-    for (const each of asked) this.#check(each, held, withoutRoles(each.one.actor));
+    await cluster.clock.advance(TIMEOUT_MS);
+    cluster.nodes.heal();
+    await untilResponses(cluster, sent, LATE_TIMEOUT_MS);
+    for (const each of sent) this.#check(each, leaseState, withoutRoles(each.testCase.user));
   }
 
-  #check(asked: Asked, held: Holdings, actor?: Actor): void {
-    const { expected, isServed, mismatch } = findingOf(asked, held, actor);
+  #check(sent: SentCase, leaseState: LeaseState, user?: TestUser): void {
+    const { expected, isServed, mismatch } = findingOf(sent, leaseState, user);
     this.#verdicts.set(expected, (this.#verdicts.get(expected) ?? 0) + 1);
-    if (!isServed) this.#notServed.add(asked.one.subject.name);
+    if (!isServed) this.#notServed.add(sent.testCase.requestKind.name);
     if (mismatch !== undefined) this.#report(mismatch);
   }
 }
 
-function linesOf(stage: Stage, { name }: Actor): readonly Line[] {
-  const token = stage.tokens.get(name);
-  return stage.nodes.ids.map((member) => {
-    const connection = stage.connectionTo(member);
-    return { member, connection, token, session: new SessionLine(connection, token) };
+function clientsOf(cluster: AuthCluster, { name }: TestUser): readonly UserClient[] {
+  const token = cluster.tokens.get(name);
+  return cluster.nodes.ids.map((member) => {
+    const connection = cluster.connectionTo(member);
+    return { member, connection, token, session: new UserSession(connection, token) };
   });
 }
 
-function rootOf(lines: Lines): SessionLine {
-  const root = [...lines].find(([{ name }]) => name === 'root')?.[1][0];
-  if (root === undefined) throw new Error('a cast without root');
+function rootOf(clients: UserClients): UserSession {
+  const root = [...clients].find(([{ name }]) => name === 'root')?.[1][0];
+  if (root === undefined) throw new Error('the accounts have no root user');
   return root.session;
 }
 
-const withoutRoles = (actor: Actor): Actor => ({ ...actor, roles: [], rights: new Rights(false, []) });
+const withoutRoles = (user: TestUser): TestUser => ({ ...user, roles: [], rights: new Rights(false, []) });
 
-async function answered(stage: Stage, asked: readonly Asked[], timeoutMs: number): Promise<void> {
-  const isWaiting = ({ pending }: Asked): boolean => pending.answer === undefined;
-  for (let waited = 0; waited < timeoutMs && asked.some(isWaiting); waited += 1) await stage.clock.advance(1);
-  for (const each of asked) if (isWaiting(each)) each.pending.cancel();
+async function untilResponses(cluster: AuthCluster, sent: readonly SentCase[], timeoutMs: number): Promise<void> {
+  const isWaiting = ({ pending }: SentCase): boolean => pending.result === undefined;
+  for (let waited = 0; waited < timeoutMs && sent.some(isWaiting); waited += 1) await cluster.clock.advance(1);
+  for (const each of sent) if (isWaiting(each)) each.pending.cancel();
 }

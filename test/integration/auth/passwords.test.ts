@@ -3,8 +3,8 @@ import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { expect, it } from 'vitest';
 import { nodeSecrets } from '../../../server/secrets/node-secrets.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
-import { authCall, type EncodedCall } from './cast-calls.js';
-import { call } from './member-line.js';
+import { authCall, type EncodedCall } from './account-calls.js';
+import { call } from './member-call.js';
 
 const { userAdd, userChangePassword } = AuthDefinition.methods;
 const bcryptHash = (cost: string): string => `$2a$${cost}$${'a'.repeat(53)}`;
@@ -16,8 +16,8 @@ async function started() {
   await cluster.startAll();
   const send = async (encoded: EncodedCall): Promise<string | undefined> => {
     const pending = call(cluster.quiet.connect('m1:1'), { ...encoded, isStream: false }, undefined);
-    await cluster.nodes.until(() => pending.answer !== undefined);
-    return pending.answer?.said;
+    await cluster.nodes.until(() => pending.result !== undefined);
+    return pending.result?.detail;
   };
   await send(authCall(userAdd, { name: 'alice', password: 'old' }));
   return { send, hashOf: (name: string) => cluster.nodes.member(1n).node.machine.auth.user(name)?.password };

@@ -11,7 +11,7 @@ import { descriptors as ownDescriptors } from '@quorate/proto/quorate/descriptor
 import { expect, it } from 'vitest';
 import { messageFromJson } from '../../../server/http/gateway/json-request.js';
 import { openFrame } from '../../server/rpc/session-client.js';
-import { Stage } from './stage.js';
+import { AuthCluster } from './auth-cluster.js';
 
 const KEY = btoa('k');
 const OTHER_KEY = btoa('z');
@@ -146,14 +146,14 @@ function record(port: object, effects: unknown[]): void {
 }
 
 async function effectsOf(method: DescMethod, request: JsonObject): Promise<string> {
-  const stage = new Stage(1, { checkInvariants: false });
-  await stage.startAll();
-  const { kv, leases, sessions, grants, auth, diagnosis } = stage.nodes.member(1n);
+  const cluster = new AuthCluster(1, { checkInvariants: false });
+  await cluster.startAll();
+  const { kv, leases, sessions, grants, auth, diagnosis } = cluster.nodes.member(1n);
   const effects: unknown[] = [];
   for (const port of [kv, kv.admin, leases, sessions, grants, auth, diagnosis]) record(port, effects);
   const path = `/${method.parent.typeName}/${method.name}`;
   const bytes = messageFromJson(method.input, JSON.stringify(request));
-  const connection = stage.connectionTo(1n);
+  const connection = cluster.connectionTo(1n);
   const note = (...effect: unknown[]): void => void effects.push(effect);
   if (method.methodKind === 'unary')
     connection.unary(path, bytes, { timeoutMs: 1_000, metadata: {} }, (status) => note(status));
@@ -162,7 +162,7 @@ async function effectsOf(method: DescMethod, request: JsonObject): Promise<strin
     if ('requests' in request) stream.send(openFrame());
     stream.send(bytes);
   }
-  await stage.clock.advance(20);
+  await cluster.clock.advance(20);
   // The id of a new member is random.
   const isRandom = (key: string): boolean => method.name === 'MemberAdd' && key === 'id';
   return JSON.stringify(effects, (key, value: unknown) =>

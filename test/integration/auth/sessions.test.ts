@@ -6,7 +6,7 @@ import type { AuthChange } from '../../../server/state/model/command.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
 import { Heard, openFrame, request, requestsFrame } from '../../server/rpc/session-client.js';
-import { metadataOf, SESSION } from './member-line.js';
+import { metadataOf, SESSION } from './member-call.js';
 
 const OWN = { caller: MEMBER };
 
@@ -31,7 +31,7 @@ class Members {
     await this.cluster.run(this.cluster.nodes.member(1n).auth.change(change, OWN));
   }
 
-  async letUsersCount(): Promise<void> {
+  async enableAuth(): Promise<void> {
     await this.change({ kind: 'enable', tokenKey: 'key' });
     for (const name of ['alice', 'bob']) {
       const login = { name, password: name, address: 'h:1' };
@@ -59,7 +59,7 @@ class Members {
 it('a client session can be resumed only by the user who opened it', async () => {
   const members = new Members();
   await members.start();
-  await members.letUsersCount();
+  await members.enableAuth();
   const session = await members.open('alice', 'app 1');
   expect(session).toBeTypeOf('bigint');
   for (const name of ['app 1', '', 'other']) {
@@ -72,7 +72,7 @@ it('a session opened before AuthEnable goes to the first user who sends its non-
   const members = new Members();
   await members.start();
   const [named, unnamed] = [await members.open('', 'app 1'), await members.open('', '')];
-  await members.letUsersCount();
+  await members.enableAuth();
   expect(await members.open('bob', '', named as bigint)).toBe('SESSION_EXPIRED');
   expect(await members.open('bob', 'app 2', named as bigint)).toBe('SESSION_EXPIRED');
   expect(await members.open('bob', '', unnamed as bigint)).toBe('SESSION_EXPIRED');

@@ -4,7 +4,7 @@ import { describePairs } from './append-cycles-notation.js';
 describePairs('unexpected elements', [
   {
     bad: 'an element of a failed transaction is read',
-    says: 'aborted read: 1 in x [1]',
+    violation: 'aborted read: 1 in x [1]',
     badHistory: `
       c1 0-10 failed  a x 1
       c2 20-30 ok     r x [1]`,
@@ -15,7 +15,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element of a failed transaction is read in the middle of a list',
-    says: 'aborted read: 2 in x [1 2 3]',
+    violation: 'aborted read: 2 in x [1 2 3]',
     badHistory: `
       c1 0-10 ok      a x 1
       c2 0-10 failed  a x 2
@@ -30,7 +30,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an indeterminate transaction that committed has read an element of a failed one',
-    says: 'aborted read: 1 in x [1]',
+    violation: 'aborted read: 1 in x [1]',
     badHistory: `
       c1 0-10 failed     a x 1
       c2 20-30 unknown   r x [1], a y 2
@@ -43,7 +43,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element that no client appended',
-    says: 'garbage: 7 in x [1 7] was never appended',
+    violation: 'garbage: 7 in x [1 7] was never appended',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1 7]`,
@@ -55,7 +55,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element that no client appended, in the first of many equal reads',
-    says: 'garbage: 7 in x [7] was never appended',
+    violation: 'garbage: 7 in x [7] was never appended',
     badHistory: `
       c1 0-10 ok   r x [7]
       c2 0-10 ok   r x [7]
@@ -68,7 +68,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element turns up in the list of another key',
-    says: 'garbage: 1 in y [1] was appended to x',
+    violation: 'garbage: 1 in y [1] was appended to x',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 20-30 ok  r x [1], r y [1]`,
@@ -79,7 +79,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element appears twice, in a row',
-    says: 'duplicate: 1 appears twice in x [1 1]',
+    violation: 'duplicate: 1 appears twice in x [1 1]',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1 1]`,
@@ -90,7 +90,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element of an indeterminate transaction appears twice, far apart, as if it was sent again',
-    says: 'duplicate: 1 appears twice in x [1 2 1]',
+    violation: 'duplicate: 1 appears twice in x [1 2 1]',
     badHistory: `
       c1 0-10 unknown  a x 1
       c2 0-10 ok       a x 2
@@ -103,14 +103,14 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'an element appears twice in the list that its own transaction reads',
-    says: 'duplicate: 1 appears twice in x [1 1]',
+    violation: 'duplicate: 1 appears twice in x [1 1]',
     badHistory: 'c1 0-10 ok  a x 1, r x [1 1]',
     good: 'a list that its own transaction reads twice',
     goodHistory: 'c1 0-10 ok  a x 1, r x [1], r x [1]',
   },
   {
     bad: 'repeated reads see an element of a failed transaction (reported once)',
-    says: 'aborted read: 2 in x [1 2]',
+    violation: 'aborted read: 2 in x [1 2]',
     badHistory: `
       c1 0-10 ok      a x 1
       c2 0-10 failed  a x 2
@@ -129,7 +129,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'the history appends the same element twice',
-    says: 'invalid history: 1 is appended twice',
+    violation: 'invalid history: 1 is appended twice',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a y 1`,
@@ -140,7 +140,7 @@ describePairs('unexpected elements', [
   },
   {
     bad: 'a transaction ends before it starts',
-    says: 'invalid history: client 1 (10-9 ms)',
+    violation: 'invalid history: client 1 (10-9 ms)',
     badHistory: 'c1 10-9 ok  a x 1',
     good: 'a transaction that took no time',
     goodHistory: 'c1 10-10 ok  a x 1',
@@ -150,7 +150,7 @@ describePairs('unexpected elements', [
 describePairs('inconsistent reads', [
   {
     bad: 'two readers see two orders',
-    says: 'incompatible orders: x is [2 1] in',
+    violation: 'incompatible orders: x is [2 1] in',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 0-10 ok   a x 2
@@ -165,7 +165,7 @@ describePairs('inconsistent reads', [
   },
   {
     bad: 'two concurrent readers see different first elements',
-    says: 'incompatible orders: x is [2] in',
+    violation: 'incompatible orders: x is [2] in',
     badHistory: `
       c1 0-10 ok  a x 1
       c2 0-10 ok  a x 2
@@ -180,7 +180,7 @@ describePairs('inconsistent reads', [
   },
   {
     bad: 'an element is gone from the middle of a later list',
-    says: 'incompatible orders: x is [1 3] in',
+    violation: 'incompatible orders: x is [1 3] in',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2, a x 3
       c2 20-30 ok  r x [1 2 3]
@@ -194,7 +194,7 @@ describePairs('inconsistent reads', [
   },
   {
     bad: 'a committed indeterminate transaction reads a conflicting order',
-    says: 'incompatible orders: x is',
+    violation: 'incompatible orders: x is',
     badHistory: `
       c1 0-10 ok        a x 1
       c2 0-10 ok        a x 2
@@ -214,42 +214,42 @@ describePairs('inconsistent reads', [
 describePairs('a single transaction', [
   {
     bad: 'does not see its own append',
-    says: 'internal: it reads x as [] after it appended 1 itself',
+    violation: 'internal: it reads x as [] after it appended 1 itself',
     badHistory: 'c1 0-10 ok  a x 1, r x []',
     good: 'sees its own append',
     goodHistory: 'c1 0-10 ok  a x 1, r x [1]',
   },
   {
     bad: 'sees its own append before it makes it',
-    says: 'internal: it reads 1 in x [1] before it appends it itself',
+    violation: 'internal: it reads 1 in x [1] before it appends it itself',
     badHistory: 'c1 0-10 ok  r x [1], a x 1',
     good: 'does not see its own append before it makes it',
     goodHistory: 'c1 0-10 ok  r x [], a x 1',
   },
   {
     bad: 'sees its own append before and after it makes it',
-    says: 'internal: it reads x as [1] after it read [1] and appended 1 itself',
+    violation: 'internal: it reads x as [1] after it read [1] and appended 1 itself',
     badHistory: 'c1 0-10 ok  r x [1], a x 1, r x [1]',
     good: 'sees its own append after it makes it',
     goodHistory: 'c1 0-10 ok  r x [], a x 1, r x [1]',
   },
   {
     bad: 'sees only the second of its appends',
-    says: 'internal: it reads x as [2] after it appended 1 2 itself',
+    violation: 'internal: it reads x as [2] after it appended 1 2 itself',
     badHistory: 'c1 0-10 ok  a x 1, a x 2, r x [2]',
     good: 'sees both of its appends',
     goodHistory: 'c1 0-10 ok  a x 1, a x 2, r x [1 2]',
   },
   {
     bad: 'sees its appends in reverse order',
-    says: 'internal: it reads x as [2 1] after it appended 1 2 itself',
+    violation: 'internal: it reads x as [2 1] after it appended 1 2 itself',
     badHistory: 'c1 0-10 ok  a x 1, a x 2, r x [2 1]',
     good: 'sees its appends as it makes them',
     goodHistory: 'c1 0-10 ok  a x 1, r x [1], a x 2, r x [1 2]',
   },
   {
     bad: 'sees the append of another come in after its own',
-    says: 'internal: it reads x as [1 2] after it appended 1 itself',
+    violation: 'internal: it reads x as [1 2] after it appended 1 itself',
     badHistory: `
       c1 0-10 ok  a x 1, r x [1 2]
       c2 0-10 ok  a x 2`,
@@ -260,7 +260,7 @@ describePairs('a single transaction', [
   },
   {
     bad: 'reads a key twice and sees it change',
-    says: 'internal: it reads x as [1] after it read [] itself',
+    violation: 'internal: it reads x as [1] after it read [] itself',
     badHistory: `
       c1 0-10 ok  r x [], r x [1]
       c2 0-10 ok  a x 1`,
@@ -271,7 +271,7 @@ describePairs('a single transaction', [
   },
   {
     bad: 'the list that it appends to has changed since it read it',
-    says: 'internal: it reads x as [1 2] after it read [] and appended 2 itself',
+    violation: 'internal: it reads x as [1 2] after it read [] and appended 2 itself',
     badHistory: `
       c1 0-10 ok  a x 1
       c2 0-10 ok  r x [], a x 2, r x [1 2]`,
@@ -282,7 +282,7 @@ describePairs('a single transaction', [
   },
   {
     bad: 'reads an unwritten element and then a different list (reported once)',
-    says: 'garbage: 7 in x [7] was never appended',
+    violation: 'garbage: 7 in x [7] was never appended',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [7], r x [], a y 2`,
@@ -293,7 +293,7 @@ describePairs('a single transaction', [
   },
   {
     bad: 'an indeterminate transaction that committed does not see its own append',
-    says: 'internal: it reads x as [] after it appended 1 itself',
+    violation: 'internal: it reads x as [] after it appended 1 itself',
     badHistory: `
       c1 0-10 unknown  a x 1, r x []
       c2 20-30 ok      r x [1]`,
@@ -307,7 +307,7 @@ describePairs('a single transaction', [
 describePairs('two appends of one transaction to one key', [
   {
     bad: 'another transaction reads the intermediate state',
-    says: 'intermediate read: x ends with 1, and 2 was appended together with it',
+    violation: 'intermediate read: x ends with 1, and 2 was appended together with it',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   r x [1]
@@ -320,7 +320,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'another transaction reads the intermediate state, and the final state is never read',
-    says: 'intermediate read: x ends with 1, and 2 was appended together with it',
+    violation: 'intermediate read: x ends with 1, and 2 was appended together with it',
     badHistory: `
       c1 0-10 ok  a x 1, a x 2
       c2 0-10 ok  r x [1]`,
@@ -331,7 +331,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'another transaction appends to the intermediate state',
-    says: 'intermediate read: x ends with 1, and 2 was appended together with it',
+    violation: 'intermediate read: x ends with 1, and 2 was appended together with it',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   a x 3, r x [1 3]`,
@@ -342,7 +342,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'a foreign element appears between the two elements',
-    says: 'G0: T1 -ww x',
+    violation: 'G0: T1 -ww x',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 0-10 ok   a x 3
@@ -355,7 +355,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'the elements appear in reverse order',
-    says: 'torn: x holds 2 without 1 before it, in [2 1]',
+    violation: 'torn: x holds 2 without 1 before it, in [2 1]',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 20-30 ok  r x [2 1]`,
@@ -366,7 +366,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'the first element is lost',
-    says: 'torn: x holds 2 without 1 before it, in [2]',
+    violation: 'torn: x holds 2 without 1 before it, in [2]',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2
       c2 20-30 ok  r x [2]`,
@@ -377,7 +377,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'the first of three elements is lost',
-    says: 'torn: x holds 2 without 1 before it, in [2 3]',
+    violation: 'torn: x holds 2 without 1 before it, in [2 3]',
     badHistory: `
       c1 0-10 ok   a x 1, a x 2, a x 3
       c2 20-30 ok  r x [2 3]`,
@@ -388,7 +388,7 @@ describePairs('two appends of one transaction to one key', [
   },
   {
     bad: 'the middle element of an indeterminate transaction is lost',
-    says: 'torn: x holds 3 without 2 before it, in [1 3]',
+    violation: 'torn: x holds 3 without 2 before it, in [1 3]',
     badHistory: `
       c1 0-10 unknown  a x 1, a x 2, a x 3
       c2 20-30 ok      r x [1 3]`,

@@ -12,7 +12,7 @@ import type { AppendOp, AppendRecord } from './append-op.js';
 export interface Pair {
   readonly bad: string;
   /** A substring of the single violation message expected for `badHistory`. */
-  readonly says: string;
+  readonly violation: string;
   readonly badHistory: string;
   readonly good: string;
   readonly goodHistory: string;
@@ -20,8 +20,8 @@ export interface Pair {
 
 export function describePairs(theme: string, pairs: readonly Pair[]): void {
   describe(`list-append checker: ${theme}`, () => {
-    test.each(pairs)('reports a violation: $bad', ({ says, badHistory }) => {
-      expect(checkAppendCycles(parseHistory(badHistory))).toEqual([expect.stringContaining(says)]);
+    test.each(pairs)('reports a violation: $bad', ({ violation, badHistory }) => {
+      expect(checkAppendCycles(parseHistory(badHistory))).toEqual([expect.stringContaining(violation)]);
     });
     test.each(pairs)('accepts: $good', ({ goodHistory }) => {
       expect(checkAppendCycles(parseHistory(goodHistory))).toEqual([]);

@@ -4,7 +4,7 @@ import { describePairs } from './append-cycles-notation.js';
 describePairs('cycles of dependencies', [
   {
     bad: 'two writers have opposite orders in two keys (G0)',
-    says: 'G0: T1 -ww',
+    violation: 'G0: T1 -ww',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   a x 3, a y 4
@@ -19,7 +19,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'three writers form a write cycle (G0)',
-    says: 'G0: T1 -ww',
+    violation: 'G0: T1 -ww',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   a y 3, a z 4
@@ -34,7 +34,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'two transactions read from each other',
-    says: 'G1c: T1 -wr',
+    violation: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok  a x 1, r y [2]
       c2 0-10 ok  a y 2, r x [1]`,
@@ -45,7 +45,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'a transaction reads from one that has appended after it',
-    says: 'G1c: T1 -wr y 3-> T2 -ww x 2-> T1',
+    violation: 'G1c: T1 -wr y 3-> T2 -ww x 2-> T1',
     badHistory: `
       c1 0-10 ok   a x 1, r y [3]
       c2 0-10 ok   a x 2, a y 3
@@ -58,7 +58,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'three transactions read from each other in a cycle',
-    says: 'G1c: T1 -wr',
+    violation: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok  a x 1, r y [2]
       c2 0-10 ok  a y 2, r z [3]
@@ -71,7 +71,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'a reader sees one of two keys before and the other after a write to both',
-    says: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
+    violation: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2
       c2 0-10 ok   r x [1], r y []
@@ -84,7 +84,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'a reader sees half of an otherwise unobserved transaction',
-    says: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
+    violation: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
     badHistory: `
       c1 0-10 ok  a x 1, a y 2
       c2 0-10 ok  r x [1], r y []`,
@@ -96,7 +96,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'two transactions read the same list state and both append (lost update)',
-    says: 'G-single: T1 -rw x 1-> T2 -ww x 2-> T1',
+    violation: 'G-single: T1 -rw x 1-> T2 -ww x 2-> T1',
     badHistory: `
       c1 0-10 ok   r x [], a x 1
       c2 0-10 ok   r x [], a x 2
@@ -109,7 +109,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'a lost update whose result is never read',
-    says: 'G-single: T1 -rw x 1-> T2 -ww x 2-> T1',
+    violation: 'G-single: T1 -rw x 1-> T2 -ww x 2-> T1',
     badHistory: `
       c1 0-10 ok  r x [], a x 1
       c2 0-10 ok  r x [], a x 2`,
@@ -120,7 +120,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'a reader has seen the second of two writes, but not the first, in another key',
-    says: 'G-single: T1 -rw x 1-> T2 -wr x 1-> T3 -wr y 2-> T1',
+    violation: 'G-single: T1 -rw x 1-> T2 -wr x 1-> T3 -wr y 2-> T1',
     badHistory: `
       c1 0-90 ok  a x 1
       c2 0-90 ok  r x [1], a y 2
@@ -133,7 +133,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: "two transactions miss each other's appends (write skew)",
-    says: 'G2: T1 -rw',
+    violation: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 ok   r x [], a y 1
       c2 0-10 ok   r y [], a x 2
@@ -146,7 +146,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'a write skew whose results are never read',
-    says: 'G2: T1 -rw',
+    violation: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 ok  r x [], a y 1
       c2 0-10 ok  r y [], a x 2`,
@@ -157,7 +157,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'three transactions form an anti-dependency cycle',
-    says: 'G2: T1 -rw',
+    violation: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 ok  r x [], a y 1
       c2 0-10 ok  r y [], a z 2
@@ -170,7 +170,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'eight transactions read from each other in a cycle',
-    says: 'G1c: T1 -wr',
+    violation: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok  a x 1, r y [2]
       c2 0-10 ok  a y 2, r z [3]
@@ -193,7 +193,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'both a G2 and a G-single cycle (reported as G-single)',
-    says: 'G-single: T1 -rw x 2-> T2 -wr z 3-> T3 -wr s 4-> T1',
+    violation: 'G-single: T1 -rw x 2-> T2 -wr z 3-> T3 -wr s 4-> T1',
     badHistory: `
       c1 0-10 ok  r x [], a y 1, r s [4]
       c2 0-10 ok  r y [], a x 2, a z 3
@@ -206,7 +206,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'both a write cycle and a read cycle (reported once)',
-    says: 'G0: T1 -ww',
+    violation: 'G0: T1 -ww',
     badHistory: `
       c1 0-10 ok   a x 1, a y 2, a s 5, r t [6]
       c2 0-10 ok   a x 3, a y 4, a t 6, r s [5]
@@ -221,7 +221,7 @@ describePairs('cycles of dependencies', [
   },
   {
     bad: 'two readers see two independent writes in two orders',
-    says: 'G2: T1 -rw',
+    violation: 'G2: T1 -rw',
     badHistory: `
       c1 0-90 ok  a x 1
       c2 0-90 ok  a y 2
@@ -239,7 +239,7 @@ describePairs('cycles of dependencies', [
 describePairs('real-time order', [
   {
     bad: 'a read misses an element that an earlier read saw',
-    says: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
+    violation: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1]
@@ -252,7 +252,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'of two readers of an append that is still under way the later sees nothing',
-    says: 'G-single in real time: T1 -rw x 1-> T2 -wr x 1-> T3 -clock-> T1',
+    violation: 'G-single in real time: T1 -rw x 1-> T2 -wr x 1-> T3 -clock-> T1',
     badHistory: `
       c1 0-90 ok   a x 1
       c2 20-30 ok  r x [1]
@@ -265,7 +265,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'the later of two appends appears first',
-    says: 'G0 in real time: T1 -ww x 1-> T2 -clock-> T1',
+    violation: 'G0 in real time: T1 -ww x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a x 2
@@ -278,7 +278,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'an element is read before it is appended',
-    says: 'G1c in real time: T1 -wr x 1-> T2 -clock-> T1',
+    violation: 'G1c in real time: T1 -wr x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   r x [1]
       c2 20-30 ok  a x 1`,
@@ -289,7 +289,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'a client reads its own future write',
-    says: 'G1c in real time: T1 -wr x 1-> T2 -client-> T1',
+    violation: 'G1c in real time: T1 -wr x 1-> T2 -client-> T1',
     badHistory: `
       c1 0-10 ok   r x [1]
       c1 10-20 ok  a x 1`,
@@ -300,7 +300,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'an append is overtaken by one that began later, as a third key shows',
-    says: 'in real time',
+    violation: 'in real time',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1], a y 2
@@ -315,7 +315,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'a long transaction is before the first and after the second of two short ones',
-    says: 'in real time: T1 -rw y 2-> T2 -clock-> T3 -wr z 3-> T1',
+    violation: 'in real time: T1 -rw y 2-> T2 -clock-> T3 -wr z 3-> T1',
     badHistory: `
       c1 0-90 ok   r y [], r z [3]
       c2 10-20 ok  a y 2
@@ -328,7 +328,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'a transaction misses an append that was read before it began',
-    says: 'in real time',
+    violation: 'in real time',
     badHistory: `
       c1 20-30 ok  r x [], a y 1
       c2 0-90 ok   a x 2
@@ -341,7 +341,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'two stale reads (reported with the shorter cycle)',
-    says: 'G-single in real time: T1 -rw y 2-> T2 -clock-> T1',
+    violation: 'G-single in real time: T1 -rw y 2-> T2 -clock-> T1',
     badHistory: `
       c1 0-9 unknown  a x 1
       c2 10-20 ok     r x [1]
@@ -360,7 +360,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'a read cycle that also violates real-time order (reported as G1c)',
-    says: 'G1c: T1 -wr',
+    violation: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 ok    a x 1, r y [2]
       c2 20-30 ok   a y 2, r z [3]
@@ -373,7 +373,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'a long read cycle (reported with its short real-time cycle)',
-    says: 'G1c in real time: T1 -wr w 8-> T2 -clock-> T1',
+    violation: 'G1c in real time: T1 -wr w 8-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok   a x 1, r y [2]
       c2 0-10 ok   a y 2, r z [3]
@@ -396,7 +396,7 @@ describePairs('real-time order', [
   },
   {
     bad: 'many calls lie between an append and the read that misses it',
-    says: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
+    violation: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-1 ok    a x 1
       c2 2-3 ok    r x [1], a y 2

@@ -4,7 +4,7 @@ import { describePairs } from './append-cycles-notation.js';
 describePairs('appends that are missing', [
   {
     bad: 'a later read misses an acknowledged append',
-    says: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
+    violation: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x []`,
@@ -15,7 +15,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'an append vanishes and the list goes on without it',
-    says: 'lost append: client 2 (20-30 ms): a x 2: 2 is not in x',
+    violation: 'lost append: client 2 (20-30 ms): a x 2: 2 is not in x',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a x 2
@@ -30,7 +30,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'of many readers the last does not have an append',
-    says: 'lost append: client 1 (20-30 ms): a x 1: 1 is not in x as read later by client 4 (40-50 ms)',
+    violation: 'lost append: client 1 (20-30 ms): a x 1: 1 is not in x as read later by client 4 (40-50 ms)',
     badHistory: `
       c2 0-10 ok   r x []
       c1 20-30 ok  a x 1
@@ -45,7 +45,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'an append is missing in the read of a transaction that then appends',
-    says: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
+    violation: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [], a x 2`,
@@ -56,7 +56,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'an append is missing in the read of an indeterminate transaction that committed',
-    says: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
+    violation: 'lost append: client 1 (0-10 ms): a x 1: 1 is not in x',
     badHistory: `
       c1 0-10 ok        a x 1
       c2 20-30 unknown  r x [], a y 2
@@ -69,7 +69,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'an append that its own transaction has read is missing later',
-    says: 'G-single in real time: T1 -rw x 1-> T2',
+    violation: 'G-single in real time: T1 -rw x 1-> T2',
     badHistory: `
       c1 0-10 ok   a x 1, r x [1]
       c2 20-30 ok  r x []`,
@@ -80,7 +80,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'the next call of the same client does not have the append, in the same millisecond',
-    says: 'G-single in real time: T1 -rw x 1-> T2 -client-> T1',
+    violation: 'G-single in real time: T1 -rw x 1-> T2 -client-> T1',
     badHistory: `
       c1 0-10 ok   a x 1
       c1 10-20 ok  r x []`,
@@ -91,7 +91,7 @@ describePairs('appends that are missing', [
   },
   {
     bad: 'a call that took no time is missing in the next one of the same client',
-    says: 'in real time: T1 -rw x 1-> T2 -client-> T1',
+    violation: 'in real time: T1 -rw x 1-> T2 -client-> T1',
     badHistory: `
       c1 10-10 ok  a x 1
       c1 10-10 ok  r x []`,
@@ -105,7 +105,7 @@ describePairs('appends that are missing', [
 describePairs('indeterminate transactions', [
   {
     bad: 'an element is read and later disappears',
-    says: 'G-single in real time: T1 -rw x 1-> T2 -wr x 1-> T3 -clock-> T1',
+    violation: 'G-single in real time: T1 -rw x 1-> T2 -wr x 1-> T3 -clock-> T1',
     badHistory: `
       c1 0-10 unknown  a x 1
       c2 20-30 ok      r x [1]
@@ -118,7 +118,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'the transaction is applied to only one of two keys',
-    says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
+    violation: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1]
@@ -131,7 +131,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'one append is missing after the first of several reads of the other append has returned',
-    says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y as read later by client 4 (40-50 ms)',
+    violation: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y as read later by client 4 (40-50 ms)',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c3 20-90 ok      r x [1]
@@ -148,7 +148,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'one append is visible, and the other list grows without the second append',
-    says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
+    violation: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1]
@@ -162,7 +162,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'a reader sees half of the transaction',
-    says: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
+    violation: 'G-single: T1 -rw y 2-> T2 -wr x 1-> T1',
     badHistory: `
       c1 0-10 unknown  a x 1, a y 2
       c2 20-30 ok      r x [1], r y []`,
@@ -174,7 +174,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'half of the transaction is visible while its call is pending',
-    says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
+    violation: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-100 unknown  a x 1, a y 2
       c2 20-30 ok       r x [1]
@@ -187,7 +187,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'half of a transaction is lost after a committed transaction read it',
-    says: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
+    violation: 'partial write: client 1 (0-? ms): a x 1, a y 2: 2 is not in y',
     badHistory: `
       c1 0-10 unknown   a x 1, a y 2
       c2 20-30 unknown  r x [1], a x 3
@@ -202,7 +202,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'the transaction is read before it starts',
-    says: 'G1c in real time: T1 -wr x 1-> T2 -clock-> T1',
+    violation: 'G1c in real time: T1 -wr x 1-> T2 -clock-> T1',
     badHistory: `
       c2 0-10 ok        r x [1]
       c1 20-30 unknown  a x 1`,
@@ -213,7 +213,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'the transaction is read before it starts, and misses an earlier append',
-    says: 'G-single: T1 -rw y 3-> T2 -ww y 2-> T1',
+    violation: 'G-single: T1 -rw y 3-> T2 -ww y 2-> T1',
     badHistory: `
       c2 0-10 ok        r x [1]
       c3 0-10 ok        a y 3, r y [3]
@@ -226,7 +226,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: "a client's previous call reads the transaction, at the same timestamp",
-    says: 'G1c in real time: T1 -wr x 1-> T2 -client-> T1',
+    violation: 'G1c in real time: T1 -wr x 1-> T2 -client-> T1',
     badHistory: `
       c1 0-0 ok       r x [1]
       c1 0-0 unknown  a x 1`,
@@ -237,7 +237,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'a committed transaction has a stale read',
-    says: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
+    violation: 'G-single in real time: T1 -rw x 1-> T2 -clock-> T1',
     badHistory: `
       c1 0-10 ok        a x 1
       c2 20-30 unknown  r x [], a y 2
@@ -250,7 +250,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: "two committed transactions miss each other's appends",
-    says: 'G2: T1 -rw',
+    violation: 'G2: T1 -rw',
     badHistory: `
       c1 0-10 unknown  r x [], a y 1
       c2 0-10 unknown  r y [], a x 2
@@ -263,7 +263,7 @@ describePairs('indeterminate transactions', [
   },
   {
     bad: 'two transactions read from each other, and one is known to have committed',
-    says: 'G1c: T1 -wr',
+    violation: 'G1c: T1 -wr',
     badHistory: `
       c1 0-10 unknown  r x [2], a y 1
       c2 0-10 unknown  r y [1], a x 2

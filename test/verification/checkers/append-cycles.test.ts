@@ -28,13 +28,13 @@ test('the list-append checker accepts random valid histories', () => {
 });
 
 test.each(faults)('the list-append checker rejects random histories with $name', ({ plant }) => {
-  let planted = 0;
-  for (let seed = 1; planted < FAULTY_HISTORIES; seed += 1) {
+  let injected = 0;
+  for (let seed = 1; injected < FAULTY_HISTORIES; seed += 1) {
     const random = seededRandom(seed);
     const history = plant(generatedHistory(random, shape(random)), random);
     // The fault does not fit this history. If it never fitted, the test would time out.
     if (history === undefined) continue;
-    planted += 1;
+    injected += 1;
     expect(checkAppendCycles(history), `seed ${seed}`).not.toEqual([]);
   }
 });

@@ -43,7 +43,7 @@ class Log {
   }
 
   /** Runs the checker and returns its violations. */
-  judge(parts: Partial<CronContext> = {}): readonly string[] {
+  check(parts: Partial<CronContext> = {}): readonly string[] {
     const history = cronHistoryFrom('job', this.writes);
     return checkSchedule(history, this.starts, { ...context, ...parts }).map(({ checker }) => checker);
   }
@@ -67,7 +67,7 @@ describe('the cron checker', () => {
   it('accepts a valid history with a failed run and its retry', () => {
     const log = new Log({ retries: 1 }).claim(10, 10).start(10.1, 10, 5).end(10.2, 10, 'failed');
     log.claim(11.3, 10, 2).start(11.4, 10, 7, { attempt: 2 }).end(11.5, 10, 'succeeded', 2).claim(20, 20);
-    expect(log.judge()).toEqual([]);
+    expect(log.check()).toEqual([]);
   });
 });
 
@@ -120,15 +120,15 @@ describe('the cron checker detects', () => {
       ['cron-given-up'],
     ],
     ['a run marked as missed although it is on time', new Log().claim(10, 10).end(19, 10, 'missed'), ['cron-given-up']],
-  ])('%s', (_, log, found) => expect(log.judge()).toEqual(found));
+  ])('%s', (_, log, found) => expect(log.check()).toEqual(found));
 
   it('two concurrent runs, unless the schedule allows overlap', () => {
     const logOf = (overlap: string): Log => {
       const log = new Log({ overlap }).claim(10, 10).start(10, 10, 5).claim(20, 20);
       return log.start(20, 20, 6, { besides: log.starts.slice(0, 1) });
     };
-    expect(logOf('forbid').judge()).toEqual(['cron-overlap']);
-    expect(logOf('allow').judge()).toEqual([]);
+    expect(logOf('forbid').check()).toEqual(['cron-overlap']);
+    expect(logOf('allow').check()).toEqual([]);
   });
 });
 
@@ -138,7 +138,7 @@ describe('the cron checker accepts a skipped run', () => {
       new Log()
         .claim(10, 10)
         .end(11, 10, 'overlapped')
-        .judge({ wasTaken: () => true }),
+        .check({ wasTaken: () => true }),
     ).toEqual([]);
     const passed = new Log().claim(10, 10);
     const { writes } = new Log().claim(10, 10).claim(20, 20);
@@ -149,8 +149,8 @@ describe('the cron checker accepts a skipped run', () => {
   });
 
   it('marked as missed only if it was too late to catch up', () => {
-    expect(new Log().claim(21, 10).end(21, 10, 'missed').judge()).toEqual([]);
-    expect(new Log({ missed: { all: 2 } }).claim(21, 10).end(21, 10, 'missed').judge()).toEqual(['cron-given-up']);
+    expect(new Log().claim(21, 10).end(21, 10, 'missed').check()).toEqual([]);
+    expect(new Log({ missed: { all: 2 } }).claim(21, 10).end(21, 10, 'missed').check()).toEqual(['cron-given-up']);
   });
 });
 

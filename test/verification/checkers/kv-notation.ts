@@ -32,25 +32,25 @@ export interface Variants {
   readonly bad: Readonly<Record<string, string>>;
 }
 
-export interface Story extends RevisionOrderContext {
+export interface Scenario extends RevisionOrderContext {
   readonly history: readonly Operation[];
 }
 
 export function describeVariants(theme: string, all: readonly Variants[]): void {
   const bad = all.flatMap(({ history, bad: variants }) =>
-    Object.entries(variants).map(([why, says], index) => ({ why, says, text: variant(history, index + 1) })),
+    Object.entries(variants).map(([why, violation], index) => ({ why, violation, text: variant(history, index + 1) })),
   );
   describe(`key-value history checker: ${theme}`, () => {
     test.each(all)('accepts: $good', ({ history }) => {
-      expect(judge(variant(history, 0))).toEqual([]);
+      expect(check(variant(history, 0))).toEqual([]);
     });
-    test.each(bad)('reports a violation: $why', ({ text, says }) => {
-      expect(judge(text)).toContainEqual(expect.stringContaining(says));
+    test.each(bad)('reports a violation: $why', ({ text, violation }) => {
+      expect(check(text)).toContainEqual(expect.stringContaining(violation));
     });
   });
 }
 
-export function parseKvHistory(text: string): Story {
+export function parseKvHistory(text: string): Scenario {
   const history: Operation[] = [];
   let firstRevision: number | undefined;
   let finalHistory: FinalHistory | undefined;
@@ -65,7 +65,7 @@ export function parseKvHistory(text: string): Story {
   return { history, firstRevision, finalHistory };
 }
 
-function judge(text: string): readonly string[] {
+function check(text: string): readonly string[] {
   const { history, ...context } = parseKvHistory(text);
   return checkRevisionOrder(history, context);
 }

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { describeVariants } from './kv-notation.js';
 import { checkLinearizability } from './linearizable.js';
-import { story } from './register-notation.js';
+import { parseDiagram } from './register-notation.js';
 import type { Operation } from './operation.js';
 
 describeVariants('leases', [
@@ -107,8 +107,8 @@ it('the linearizability checker treats the end of a lease as a delete of its key
     startMs: 10,
     endMs: 10,
   });
-  const before = story('[put a]       [get -]');
-  const kept = story('[put a]       [get a]');
+  const before = parseDiagram('[put a]       [get -]');
+  const kept = parseDiagram('[put a]       [get a]');
   expect(checkLinearizability([...before, end(['r1'])])).toEqual([]);
   expect(checkLinearizability([...kept, end(['r1'])])).toHaveLength(1);
   expect(checkLinearizability([...kept, end(['r2'])])).toEqual([]);

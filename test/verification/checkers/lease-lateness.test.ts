@@ -9,7 +9,7 @@ const CHECKPOINT_MS = 2000;
 const SINCE_MS = 1000;
 
 /** A test scenario with one lease and one leader. */
-interface Story {
+interface Scenario {
   readonly life?: Partial<LeaseLife>;
   readonly rate?: number;
   /** Records additional events. */
@@ -20,7 +20,13 @@ interface Story {
   readonly cutOffMs?: readonly [number, number];
 }
 
-function judged({ life = {}, rate = 1, also = () => undefined, untilMs, cutOffMs = [0, 0] }: Story): readonly string[] {
+function violationsOf({
+  life = {},
+  rate = 1,
+  also = () => undefined,
+  untilMs,
+  cutOffMs = [0, 0],
+}: Scenario): readonly string[] {
   const found: string[] = [];
   const report = (message: string): void => void found.push(message);
   const lateness = new LeaseLateness({ electionMs: ELECTION_MS, checkpointMs: CHECKPOINT_MS, report });
@@ -61,90 +67,92 @@ const LATE_MS = 2 * SLACK_MS + 200;
 
 it("the lease expiry checker counts the TTL of an inherited lease from the leader's election", () => {
   const life = SHORT;
-  expect(judged({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
-  expect(judged({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([
+  expect(violationsOf({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
+  expect(violationsOf({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([
     expect.stringContaining('was due at 3000 ms'),
   ]);
 });
 
 it("the lease expiry checker measures time at the rate of the leader's clock", () => {
   const life = SHORT;
-  expect(judged({ life, rate: 0.8, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([]);
-  expect(judged({ life, rate: 0.8, untilMs: SINCE_MS + CHECKPOINT_MS / 0.8 + LATE_MS })).toHaveLength(1);
-  expect(judged({ life, rate: 1.25, untilMs: SINCE_MS + CHECKPOINT_MS / 1.25 + LATE_MS })).toHaveLength(1);
+  expect(violationsOf({ life, rate: 0.8, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([]);
+  expect(violationsOf({ life, rate: 0.8, untilMs: SINCE_MS + CHECKPOINT_MS / 0.8 + LATE_MS })).toHaveLength(1);
+  expect(violationsOf({ life, rate: 1.25, untilMs: SINCE_MS + CHECKPOINT_MS / 1.25 + LATE_MS })).toHaveLength(1);
 });
 
 it('the lease expiry checker excuses a late expiry only while the leader has no quorum', () => {
   const untilMs = SINCE_MS + CHECKPOINT_MS + 5000;
-  expect(judged({ life: SHORT, untilMs, cutOffMs: [2500, untilMs - 500] })).toEqual([]);
-  expect(judged({ life: SHORT, untilMs: untilMs + LATE_MS, cutOffMs: [2500, untilMs - 500] })).toHaveLength(1);
+  expect(violationsOf({ life: SHORT, untilMs, cutOffMs: [2500, untilMs - 500] })).toEqual([]);
+  expect(violationsOf({ life: SHORT, untilMs: untilMs + LATE_MS, cutOffMs: [2500, untilMs - 500] })).toHaveLength(1);
 });
 
 it('the lease expiry checker counts the TTL of a new lease from when the leader applies the grant', () => {
   const life = { ...SHORT, granted: { index: 21, term: 2, atMs: 2100 } };
-  expect(judged({ life, untilMs: 2110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
-  expect(judged({ life, untilMs: 2110 + CHECKPOINT_MS + LATE_MS })).toEqual([
+  expect(violationsOf({ life, untilMs: 2110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
+  expect(violationsOf({ life, untilMs: 2110 + CHECKPOINT_MS + LATE_MS })).toEqual([
     expect.stringContaining('was due at 4110 ms'),
   ]);
 });
 
 it('the lease expiry checker uses the TTL checkpoint of an earlier leader, unless it was cleared', () => {
   const life = { ...SHORT, checkpoints: [note(500, 9, 1)] };
-  expect(judged({ life, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([expect.stringContaining('was due at 1500 ms')]);
+  expect(violationsOf({ life, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([
+    expect.stringContaining('was due at 1500 ms'),
+  ]);
   const again = { ...SHORT, checkpoints: [note(500, 8, 1), note(0, 9, 1)] };
-  expect(judged({ life: again, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([]);
-  expect(judged({ life: again, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toHaveLength(1);
+  expect(violationsOf({ life: again, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([]);
+  expect(violationsOf({ life: again, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toHaveLength(1);
 });
 
 it('the lease expiry checker allows a TTL plus an election timeout after a keepalive', () => {
   const keepAliveReceived = (member: string, lease: string) => (lateness: LeaseLateness) =>
     lateness.keepAliveReceived(member, lease, 2000);
   const untilMs = SINCE_MS + CHECKPOINT_MS + LATE_MS;
-  expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('1', '7') })).toEqual([]);
+  expect(violationsOf({ life: SHORT, untilMs, also: keepAliveReceived('1', '7') })).toEqual([]);
   expect(
-    judged({ life: SHORT, untilMs: untilMs + 1000 + ELECTION_MS, also: keepAliveReceived('1', '7') }),
+    violationsOf({ life: SHORT, untilMs: untilMs + 1000 + ELECTION_MS, also: keepAliveReceived('1', '7') }),
   ).toHaveLength(1);
-  expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('2', '7') })).toHaveLength(1);
-  expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('1', '8') })).toHaveLength(1);
+  expect(violationsOf({ life: SHORT, untilMs, also: keepAliveReceived('2', '7') })).toHaveLength(1);
+  expect(violationsOf({ life: SHORT, untilMs, also: keepAliveReceived('1', '8') })).toHaveLength(1);
 });
 
 it('the lease expiry checker expects no expiry while a keepalive is pending, unless the member restarted', () => {
   const untilMs = SINCE_MS + CHECKPOINT_MS + 5000;
   const opened = (lateness: LeaseLateness): void => lateness.opened('1', '7');
-  expect(judged({ life: SHORT, untilMs, also: opened })).toEqual([]);
+  expect(violationsOf({ life: SHORT, untilMs, also: opened })).toEqual([]);
   const closed = (lateness: LeaseLateness): void => {
     opened(lateness);
     lateness.closed('1', '7', 1500);
   };
-  expect(judged({ life: SHORT, untilMs, also: closed })).toHaveLength(1);
+  expect(violationsOf({ life: SHORT, untilMs, also: closed })).toHaveLength(1);
   const startsAnew = (lateness: LeaseLateness): void => {
     opened(lateness);
     lateness.memberStarted('1');
   };
-  expect(judged({ life: SHORT, untilMs, also: startsAnew })).toHaveLength(1);
+  expect(violationsOf({ life: SHORT, untilMs, also: startsAnew })).toHaveLength(1);
 });
 
 it('the lease expiry checker restarts the TTL when a keepalive clears a checkpoint', () => {
   const life = { ...SHORT, checkpoints: [note(500, 9, 1), note(0, 31, 2)] };
-  expect(judged({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
-  expect(judged({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS })).toEqual([
+  expect(violationsOf({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
+  expect(violationsOf({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS })).toEqual([
     expect.stringContaining('was due at 5110 ms'),
   ]);
 });
 
 it('the lease expiry checker measures the delay of a paused leader from when it resumes', () => {
   const resumed = (lateness: LeaseLateness): void => lateness.resumed(2, 4500);
-  expect(judged({ life: SHORT, untilMs: 4500 + LATE_MS - 200, also: resumed })).toEqual([]);
-  expect(judged({ life: SHORT, untilMs: 4500 + LATE_MS, also: resumed })).toHaveLength(1);
+  expect(violationsOf({ life: SHORT, untilMs: 4500 + LATE_MS - 200, also: resumed })).toEqual([]);
+  expect(violationsOf({ life: SHORT, untilMs: 4500 + LATE_MS, also: resumed })).toHaveLength(1);
 });
 
 it('the lease expiry checker requires a TTL checkpoint for a long lease without keepalives', () => {
   const life = { ttlMs: 60_000 };
   // 2.5 checkpoint intervals, plus one slack before and one after the entry that proves they have passed.
   const untilMs = SINCE_MS + 2.5 * CHECKPOINT_MS + 2 * SLACK_MS + 300;
-  expect(judged({ life, untilMs: untilMs - 200 })).toEqual([]);
-  expect(judged({ life, untilMs })).toEqual([expect.stringContaining('the checkpoint has 60000 ms')]);
-  expect(judged({ life: { ...life, checkpoints: [note(58_000, 40, 2)] }, untilMs })).toEqual([]);
+  expect(violationsOf({ life, untilMs: untilMs - 200 })).toEqual([]);
+  expect(violationsOf({ life, untilMs })).toEqual([expect.stringContaining('the checkpoint has 60000 ms')]);
+  expect(violationsOf({ life: { ...life, checkpoints: [note(58_000, 40, 2)] }, untilMs })).toEqual([]);
   const keepAliveReceived = (lateness: LeaseLateness): void => lateness.keepAliveReceived('1', '7', untilMs - 2000);
-  expect(judged({ life, untilMs, also: keepAliveReceived })).toEqual([]);
+  expect(violationsOf({ life, untilMs, also: keepAliveReceived })).toEqual([]);
 });

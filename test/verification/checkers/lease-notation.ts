@@ -37,15 +37,15 @@ const ANSWER_AGE_MS = 1000;
 
 export function describeLeases(theme: string, all: readonly LeaseVariants[]): void {
   const bad = all.flatMap(({ history, bad: variants }) =>
-    Object.entries(variants).map(([why, says], index) => ({ why, says, text: variant(history, index + 1) })),
+    Object.entries(variants).map(([why, violation], index) => ({ why, violation, text: variant(history, index + 1) })),
   );
   describe(`lease history checker: ${theme}`, () => {
     test.each(all)('accepts: $good', ({ history }) => {
       expect(checkLeases(parse(variant(history, 0)))).toEqual([]);
     });
-    test.each(bad)('reports a violation: $why', ({ text, says }) => {
+    test.each(bad)('reports a violation: $why', ({ text, violation }) => {
       const found = checkLeases(parse(text)).map(({ message }) => message);
-      expect(found).toContainEqual(expect.stringContaining(says));
+      expect(found).toContainEqual(expect.stringContaining(violation));
       expect(found).toHaveLength(1);
     });
   });

@@ -6,10 +6,10 @@ import { del, put, txn } from '../../server/node/requests.js';
 import { grant, revoke } from '../../server/state/commands.js';
 import { LeaseSpec, type LoggedEntry } from './lease-spec.js';
 
-type Lie = (applied: Applied) => Applied;
+type Tamper = (applied: Applied) => Applied;
 
 const TERM = 2;
-const honest: Lie = (applied) => applied;
+const honest: Tamper = (applied) => applied;
 
 /** Applies commands to a real state machine, and lets a test corrupt the results before the checker sees them. */
 class Log {
@@ -17,10 +17,10 @@ class Log {
   readonly spec = new LeaseSpec();
   #index = 0;
 
-  take(command: Command, { lie = honest, term = TERM }: { lie?: Lie; term?: number } = {}): readonly string[] {
+  take(command: Command, { tamper = honest, term = TERM }: { tamper?: Tamper; term?: number } = {}): readonly string[] {
     this.#index += 1;
     const index = this.#index;
-    const applied = lie(this.machine.apply(command, term, index));
+    const applied = tamper(this.machine.apply(command, term, index));
     const entry: LoggedEntry = { index, term, atMs: 100 * index, command, applied };
     return this.spec.take(entry);
   }
@@ -51,7 +51,7 @@ function logWith(...commands: readonly Command[]): Log {
 }
 
 const withEvents =
-  (change: (events: readonly Event[]) => readonly Event[]): Lie =>
+  (change: (events: readonly Event[]) => readonly Event[]): Tamper =>
   (applied) => ({ ...applied, events: change(applied.events) });
 
 describe('the reference model of leases', () => {
@@ -151,7 +151,7 @@ describe('the reference model of leases, given a duplicate write', () => {
 describe('the reference model of leases detects an expiry or revoke that', () => {
   const two = (): Log => logWith(grant(7n, 5000), under(7n, 'b'), under(7n, 'a'), put('c', 'free'));
 
-  const lies: readonly (readonly [string, Lie, string])[] = [
+  const tamperings: readonly (readonly [string, Tamper, string])[] = [
     [
       'leaves one attached key',
       withEvents((events) => events.slice(1)),
@@ -180,17 +180,17 @@ describe('the reference model of leases detects an expiry or revoke that', () =>
       '5.0 delete a has the cause delete',
     ],
   ];
-  it.each(lies)('%s', (_, lie, says) => {
+  it.each(tamperings)('%s', (_, tamper, violation) => {
     for (const command of [expire([7n, 1]), revoke(7n)]) {
-      expect(two().take(command, { lie })).toContainEqual(expect.stringContaining(says));
+      expect(two().take(command, { tamper })).toContainEqual(expect.stringContaining(violation));
     }
   });
 
   it('takes effect although the leader of another term proposed it', () => {
     const log = two();
     const term = TERM + 1;
-    const lie: Lie = () => log.machine.apply(expire([7n, 1]), TERM);
-    expect(log.take(expire([7n, 1]), { term, lie })).toContainEqual(
+    const tamper: Tamper = () => log.machine.apply(expire([7n, 1]), TERM);
+    expect(log.take(expire([7n, 1]), { term, tamper })).toContainEqual(
       expect.stringContaining('and should have done nothing'),
     );
     expect(log.differences).toEqual(['lease 7 is missing']);
@@ -199,36 +199,39 @@ describe('the reference model of leases detects an expiry or revoke that', () =>
 
 describe('the reference model of leases detects', () => {
   it('a key attached to a nonexistent lease', () => {
-    const lie: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'put', prevKv: undefined } } });
-    expect(logWith(grant(7n, 5000)).take(under(8n, 'a'), { lie })).toContainEqual(
+    const tamper: Tamper = (applied) => ({
+      ...applied,
+      outcome: { ok: true, result: { kind: 'put', prevKv: undefined } },
+    });
+    expect(logWith(grant(7n, 5000)).take(under(8n, 'a'), { tamper })).toContainEqual(
       expect.stringContaining('a was put under lease 8, which is not there'),
     );
   });
 
   it('a key whose lease differs from the lease in its put', () => {
-    const lie = withEvents((events) => events.map((event) => ({ ...event, kv: { ...event.kv, lease: 0n } })));
-    expect(logWith(grant(7n, 5000)).take(under(7n, 'a'), { lie })).toContainEqual(
+    const tamper = withEvents((events) => events.map((event) => ({ ...event, kv: { ...event.kv, lease: 0n } })));
+    expect(logWith(grant(7n, 5000)).take(under(7n, 'a'), { tamper })).toContainEqual(
       expect.stringContaining('a has lease 0'),
     );
   });
 
   it("a client's delete that is reported as a lease expiry", () => {
-    const lie = withEvents((events) => events.map((event) => ({ ...event, cause: 'leaseExpired' as const })));
-    expect(logWith(put('a', 'x')).take(del('a'), { lie })).toContainEqual(
+    const tamper = withEvents((events) => events.map((event) => ({ ...event, cause: 'leaseExpired' as const })));
+    expect(logWith(put('a', 'x')).take(del('a'), { tamper })).toContainEqual(
       expect.stringContaining('a has the cause leaseExpired'),
     );
   });
 
   it('a successful grant of an existing ID, and a rejection of a valid grant or revoke', () => {
-    const taken: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'leaseRevoke' } } });
-    const refused: Lie = (applied) => ({ ...applied, outcome: { ok: false, code: 'LEASE_EXISTS', detail: '' } });
-    expect(logWith(grant(7n, 5000)).take(grant(7n, 5000), { lie: taken })).toContainEqual(
+    const taken: Tamper = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'leaseRevoke' } } });
+    const refused: Tamper = (applied) => ({ ...applied, outcome: { ok: false, code: 'LEASE_EXISTS', detail: '' } });
+    expect(logWith(grant(7n, 5000)).take(grant(7n, 5000), { tamper: taken })).toContainEqual(
       expect.stringContaining('granted'),
     );
-    expect(logWith(grant(7n, 5000)).take(grant(8n, 5000), { lie: refused })).toContainEqual(
+    expect(logWith(grant(7n, 5000)).take(grant(8n, 5000), { tamper: refused })).toContainEqual(
       expect.stringContaining('refused'),
     );
-    expect(logWith(grant(7n, 5000)).take(revoke(7n), { lie: refused })).toContainEqual(
+    expect(logWith(grant(7n, 5000)).take(revoke(7n), { tamper: refused })).toContainEqual(
       expect.stringContaining('refused'),
     );
   });

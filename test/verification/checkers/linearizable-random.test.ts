@@ -7,7 +7,7 @@ import { runs } from '../../harness/seed.js';
 
 const operationsMax = REGISTER_OPERATIONS_MAX - 1; // An injected anomaly may add one call.
 const histories = runs({ always: 150, exploring: 500 });
-const lyingHistories = runs({ always: 20, exploring: 50 });
+const faultyHistories = runs({ always: 20, exploring: 50 });
 const smallHistories = 2000;
 
 function options(seed: number): RandomOptions {
@@ -28,12 +28,12 @@ describe('the linearizability checker on random histories', { timeout: 120_000 }
     }
   });
 
-  it.each(Object.entries(anomalies))('detects %s', (_, lie) => {
-    let told = 0;
-    for (let seed = 1; told < lyingHistories; seed += 1) {
-      const history = lie(validHistory(options(seed)), seededRandom(seed));
+  it.each(Object.entries(anomalies))('detects %s', (_, tamper) => {
+    let injected = 0;
+    for (let seed = 1; injected < faultyHistories; seed += 1) {
+      const history = tamper(validHistory(options(seed)), seededRandom(seed));
       if (history === undefined) continue;
-      told += 1;
+      injected += 1;
       expect(checkLinearizability(history), `seed ${seed}`).toEqual([expect.stringContaining('is not linearizable')]);
     }
   });

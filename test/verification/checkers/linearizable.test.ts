@@ -3,7 +3,7 @@ import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js
 import { registersIn } from './linearizable-register.js';
 import { Search } from './linearizable-search.js';
 import type { Operation } from './operation.js';
-import { story } from './register-notation.js';
+import { parseDiagram } from './register-notation.js';
 
 /** Two similar histories: the first obeys `rule` and the second violates it. */
 interface Pair {
@@ -11,7 +11,7 @@ interface Pair {
   readonly good: string;
   readonly bad: string;
   /** Substrings of the violation message that is expected for the invalid history. */
-  readonly says: readonly string[];
+  readonly violation: readonly string[];
 }
 
 const pairs: readonly Pair[] = [
@@ -21,7 +21,7 @@ const pairs: readonly Pair[] = [
       [put a] [get a]`,
     bad: `
       [put a] [get -]`,
-    says: ['r1: client 1: range r1 -> []', 'can leave r1=a;', 'nothing was only the initial state'],
+    violation: ['r1: client 1: range r1 -> []', 'can leave r1=a;', 'nothing was only the initial state'],
   },
   {
     rule: 'only a read concurrent with a write may return the previous value',
@@ -31,7 +31,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [put b  ]
                        [get a]`,
-    says: ['client 2: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 2: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'once a write was seen, a later read sees it, too',
@@ -41,7 +41,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [put b               ]
                 [get b]  [get a]`,
-    says: ['client 2: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 2: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'once a client has read a write, later reads of all clients see it',
@@ -53,7 +53,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b                 ]
                 [get b  ]
                           [get a]`,
-    says: ['client 3: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 3: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'writes at the same time have one order for all',
@@ -67,7 +67,7 @@ const pairs: readonly Pair[] = [
       [put b]
                [get b]
                   [get a]`,
-    says: ['client 4: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 4: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'a write that was overwritten does not come back',
@@ -79,7 +79,7 @@ const pairs: readonly Pair[] = [
       [put a                      ]
       [put b                      ]
          [get a] [get b]  [get a]`,
-    says: ['client 3: range r1 -> [r1=a', '(26-32 ms)', 'can leave r1=b'],
+    violation: ['client 3: range r1 -> [r1=a', '(26-32 ms)', 'can leave r1=b'],
   },
   {
     rule: 'a value is seen only after its write began',
@@ -89,7 +89,7 @@ const pairs: readonly Pair[] = [
     bad: `
              [put a]
       [get a]`,
-    says: ['client 2: range r1 -> [r1=a', 'can leave nothing', 'r1=a was made by client 1: put r1=a'],
+    violation: ['client 2: range r1 -> [r1=a', 'can leave nothing', 'r1=a was made by client 1: put r1=a'],
   },
   {
     rule: 'calls of two clients are concurrent if one starts at the instant the other ends',
@@ -99,7 +99,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a]
              [get -]`,
-    says: ['client 2: range r1 -> []', 'can leave r1=a'],
+    violation: ['client 2: range r1 -> []', 'can leave r1=a'],
   },
   {
     rule: 'a long read may see any state that was there meanwhile, and none from before',
@@ -109,7 +109,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [put b] [put c]
                      [get a    ]`,
-    says: ['client 2: range r1 -> [r1=a', 'can leave r1='],
+    violation: ['client 2: range r1 -> [r1=a', 'can leave r1='],
   },
   {
     rule: 'two reads during a write see one order',
@@ -121,7 +121,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b            ]
                 [get b]
                         [get a]`,
-    says: ['client 3: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 3: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'the last of three writes stays',
@@ -133,7 +133,7 @@ const pairs: readonly Pair[] = [
       [put a]
          [put b]
             [put c]  [get a] [get c]`,
-    says: ['client 3: range r1 -> [r1=c', 'can leave r1=a'],
+    violation: ['client 3: range r1 -> [r1=c', 'can leave r1=a'],
   },
   {
     rule: 'a write begun after another ended comes after it',
@@ -143,7 +143,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a]         [get a]
               [put b]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'a value that is read was written by a client',
@@ -151,7 +151,7 @@ const pairs: readonly Pair[] = [
       [put a] [get a]`,
     bad: `
       [put a] [get z]`,
-    says: ['client 1: range r1 -> [r1=z', 'r1=z was written by no call that may have happened'],
+    violation: ['client 1: range r1 -> [r1=z', 'r1=z was written by no call that may have happened'],
   },
   {
     rule: 'a value that is read was written under that key',
@@ -159,7 +159,7 @@ const pairs: readonly Pair[] = [
       [put a] [r2 put z] [r2 get z]`,
     bad: `
       [put a] [r2 put z] [r1 get z]`,
-    says: ['r1: client 1: range r1 -> [r1=z', 'r1=z was written by no call'],
+    violation: ['r1: client 1: range r1 -> [r1=z', 'r1=z was written by no call'],
   },
   {
     rule: 'a write that failed is not seen',
@@ -167,7 +167,7 @@ const pairs: readonly Pair[] = [
       [put a] [put bX [get a]`,
     bad: `
       [put a] [put bX [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'can leave r1=a; r1=b was written by no call that may have happened'],
+    violation: ['client 1: range r1 -> [r1=b', 'can leave r1=a; r1=b was written by no call that may have happened'],
   },
   {
     rule: 'only successful reads must return the current value',
@@ -175,7 +175,7 @@ const pairs: readonly Pair[] = [
       [put a] [get -X`,
     bad: `
       [put a] [get -]`,
-    says: ['client 1: range r1 -> []', 'can leave r1=a'],
+    violation: ['client 1: range r1 -> []', 'can leave r1=a'],
   },
   {
     rule: 'a write of unknown outcome may have happened, but not before it began',
@@ -185,7 +185,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a]          [put b?
                 [get b]`,
-    says: ['client 2: range r1 -> [r1=b', 'r1=b was made by client 1: put r1=b -> unknown'],
+    violation: ['client 2: range r1 -> [r1=b', 'r1=b was made by client 1: put r1=b -> unknown'],
   },
   {
     rule: 'a write of unknown outcome may never happen, but not happen and be gone',
@@ -193,7 +193,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b? [get a] [get a]`,
     bad: `
       [put a] [put b? [get b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'a write of unknown outcome may happen late, and then it stays',
@@ -201,7 +201,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b? [get a] [get b]`,
     bad: `
       [put a] [put b? [get a] [get b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', '(38-44 ms)', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', '(38-44 ms)', 'can leave r1=b'],
   },
   {
     rule: 'a write of unknown outcome happens at most once',
@@ -209,7 +209,7 @@ const pairs: readonly Pair[] = [
       [put a? [put b] [get b] [get a]`,
     bad: `
       [put a? [get a] [put b] [get b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', '(38-44 ms)', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', '(38-44 ms)', 'can leave r1=b'],
   },
   {
     rule: 'of two writes of unknown outcome, the one seen last stays',
@@ -217,7 +217,7 @@ const pairs: readonly Pair[] = [
       [put a? [put b? [get b] [get a]`,
     bad: `
       [put a? [put b? [get b] [get a] [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'can leave r1=a'],
+    violation: ['client 1: range r1 -> [r1=b', 'can leave r1=a'],
   },
   {
     rule: 'what was deleted is gone',
@@ -225,7 +225,7 @@ const pairs: readonly Pair[] = [
       [put a] [del 1] [get -]`,
     bad: `
       [put a] [del 1] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
   },
   {
     rule: 'a delete of a missing key counts none',
@@ -233,7 +233,7 @@ const pairs: readonly Pair[] = [
       [del 0] [put a]`,
     bad: `
       [del 1] [put a]`,
-    says: ['client 1: delete r1 -> deleted 1', 'can leave nothing'],
+    violation: ['client 1: delete r1 -> deleted 1', 'can leave nothing'],
   },
   {
     rule: 'a delete of an existing key counts it',
@@ -241,7 +241,7 @@ const pairs: readonly Pair[] = [
       [put a] [del 1]`,
     bad: `
       [put a] [del 0]`,
-    says: ['client 1: delete r1 -> deleted 0', 'can leave r1=a'],
+    violation: ['client 1: delete r1 -> deleted 0', 'can leave r1=a'],
   },
   {
     rule: 'a deletion of one key counts one at most',
@@ -249,7 +249,7 @@ const pairs: readonly Pair[] = [
       [put a] [del 1]`,
     bad: `
       [put a] [del 2]`,
-    says: ['client 1: delete r1 -> deleted 2', 'can leave r1=a'],
+    violation: ['client 1: delete r1 -> deleted 2', 'can leave r1=a'],
   },
   {
     rule: 'of two deletions at the same time, one finds the key',
@@ -259,7 +259,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [del 1]
                 [del 1]`,
-    says: ['client 2: delete r1 -> deleted 1', 'can leave nothing'],
+    violation: ['client 2: delete r1 -> deleted 1', 'can leave nothing'],
   },
   {
     rule: 'two deletions find the key if a write may have come in between',
@@ -271,7 +271,7 @@ const pairs: readonly Pair[] = [
       [put a] [del 1]
                             [put b]
                      [del 1]`,
-    says: ['client 3: delete r1 -> deleted 1', 'can leave nothing'],
+    violation: ['client 3: delete r1 -> deleted 1', 'can leave nothing'],
   },
   {
     rule: 'two deletions find the key if a write of unknown outcome may have come in between',
@@ -279,7 +279,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b? [del 1] [del 1]`,
     bad: `
       [put a] [put bX [del 1] [del 1]`,
-    says: ['client 1: delete r1 -> deleted 1', '(30-36 ms)', 'can leave nothing'],
+    violation: ['client 1: delete r1 -> deleted 1', '(30-36 ms)', 'can leave nothing'],
   },
   {
     rule: 'a deletion of unknown outcome explains that nothing is there, and that it stays so',
@@ -287,7 +287,7 @@ const pairs: readonly Pair[] = [
       [put a] [del? [get -] [get -]`,
     bad: `
       [put a] [del? [get -] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
   },
   {
     rule: 'a deletion of unknown outcome happens at most once',
@@ -295,7 +295,7 @@ const pairs: readonly Pair[] = [
       [put a] [del? [get a] [put b] [get -]`,
     bad: `
       [put a] [del? [get -] [put b] [get -]`,
-    says: ['client 1: range r1 -> []', '(36-42 ms)', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> []', '(36-42 ms)', 'can leave r1=b'],
   },
   {
     rule: 'a compare-and-swap by value writes',
@@ -303,7 +303,7 @@ const pairs: readonly Pair[] = [
       [put a] [if a put b] [get b]`,
     bad: `
       [put a] [if a put b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'a compare-and-swap succeeds only if the value matches',
@@ -311,7 +311,7 @@ const pairs: readonly Pair[] = [
       [put a] [put c] [if c put b]`,
     bad: `
       [put a] [put c] [if a put b]`,
-    says: ['client 1: txn if value(r1)=a', 'can leave r1=c; r1=a was made by client 1: put r1=a'],
+    violation: ['client 1: txn if value(r1)=a', 'can leave r1=c; r1=a was made by client 1: put r1=a'],
   },
   {
     rule: 'a compare-and-swap fails only if the value differs',
@@ -319,7 +319,7 @@ const pairs: readonly Pair[] = [
       [put a] [put c] [if a put b !]`,
     bad: `
       [put c] [put a] [if a put b !]`,
-    says: ['client 1: txn if value(r1)=a', 'not succeeded', 'can leave r1=a'],
+    violation: ['client 1: txn if value(r1)=a', 'not succeeded', 'can leave r1=a'],
   },
   {
     rule: 'a compare-and-swap that was rejected writes nothing',
@@ -327,7 +327,7 @@ const pairs: readonly Pair[] = [
       [put a] [if c put b !] [get a]`,
     bad: `
       [put a] [if c put b !] [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'r1=b was written by no call that may have happened'],
+    violation: ['client 1: range r1 -> [r1=b', 'r1=b was written by no call that may have happened'],
   },
   {
     rule: 'a compare-and-swap that was rejected reads what is there',
@@ -335,7 +335,7 @@ const pairs: readonly Pair[] = [
       [put a] [if c put b ! get a]`,
     bad: `
       [put a] [if c put b ! get -]`,
-    says: ['client 1: txn if value(r1)=c', 'not succeeded, []', 'can leave r1=a'],
+    violation: ['client 1: txn if value(r1)=c', 'not succeeded, []', 'can leave r1=a'],
   },
   {
     rule: 'a failed compare-and-swap does not read the expected value',
@@ -345,7 +345,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [put c           ]
                [if a put b ! get a]`,
-    says: ['client 2: txn if value(r1)=a', 'not succeeded, [r1=a', 'can leave r1=c'],
+    violation: ['client 2: txn if value(r1)=a', 'not succeeded, [r1=a', 'can leave r1=c'],
   },
   {
     rule: 'of two compare-and-swaps of one value, one succeeds',
@@ -355,7 +355,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [if a put b]
                [if a put c]`,
-    says: ['txn if value(r1)=a', 'succeeded', 'r1=a was made by client 1: put r1=a'],
+    violation: ['txn if value(r1)=a', 'succeeded', 'r1=a was made by client 1: put r1=a'],
   },
   {
     rule: 'a compare-and-swap follows the one that made its value',
@@ -365,7 +365,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [put a] [if b put c    ] [get c]
                                [if a put b]`,
-    says: ['client 1: txn if value(r1)=b', 'can leave r1=a'],
+    violation: ['client 1: txn if value(r1)=b', 'can leave r1=a'],
   },
   {
     rule: 'a value compare on a missing key is false',
@@ -373,7 +373,7 @@ const pairs: readonly Pair[] = [
       [if a put b !] [get -]`,
     bad: `
       [if a put b] [get b]`,
-    says: ['client 1: txn if value(r1)=a', 'can leave nothing; r1=a was written by no call'],
+    violation: ['client 1: txn if value(r1)=a', 'can leave nothing; r1=a was written by no call'],
   },
   {
     rule: 'a put-if-absent succeeds only if the key is missing',
@@ -381,7 +381,7 @@ const pairs: readonly Pair[] = [
       [put x] [del 1] [if - put a]`,
     bad: `
       [put x] [get x] [if - put a]`,
-    says: ['client 1: txn if mod(r1)=0', 'can leave r1=x'],
+    violation: ['client 1: txn if mod(r1)=0', 'can leave r1=x'],
   },
   {
     rule: 'a put-if-absent fails only if the key exists',
@@ -389,7 +389,7 @@ const pairs: readonly Pair[] = [
       [put x] [if - put a ! get x]`,
     bad: `
       [put x] [del 1] [if - put a !]`,
-    says: ['client 1: txn if mod(r1)=0', 'not succeeded', 'can leave nothing'],
+    violation: ['client 1: txn if mod(r1)=0', 'not succeeded', 'can leave nothing'],
   },
   {
     rule: 'only one of two concurrent put-if-absent calls succeeds',
@@ -399,7 +399,7 @@ const pairs: readonly Pair[] = [
     bad: `
       [if - put a     ]
        [if - put b        ]`,
-    says: ['client 2: txn if mod(r1)=0', 'can leave r1=a'],
+    violation: ['client 2: txn if mod(r1)=0', 'can leave r1=a'],
   },
   {
     rule: 'a compare-and-swap succeeds only if the mod revision matches',
@@ -407,7 +407,7 @@ const pairs: readonly Pair[] = [
       [put a @5] [put c @6] [if @6 put b]`,
     bad: `
       [put a @5] [put c @6] [if @5 put b]`,
-    says: ['client 1: txn if mod(r1)=5', 'can leave r1=c; r1=a was made by client 1: put r1=a'],
+    violation: ['client 1: txn if mod(r1)=5', 'can leave r1=c; r1=a was made by client 1: put r1=a'],
   },
   {
     rule: 'a compare-and-swap fails only if the mod revision differs',
@@ -415,7 +415,7 @@ const pairs: readonly Pair[] = [
       [put a @5] [put c @6] [if @5 put b !]`,
     bad: `
       [put a @5] [put c @6] [if @6 put b !]`,
-    says: ['client 1: txn if mod(r1)=6', 'not succeeded', 'can leave r1=c'],
+    violation: ['client 1: txn if mod(r1)=6', 'not succeeded', 'can leave r1=c'],
   },
   {
     rule: 'a mod revision returned by a read identifies the value that was read',
@@ -423,7 +423,7 @@ const pairs: readonly Pair[] = [
       [put a? [get a @5] [if @5 put b] [put c]`,
     bad: `
       [put a? [get a @5] [put c] [if @5 put b]`,
-    says: ['client 1: txn if mod(r1)=5', 'can leave r1=c'],
+    violation: ['client 1: txn if mod(r1)=5', 'can leave r1=c'],
   },
   {
     rule: 'a mod revision returned by a historical read identifies the value that was read',
@@ -431,7 +431,7 @@ const pairs: readonly Pair[] = [
       [put a? [put c] [past a @5] [if @5 put b !]`,
     bad: `
       [put a? [put c] [past a @5] [get a @5] [if @5 put b !]`,
-    says: ['client 1: txn if mod(r1)=5', 'not succeeded', 'can leave r1=a'],
+    violation: ['client 1: txn if mod(r1)=5', 'not succeeded', 'can leave r1=a'],
   },
   {
     rule: 'a successful compare-and-swap on an unobserved revision writes its value',
@@ -439,7 +439,7 @@ const pairs: readonly Pair[] = [
       [put a] [if @9 put b] [get b]`,
     bad: `
       [put a] [if @9 put b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'a failed compare-and-swap on an unobserved revision writes nothing',
@@ -447,7 +447,7 @@ const pairs: readonly Pair[] = [
       [put a] [if @9 put b !] [get a]`,
     bad: `
       [put a] [if @9 put b !] [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'r1=b was written by no call'],
+    violation: ['client 1: range r1 -> [r1=b', 'r1=b was written by no call'],
   },
   {
     rule: 'a compare-and-swap on an unobserved revision succeeds only if the key exists',
@@ -455,7 +455,7 @@ const pairs: readonly Pair[] = [
       [put a] [if @9 put b]`,
     bad: `
       [get -] [if @9 put b]`,
-    says: ['client 1: txn if mod(r1)=9', 'can leave nothing'],
+    violation: ['client 1: txn if mod(r1)=9', 'can leave nothing'],
   },
   {
     rule: 'a compare-and-swap on an unobserved revision reads the current value',
@@ -463,7 +463,7 @@ const pairs: readonly Pair[] = [
       [put a] [if @9 put b ! get a]`,
     bad: `
       [put a] [if @9 put b ! get -]`,
-    says: ['client 1: txn if mod(r1)=9', 'not succeeded, []', 'can leave r1=a'],
+    violation: ['client 1: txn if mod(r1)=9', 'not succeeded, []', 'can leave r1=a'],
   },
   {
     rule: 'a revision compare is enforced unless two values share the revision',
@@ -471,7 +471,7 @@ const pairs: readonly Pair[] = [
       [put a @5] [put c @5] [if @5 put b !] [if @5 put d]`,
     bad: `
       [put a @5] [put c @6] [if @5 put b !] [if @5 put d]`,
-    says: ['client 1: txn if mod(r1)=5', 'then [put r1=d]', 'can leave r1=c'],
+    violation: ['client 1: txn if mod(r1)=5', 'then [put r1=d]', 'can leave r1=c'],
   },
   {
     rule: 'a revision compare is enforced unless the value was seen with two revisions',
@@ -479,7 +479,7 @@ const pairs: readonly Pair[] = [
       [put a @5] [get a @6] [put c @7] [if @5 put b]`,
     bad: `
       [put a @5] [get a @5] [put c @7] [if @5 put b]`,
-    says: ['client 1: txn if mod(r1)=5', 'can leave r1=c'],
+    violation: ['client 1: txn if mod(r1)=5', 'can leave r1=c'],
   },
   {
     rule: 'a read must be current even if the revisions are wrong',
@@ -487,7 +487,7 @@ const pairs: readonly Pair[] = [
       [put a @9] [put b @3] [get b @3]`,
     bad: `
       [put a @9] [put b @3] [get a @9]`,
-    says: ['client 1: range r1 -> [r1=a (mod 9', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a (mod 9', 'can leave r1=b'],
   },
   {
     rule: 'a compare-and-swap of unknown outcome may have happened where its compare may have held',
@@ -495,7 +495,7 @@ const pairs: readonly Pair[] = [
       [put a] [if a put b? [get b]`,
     bad: `
       [put a] [if c put b? [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'can leave r1=a'],
+    violation: ['client 1: range r1 -> [r1=b', 'can leave r1=a'],
   },
   {
     rule: 'a compare-and-swap of unknown outcome cannot happen any more once its value is gone',
@@ -503,7 +503,7 @@ const pairs: readonly Pair[] = [
       [put a] [if a put b? [get b] [put c] [get c]`,
     bad: `
       [put a] [if a put b? [put c] [get c] [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'can leave r1=c'],
+    violation: ['client 1: range r1 -> [r1=b', 'can leave r1=c'],
   },
   {
     rule: 'a transaction of unknown outcome may have taken its other branch, but not both',
@@ -511,7 +511,7 @@ const pairs: readonly Pair[] = [
       [put a] [if c put b ! put d? [get d]`,
     bad: `
       [put a] [if c put b ! put d? [get d] [put c] [get b]`,
-    says: ['client 1: range r1 -> [r1=b', 'can leave r1=c'],
+    violation: ['client 1: range r1 -> [r1=b', 'can leave r1=c'],
   },
   {
     rule: 'serializable reads may be old, linearizable ones may not',
@@ -519,7 +519,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b] [peek a]`,
     bad: `
       [put a] [put b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'reads of old revisions are old, current ones are not',
@@ -527,7 +527,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b] [past a]`,
     bad: `
       [put a] [put b] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave r1=b'],
   },
   {
     rule: 'a multi-key transaction writes every key',
@@ -535,7 +535,7 @@ const pairs: readonly Pair[] = [
       [put a; r2 put x] [get a] [r2 get x]`,
     bad: `
       [put a; r2 put x] [get a] [r2 get -]`,
-    says: ['r2: client 1: range r2 -> []', 'can leave r2=x'],
+    violation: ['r2: client 1: range r2 -> []', 'can leave r2=x'],
   },
   {
     rule: 'a multi-key transaction reads the current value of every key',
@@ -543,7 +543,7 @@ const pairs: readonly Pair[] = [
       [put a] [r2 put x] [get a; r2 get x; k1 get y]`,
     bad: `
       [put a] [r2 put x] [get a; r2 get -; k1 get y]`,
-    says: ['r2: client 1: txn', 'can leave r2=x'],
+    violation: ['r2: client 1: txn', 'can leave r2=x'],
   },
   {
     rule: 'a failed transaction has at least one compare that may be false',
@@ -551,7 +551,7 @@ const pairs: readonly Pair[] = [
       [put a] [if a & k1 x put b !]`,
     bad: `
       [put a] [if a & version>0 put b !]`,
-    says: ['client 1: txn if value(r1)=a and version(r1)>0', 'not succeeded', 'can leave r1=a'],
+    violation: ['client 1: txn if value(r1)=a and version(r1)>0', 'not succeeded', 'can leave r1=a'],
   },
   {
     rule: 'all compares of a successful transaction are true',
@@ -559,7 +559,7 @@ const pairs: readonly Pair[] = [
       [put a] [put c] [if c & k1 x put b]`,
     bad: `
       [put a] [put c] [if a & k1 x put b]`,
-    says: ['client 1: txn if value(r1)=a and value(k1)=x', 'can leave r1=c'],
+    violation: ['client 1: txn if value(r1)=a and value(k1)=x', 'can leave r1=c'],
   },
   {
     rule: 'a transaction without compares cannot be rejected',
@@ -567,7 +567,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b; k1 put x] [get b]`,
     bad: `
       [put a] [put b; k1 put x !] [get a]`,
-    says: ['r1: client 1: txn if', 'not succeeded', 'can leave r1=a'],
+    violation: ['r1: client 1: txn if', 'not succeeded', 'can leave r1=a'],
   },
   {
     rule: 'a transaction sees what it wrote itself',
@@ -575,7 +575,7 @@ const pairs: readonly Pair[] = [
       [put a] [put b; get b]`,
     bad: `
       [put a] [put b; get a]`,
-    says: ['client 1: txn', 'can leave r1=a'],
+    violation: ['client 1: txn', 'can leave r1=a'],
   },
   {
     rule: 'a transaction sees what was there before it wrote',
@@ -583,7 +583,7 @@ const pairs: readonly Pair[] = [
       [put a] [get a; put b]`,
     bad: `
       [put a] [get b; put b]`,
-    says: ['client 1: txn', 'can leave r1=a'],
+    violation: ['client 1: txn', 'can leave r1=a'],
   },
   {
     rule: 'a range delete removes a key in its range',
@@ -591,7 +591,7 @@ const pairs: readonly Pair[] = [
       [put a] [r0..r9 del 3] [get -]`,
     bad: `
       [put a] [r0..r9 del 3] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
   },
   {
     rule: 'a range delete counts 0 only if the key is missing',
@@ -599,7 +599,7 @@ const pairs: readonly Pair[] = [
       [del 0] [r0..r9 del 0] [get -]`,
     bad: `
       [put a] [r0..r9 del 0] [get a]`,
-    says: ['client 1: delete r0..r9 -> deleted 0', 'can leave r1=a'],
+    violation: ['client 1: delete r0..r9 -> deleted 0', 'can leave r1=a'],
   },
   {
     rule: 'a range delete excludes its range end',
@@ -607,7 +607,7 @@ const pairs: readonly Pair[] = [
       [put a] [r0..r1 del 1] [get a]`,
     bad: `
       [put a] [r0..r2 del 1] [get a]`,
-    says: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
+    violation: ['client 1: range r1 -> [r1=a', 'can leave nothing'],
   },
   {
     rule: 'a version above 0 means that the key is there',
@@ -615,7 +615,7 @@ const pairs: readonly Pair[] = [
       [put a] [if version>0 put b]`,
     bad: `
       [get -] [if version>0 put b]`,
-    says: ['client 1: txn if version(r1)>0', 'can leave nothing'],
+    violation: ['client 1: txn if version(r1)>0', 'can leave nothing'],
   },
   {
     rule: 'a version below 1 means that the key is not there',
@@ -623,7 +623,7 @@ const pairs: readonly Pair[] = [
       [get -] [if version<1 put b]`,
     bad: `
       [put a] [if version<1 put b]`,
-    says: ['client 1: txn if version(r1)<1', 'can leave r1=a'],
+    violation: ['client 1: txn if version(r1)<1', 'can leave r1=a'],
   },
   {
     rule: 'a create revision that is not 0 means that the key is there',
@@ -631,7 +631,7 @@ const pairs: readonly Pair[] = [
       [put a] [if create=0 put b !]`,
     bad: `
       [get -] [if create=0 put b !]`,
-    says: ['client 1: txn if create(r1)=0', 'not succeeded', 'can leave nothing'],
+    violation: ['client 1: txn if create(r1)=0', 'not succeeded', 'can leave nothing'],
   },
   {
     rule: 'a compare with a positive version succeeds only if the key exists',
@@ -639,7 +639,7 @@ const pairs: readonly Pair[] = [
       [put a] [if version=7 put b] [if version=7 put c !]`,
     bad: `
       [get -] [if version=7 put b] [if version=7 put c !]`,
-    says: ['client 1: txn if version(r1)=7', 'then [put r1=b]', 'can leave nothing'],
+    violation: ['client 1: txn if version(r1)=7', 'then [put r1=b]', 'can leave nothing'],
   },
   {
     rule: 'each key is linearizable on its own',
@@ -647,7 +647,7 @@ const pairs: readonly Pair[] = [
       [put a] [r2 get -] [r2 put x]`,
     bad: `
       [put a] [r2 put x] [r2 get -]`,
-    says: ['r2: client 1: range r2 -> []', 'can leave r2=x'],
+    violation: ['r2: client 1: range r2 -> []', 'can leave r2=x'],
   },
   {
     rule: 'many clients at once: each response fits some order',
@@ -661,21 +661,21 @@ const pairs: readonly Pair[] = [
                [if a put c ]
                 [if c put d     ]
                    [del 0]  [get d]`,
-    says: ['client 4: delete r1 -> deleted 0', 'can leave r1='],
+    violation: ['client 4: delete r1 -> deleted 0', 'can leave r1='],
   },
 ];
 
 describe('the linearizability checker', () => {
   it.each(pairs.map(({ rule, good }) => [rule, good] as const))('accepts a history that obeys: %s', (_, good) => {
-    expect(checkLinearizability(story(good))).toEqual([]);
+    expect(checkLinearizability(parseDiagram(good))).toEqual([]);
   });
 
-  it.each(pairs.map(({ rule, bad, says }) => [rule, bad, says] as const))(
+  it.each(pairs.map(({ rule, bad, violation }) => [rule, bad, violation] as const))(
     'rejects a history that violates: %s',
-    (_, bad, says) => {
-      const complaints = checkLinearizability(story(bad));
+    (_, bad, violation) => {
+      const complaints = checkLinearizability(parseDiagram(bad));
       expect(complaints).toHaveLength(1);
-      for (const fragment of ['r', ' is not linearizable: ', ...says]) expect(complaints[0]).toContain(fragment);
+      for (const fragment of ['r', ' is not linearizable: ', ...violation]) expect(complaints[0]).toContain(fragment);
     },
   );
 
@@ -687,49 +687,52 @@ describe('the linearizability checker', () => {
 
 describe('the linearizability checker', () => {
   it('reports one violation for each non-linearizable key', () => {
-    const history = story('[put a] [get -] [r2 put b] [r2 get b] [r3 put c] [r3 del 0] [r3 get -]');
+    const history = parseDiagram('[put a] [get -] [r2 put b] [r2 get b] [r3 put c] [r3 del 0] [r3 get -]');
     expect(checkLinearizability(history).map((complaint) => complaint.slice(0, 3))).toEqual(['r1:', 'r3:']);
   });
 
   it('ignores keys without the register prefix `r`', () => {
-    expect(checkLinearizability(story('[k1 put a] [k1 get -] [k1 del 0]'))).toEqual([]);
+    expect(checkLinearizability(parseDiagram('[k1 put a] [k1 get -] [k1 del 0]'))).toEqual([]);
   });
 
   it('ignores a key that only range operations access', () => {
-    expect(checkLinearizability(story('[r0..r9 del 4] [r0..r9 get a] [r0..r9 del 4]'))).toEqual([]);
+    expect(checkLinearizability(parseDiagram('[r0..r9 del 4] [r0..r9 get a] [r0..r9 del 4]'))).toEqual([]);
   });
 
   it("keeps the order of one client's calls even if one starts at the instant the other ends", () => {
-    const [put, get] = story('[put a] [get -]') as readonly [Operation, Operation];
+    const [put, get] = parseDiagram('[put a] [get -]') as readonly [Operation, Operation];
     const touching = { ...get, startMs: put.endMs };
     expect(checkLinearizability([put, touching])).toHaveLength(1);
     expect(checkLinearizability([put, { ...touching, client: 2 }])).toEqual([]);
     expect(checkLinearizability([{ ...put, startMs: put.endMs }, touching])).toEqual([]);
-    const [, seen] = story('[put a] [get a]') as readonly [Operation, Operation];
+    const [, seen] = parseDiagram('[put a] [get a]') as readonly [Operation, Operation];
     const atOnce = { ...seen, startMs: put.endMs, endMs: put.endMs };
     expect(checkLinearizability([put, atOnce, touching])).toHaveLength(1);
   });
 
   it("tries another client's indeterminate put if program order rules out the first one", () => {
-    const [deletion, ...puts] = story('[del 1] [put a?\n        [put b?') as readonly [Operation, ...Operation[]];
+    const [deletion, ...puts] = parseDiagram('[del 1] [put a?\n        [put b?') as readonly [
+      Operation,
+      ...Operation[],
+    ];
     const touching = puts.map((put) => ({ ...put, startMs: deletion.endMs }));
     expect(checkLinearizability([deletion, ...touching])).toEqual([]);
     expect(checkLinearizability([deletion, ...touching.slice(0, 1)])).toHaveLength(1);
   });
 
   it('rejects a call that ends before it starts', () => {
-    const [put] = story('[put a]') as readonly [Operation];
+    const [put] = parseDiagram('[put a]') as readonly [Operation];
     expect(checkLinearizability([{ ...put, startMs: 9, endMs: 3 }])[0]).toContain('(9-3 ms) is not linearizable');
   });
 
   it('treats a response of the wrong type as an indeterminate outcome', () => {
-    const [put, swap, get] = story('[put a] [if a put b] [get b]') as readonly [Operation, Operation, Operation];
+    const [put, swap, get] = parseDiagram('[put a] [if a put b] [get b]') as readonly [Operation, Operation, Operation];
     expect(checkLinearizability([put, { ...swap, outcome: put.outcome }, get])).toEqual([]);
     expect(checkLinearizability([put, swap, { ...get, outcome: put.outcome }])).toEqual([]);
   });
 
   it('throws if a key has more than 200 operations to order', () => {
-    const [put, peek, get] = story('[put a] [peek a] [get a]') as readonly [Operation, Operation, Operation];
+    const [put, peek, get] = parseDiagram('[put a] [peek a] [get a]') as readonly [Operation, Operation, Operation];
     const copies = (of: Operation, count: number): Operation[] => Array<Operation>(count).fill(of);
     const most = [put, ...copies(get, REGISTER_OPERATIONS_MAX - 1)];
     expect(checkLinearizability([...most, ...copies(peek, 5)])).toEqual([]);
@@ -740,7 +743,7 @@ describe('the linearizability checker', () => {
 
   it('reports `undecided` if the search space is too large', { timeout: 120_000 }, () => {
     const together = { startMs: 0, endMs: 9 };
-    const [put, deletion] = story('[put a] [del 1]') as readonly [Operation, Operation];
+    const [put, deletion] = parseDiagram('[put a] [del 1]') as readonly [Operation, Operation];
     const puts = Array.from({ length: 14 }, (_, client): Operation => {
       return { ...put, ...together, client, call: { kind: 'put', key: 'r1', value: `v${client}` } };
     });
@@ -749,7 +752,7 @@ describe('the linearizability checker', () => {
   });
 
   it('abandons the search only at its step limit', () => {
-    const [register] = registersIn(story('[put a]\n[put b]\n   [get a] [get b]\n         [put c]'));
+    const [register] = registersIn(parseDiagram('[put a]\n[put b]\n   [get a] [get b]\n         [put c]'));
     const verdicts = [1, 2, 3, 4, 5, 50].map((steps) => new Search(register?.calls ?? [], 4, steps).run());
     expect(verdicts[0]).toBe('undecided');
     expect(verdicts.at(-1)).toBe('possible');
@@ -761,7 +764,7 @@ describe('the parser of ASCII history diagrams', () => {
     const range = { kind: 'range', key: 'r1', revision: 0, limit: 0 };
     const kvs = [{ key: 'r1', value: 'c', createRevision: 1, modRevision: 7, version: 1 }];
     const read = { kind: 'range', kvs, more: false, count: 1 };
-    expect(story('  [put a @3]  [del?\n[if a & k1 @5 put b ! get c @7]')).toEqual([
+    expect(parseDiagram('  [put a @3]  [del?\n[if a & k1 @5 put b ! get c @7]')).toEqual([
       {
         client: 1,
         member: 'm1',
@@ -800,7 +803,7 @@ describe('the parser of ASCII history diagrams', () => {
   it.each(['put a', '[put a', '[put a] x', '[fetch a]', '[if put a]', '[if a and b put c]', '[]'])(
     'rejects %s',
     (text) => {
-      expect(() => story(text)).toThrow('in a register history');
+      expect(() => parseDiagram(text)).toThrow('in a register history');
     },
   );
 });

@@ -22,7 +22,7 @@ const usualKey = 'r1';
 const usualRevision = 1;
 const drawnCall = /\[([^\]?X]*)([\]?X])/g;
 
-export function story(text: string): readonly Operation[] {
+export function parseDiagram(text: string): readonly Operation[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '');
   return lines.flatMap((line, place) => {
     if (line.replaceAll(drawnCall, '').trim() !== '') throw new Error(`invalid line in a register history: ${line}`);

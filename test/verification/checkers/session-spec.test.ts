@@ -5,11 +5,11 @@ import { StateMachine } from '../../../server/state/state-machine.js';
 import { put } from '../../server/node/requests.js';
 import { SessionSpec } from './session-spec.js';
 
-type Lie = (applied: Applied) => Applied;
+type Tamper = (applied: Applied) => Applied;
 
 const TERM = 2;
 const PERIOD_MS = 10_000;
-const honest: Lie = (applied) => applied;
+const honest: Tamper = (applied) => applied;
 
 /**
  * Applies commands to a real state machine, and lets a test corrupt the results and choose the time between entries.
@@ -20,21 +20,30 @@ class Log {
   #index = 0;
   #atMs = 0;
 
-  take(command: Command, { stamp, lie = honest, afterMs = 1 }: { stamp?: Stamp; lie?: Lie; afterMs?: number } = {}) {
+  take(
+    command: Command,
+    { stamp, tamper = honest, afterMs = 1 }: { stamp?: Stamp; tamper?: Tamper; afterMs?: number } = {},
+  ) {
     this.#index += 1;
     this.#atMs += afterMs;
-    const applied = lie(this.machine.apply(command, TERM, this.#index, stamp));
+    const applied = tamper(this.machine.apply(command, TERM, this.#index, stamp));
     return this.spec.take({ index: this.#index, term: TERM, atMs: this.#atMs, command, stamp, applied });
   }
 
   /** Applies a write of session 1 and returns the names of the checks that it violates. */
-  write(sequence: number, { settled = 0, lie = honest }: { settled?: number; lie?: Lie } = {}): readonly string[] {
-    const { complaints } = this.take(put('a', `${sequence}`), { stamp: { session: 1, sequence, settled }, lie });
+  write(
+    sequence: number,
+    { settled = 0, tamper = honest }: { settled?: number; tamper?: Tamper } = {},
+  ): readonly string[] {
+    const { complaints } = this.take(put('a', `${sequence}`), { stamp: { session: 1, sequence, settled }, tamper });
     return complaints.map(({ checker }) => checker);
   }
 
-  passes(ms: number, { lie = honest, afterMs = PERIOD_MS }: { lie?: Lie; afterMs?: number } = {}): readonly string[] {
-    const { complaints } = this.take({ kind: 'clusterTime', term: TERM, ms }, { lie, afterMs });
+  passes(
+    ms: number,
+    { tamper = honest, afterMs = PERIOD_MS }: { tamper?: Tamper; afterMs?: number } = {},
+  ): readonly string[] {
+    const { complaints } = this.take({ kind: 'clusterTime', term: TERM, ms }, { tamper, afterMs });
     return complaints.map(({ message }) => message);
   }
 }
@@ -45,8 +54,8 @@ function logWithSession(ttlMs = 3000): Log {
   return log;
 }
 
-const isReplay: Lie = (applied) => ({ ...applied, isReplay: true });
-const takenAnew: Lie = ({ outcome, revision, events, writes }) => ({ outcome, revision, events, writes });
+const isReplay: Tamper = (applied) => ({ ...applied, isReplay: true });
+const takenAnew: Tamper = ({ outcome, revision, events, writes }) => ({ outcome, revision, events, writes });
 
 describe('the reference model of client sessions', () => {
   it('distinguishes applied, duplicate and rejected writes', () => {
@@ -97,44 +106,44 @@ describe('the reference model of client sessions detects', () => {
     const log = logWithSession();
     log.write(1);
     const revision = log.machine.revision;
-    expect(log.write(1, { lie: takenAnew })).toEqual(['session-once']);
+    expect(log.write(1, { tamper: takenAnew })).toEqual(['session-once']);
     const event = { type: 'put', revision: { main: revision + 1, sub: 0 } } as unknown as Applied['events'][number];
-    expect(log.write(1, { lie: (applied) => ({ ...applied, events: [event] }) })).toEqual(['session-once']);
+    expect(log.write(1, { tamper: (applied) => ({ ...applied, events: [event] }) })).toEqual(['session-once']);
   });
 
   it('a new write that is treated as a duplicate', () => {
-    expect(logWithSession().write(1, { lie: isReplay })).toEqual(['session-once']);
+    expect(logWithSession().write(1, { tamper: isReplay })).toEqual(['session-once']);
   });
 
   it('a write that is applied out of sequence or without a session', () => {
-    const ok: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'void' } } });
+    const ok: Tamper = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'void' } } });
     const log = logWithSession();
-    expect(log.write(2, { lie: ok })).toEqual(['session-once']);
-    expect(new Log().write(1, { lie: ok })).toEqual(['session-once']);
+    expect(log.write(2, { tamper: ok })).toEqual(['session-once']);
+    expect(new Log().write(1, { tamper: ok })).toEqual(['session-once']);
   });
 
   it('a retry whose response differs from the original response', () => {
     const log = logWithSession();
     log.write(1);
     log.take(put('b', 'x'));
-    const later: Lie = (applied) => ({ ...applied, revision: log.machine.revision });
-    expect(log.write(1, { lie: later })).toEqual(['session-reply']);
-    const other: Lie = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'void' } } });
-    expect(log.write(1, { lie: other })).toEqual(['session-reply']);
-    const lost: Lie = (applied) => ({ ...applied, outcome: { ok: false, code: 'REPLY_TOO_OLD', detail: '' } });
-    expect(log.write(1, { lie: lost })).toEqual([]);
+    const later: Tamper = (applied) => ({ ...applied, revision: log.machine.revision });
+    expect(log.write(1, { tamper: later })).toEqual(['session-reply']);
+    const other: Tamper = (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'void' } } });
+    expect(log.write(1, { tamper: other })).toEqual(['session-reply']);
+    const lost: Tamper = (applied) => ({ ...applied, outcome: { ok: false, code: 'REPLY_TOO_OLD', detail: '' } });
+    expect(log.write(1, { tamper: lost })).toEqual([]);
   });
 
   it('a session that expires early or late', () => {
-    const ended = (...expired: number[]): Lie => {
+    const ended = (...expired: number[]): Tamper => {
       return (applied) => ({ ...applied, outcome: { ok: true, result: { kind: 'clusterTime', expired } } });
     };
-    expect(logWithSession().passes(10_000, { lie: ended(1) })).toEqual([
+    expect(logWithSession().passes(10_000, { tamper: ended(1) })).toEqual([
       'entry 2/2, clusterTime: ended sessions [1], and should have ended []',
     ]);
     const log = logWithSession();
     log.passes(10_000);
-    expect(log.passes(20_000, { lie: ended() })).toEqual([
+    expect(log.passes(20_000, { tamper: ended() })).toEqual([
       'entry 2/3, clusterTime: ended sessions [], and should have ended [1]',
     ]);
   });

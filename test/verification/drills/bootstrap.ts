@@ -22,11 +22,11 @@ export const firstStart: Drill = {
   name: 'first-start',
   claim: 'pods bootstrap a single cluster in any start order, even if one starts late',
   isSmooth: true,
-  async run(stage) {
-    const { set } = stage;
+  async run(context) {
+    const { set } = context;
     set.hold(0, 1, 2);
     await set.scale(3);
-    for (const order of shuffled(streamOf(stage.seed, 'orders'), ORDERS).slice(0, ORDERS_TRIED)) {
+    for (const order of shuffled(streamOf(context.seed, 'orders'), ORDERS).slice(0, ORDERS_TRIED)) {
       for (const number of order) {
         await set.schedule(number);
         await delay(GAP_MS);
@@ -45,6 +45,6 @@ export const firstStart: Drill = {
       'two pods wait for the third one',
     );
     await set.schedule(1);
-    await stage.begin();
+    await context.begin();
   },
 };

@@ -1,4 +1,4 @@
-import type { Stage } from './stage.js';
+import type { DrillContext } from './context.js';
 
 export interface DrillOptions {
   /** How long the `no-majority` drill leaves the cluster without a quorum. */
@@ -12,5 +12,5 @@ export interface Drill {
   /** If true, no @quorate/client call may fail, and writes may pause only for leader elections. */
   readonly isSmooth: boolean;
   /** Runs the scenario and throws if an assertion fails. The clients' history is checked afterwards. */
-  readonly run: (stage: Stage, options: DrillOptions) => Promise<void>;
+  readonly run: (context: DrillContext, options: DrillOptions) => Promise<void>;
 }

@@ -14,7 +14,7 @@ import { DRILLS } from './drills.js';
 import type { LoadReport } from './load.js';
 import { isIsolated, missingRequirement, runIsolated } from './pods/isolation.js';
 import { PACE } from './pods/probing.js';
-import { Stage } from './stage.js';
+import { DrillContext } from './context.js';
 
 /** Timeout of one drill. The duration of --silence is added to it. */
 const LIMIT_MS = 400_000;
@@ -55,25 +55,25 @@ process.exit(failed === 0 ? 0 : 1);
 async function isPassed(drill: Drill, options: DrillOptions): Promise<boolean> {
   console.log(`${drill.name}: ${drill.claim}`);
   const startMs = performance.now();
-  const stage = await Stage.open(seed);
+  const context = await DrillContext.open(seed);
   let faults: readonly string[];
   try {
     const late = delay(LIMIT_MS + options.silenceMs, undefined, { ref: false }).then(() => {
       throw new Error('the drill timed out');
     });
-    faults = await Promise.race([runAndCheck(drill, stage, options), late]);
+    faults = await Promise.race([runAndCheck(drill, context, options), late]);
   } catch (error) {
     faults = [error instanceof Error ? error.message : String(error)];
   }
-  await stage.close({ keep: values.keep || faults.length > 0 });
+  await context.close({ keep: values.keep || faults.length > 0 });
   for (const fault of faults) console.log(`  FAILED ${drill.name}: ${fault}`);
   console.log(`  ${((performance.now() - startMs) / 1_000).toFixed(0)} s`);
   return faults.length === 0;
 }
 
-async function runAndCheck(drill: Drill, stage: Stage, options: DrillOptions): Promise<readonly string[]> {
-  await drill.run(stage, options);
-  const report = await stage.verify();
+async function runAndCheck(drill: Drill, context: DrillContext, options: DrillOptions): Promise<readonly string[]> {
+  await drill.run(context, options);
+  const report = await context.verify();
   console.log(`  ${format(report)}`);
   return [...report.violations, ...(drill.isSmooth ? disruptions(report) : [])];
 }

@@ -11,9 +11,9 @@ export const newAddresses: Drill = {
   name: 'new-addresses',
   claim: 'all pods are killed and come back with new addresses: they serve within 5 s',
   isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     await set.lose(0, 1, 2);
     await set.schedule(0, 1, 2);
     const started = async (): Promise<true | undefined> => {
@@ -36,9 +36,9 @@ export const noMajority: Drill = {
   name: 'no-majority',
   claim: 'without a majority no probe restarts a pod, and service resumes by itself',
   isSmooth: false,
-  async run(stage, { silenceMs }) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context, { silenceMs }) {
+    const { set } = context;
+    const load = await context.begin();
     await set.lose(1, 2);
     await delay(silenceMs);
     const { isReady, restarts } = set.pod(0);

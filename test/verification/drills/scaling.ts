@@ -6,9 +6,9 @@ export const scaling: Drill = {
   name: 'scaling',
   claim: 'scaled from 1 to 3 and back, the voters are exactly the pods, even with leftover volumes',
   isSmooth: true,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin(1, '--founding-size=1');
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin(1, '--founding-size=1');
     for (const replicas of [3, 1]) {
       await set.scale(replicas);
       await set.untilReady();

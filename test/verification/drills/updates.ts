@@ -10,9 +10,9 @@ export const brokenPod: Drill = {
   name: 'broken-pod',
   claim: 'an update does not wait for a broken pod 0: quorum is lost for a while, but no data',
   isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     await set.lose(0);
     await set.update(set.spec);
     await load.untilWritten();
@@ -24,10 +24,10 @@ export const otherOptions: Drill = {
   name: 'other-options',
   claim: 'members with data start with another service name and another bootstrap size',
   isSmooth: true,
-  async run(stage) {
-    const { set } = stage;
+  async run(context) {
+    const { set } = context;
     // Pods 1 and 2 join later, so no flag contains their addresses.
-    const load = await stage.begin(3, '--founding-size=1');
+    const load = await context.begin(3, '--founding-size=1');
     await set.update({ ...withArguments(set.spec, '--peer-service=quorate-peers'), serviceName: 'quorate-peers' });
     await set.update(withArguments(set.spec, '--founding-size=5'));
     await untilVoters(set.pods);
@@ -39,9 +39,9 @@ export const peersWithTls: Drill = {
   name: 'peers-with-tls',
   claim: 'two rolling updates switch peer traffic from plaintext to TLS without an outage',
   isSmooth: true,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     const authority = new Authority('members');
     const { certFile, keyFile } = authority.issue('member', { san: `DNS:*.${set.spec.serviceName}` });
     // The pods run as another user, which must be able to read the key.

@@ -20,9 +20,9 @@ export const lostVolumes: Drill = {
   name: 'lost-volumes',
   claim: 'a pod that has lost its volume joins as a new member, or waits and logs the reason',
   isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     const before = await idOf(set.pod(1));
     await set.delete(1, { withVolume: true });
     await set.untilReady([1]);
@@ -65,13 +65,13 @@ export const restoredBackup: Drill = {
   name: 'restored-backup',
   claim: 'a cluster that has lost all volumes is restored from a backup, and its other members join automatically',
   isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    await stage.begin();
+  async run(context) {
+    const { set } = context;
+    await context.begin();
     // The workload stops before the backup, so the restored cluster must have every key.
-    assert.deepEqual((await stage.verify()).violations, []);
+    assert.deepEqual((await context.verify()).violations, []);
     const before = await keysAt(set.pod(1).clientUrl);
-    const backup = join(stage.folder, 'backup.db');
+    const backup = join(context.folder, 'backup.db');
     await writeFile(backup, await backUp({ clientUrls: [set.pod(1).clientUrl] }));
     await set.scale(0);
     for (const number of [0, 1, 2]) await set.loseVolume(number);
@@ -82,7 +82,7 @@ export const restoredBackup: Drill = {
     for (const pod of set.pods) assert.deepEqual(await keysAt(pod.clientUrl), before, pod.name);
     // A new workload expects an empty store.
     await callAt(set.pod(0).clientUrl, 'DeleteRange', DeleteRangeRequest.encode(DeleteRangeRequest.fromPartial(ALL)));
-    await (await stage.load()).untilWritten();
+    await (await context.load()).untilWritten();
   },
 };
 
@@ -108,9 +108,9 @@ export const newMachines: Drill = {
   name: 'new-machines',
   claim: 'all members move to new machines with empty volumes, one by one, and no call fails',
   isSmooth: true,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     for (const number of [2, 1, 0]) {
       await set.delete(number, { withVolume: true });
       await set.untilReady([number]);
@@ -126,9 +126,9 @@ export const forceNewCluster: Drill = {
   name: 'force-new-cluster',
   claim: `${FORCED} recovers from the last volume, and is harmless if it stays set`,
   isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     await loseTwoVolumes(set, load);
     await set.scale(1);
     await set.update(withArguments(set.spec, FORCED));
@@ -147,9 +147,9 @@ export const lateOption: Drill = {
   name: 'late-option',
   claim: `${FORCED} is harmless on a member that joined the recovered cluster before it got the flag`,
   isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
+  async run(context) {
+    const { set } = context;
+    const load = await context.begin();
     await loseTwoVolumes(set, load);
     // Pods 1 and 2 have empty volumes and wait to join.
     await set.schedule(1, 2);

@@ -18,8 +18,8 @@ describe.runIf(needsExplore())('the Raft model checker on large state spaces', (
   ])('finds no violation in the scenario $name', ({ name, statesMax, ...atLeast }) => {
     const search = new Search({ bounds: SEARCHES[name], build: SOUND, statesMax });
     const result = search.run();
-    const story = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
-    expect(story.join('\n')).toBe('');
+    const trace = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
+    expect(trace.join('\n')).toBe('');
     expect(result.states).toBe(statesMax);
     expect(result.depth).toBeGreaterThanOrEqual(atLeast.depth);
     expect(result.termsLed).toBeGreaterThanOrEqual(atLeast.termsLed);

@@ -144,12 +144,12 @@ describe('the Raft model checker with an injected bug', () => {
 
   test('prints the shortest trace from a lost vote to two leaders', () => {
     const { search, result } = searched(elections, withoutDurabilityCheck(FORGETFUL_DISK));
-    const story = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
-    expect(story.filter((line) => /^ *\d+\./.test(line))).toHaveLength(15);
-    expect(story[0]).toBe('  1. 1 starts an election');
-    expect(story).toContain(' 11. 3 crashes, loses what was not synced, and starts again');
-    expect(story.filter((line) => line.trim() === 'is leader in term 1')).toHaveLength(2);
-    expect(story.at(-1)).toBe('Broken: two leaders in one term (term=1 one=1 other=2)');
+    const trace = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
+    expect(trace.filter((line) => /^ *\d+\./.test(line))).toHaveLength(15);
+    expect(trace[0]).toBe('  1. 1 starts an election');
+    expect(trace).toContain(' 11. 3 crashes, loses what was not synced, and starts again');
+    expect(trace.filter((line) => line.trim() === 'is leader in term 1')).toHaveLength(2);
+    expect(trace.at(-1)).toBe('Broken: two leaders in one term (term=1 one=1 other=2)');
   });
 });
 

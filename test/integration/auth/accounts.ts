@@ -2,18 +2,18 @@
 import type { Random } from '../../../server/lib/random.js';
 import { pick } from '../../../testing/virtual/draws.js';
 import type { Caller } from './call-rules.js';
-import { MARKS, OPEN_END, type Span } from './key-space.js';
+import { BOUNDARIES, OPEN_END, type Span } from './key-space.js';
 import { type Permission, Rights } from './rights.js';
 
-export interface Actor extends Caller {
+export interface TestUser extends Caller {
   /** `none`: the user never authenticates. `ended`: the user's token has been invalidated. */
   readonly login: 'none' | 'valid' | 'ended';
 }
 
-export interface Cast {
+export interface Accounts {
   /** The permissions of each role, in the order in which they are granted. */
   readonly roles: ReadonlyMap<string, readonly Permission[]>;
-  readonly actors: readonly Actor[];
+  readonly users: readonly TestUser[];
 }
 
 /** Users who are deleted, or whose password is changed, after they have authenticated. */
@@ -26,8 +26,8 @@ export const SPARE_ROLE = 'spare role';
 
 export const passwordOf = (user: string): string => `${user}'s`;
 
-export function drawCast(random: Random): Cast {
-  const [from, middle, to] = threeMarks(random);
+export function randomAccounts(random: Random): Accounts {
+  const [from, middle, to] = threeBoundaries(random);
   const both = (span: Span): Permission => ({ ...span, right: 'readWrite' });
   const whole = { key: from, rangeEnd: to };
   const roles = new Map<string, readonly Permission[]>([
@@ -41,38 +41,38 @@ export function drawCast(random: Random): Cast {
     ['second', drawPermissions(random)],
     ['root', []],
   ]);
-  const actor = (name: string, names: readonly string[], login: Actor['login'] = 'valid'): Actor => ({
+  const user = (name: string, names: readonly string[], login: TestUser['login'] = 'valid'): TestUser => ({
     name,
     roles: names,
     login,
     rights: new Rights(
       names.includes('root'),
-      names.flatMap((role) => inForce(roles.get(role) ?? [])),
+      names.flatMap((role) => effectivePermissions(roles.get(role) ?? [])),
     ),
   });
   return {
     roles,
-    actors: [
-      actor('', [], 'none'),
-      actor('bare', []),
-      actor('reader', ['reader']),
-      actor('writer', ['writer']),
-      actor('both', ['reader', 'writer']),
-      actor('adjacent', ['left', 'right']),
+    users: [
+      user('', [], 'none'),
+      user('bare', []),
+      user('reader', ['reader']),
+      user('writer', ['writer']),
+      user('both', ['reader', 'writer']),
+      user('adjacent', ['left', 'right']),
       // The two ranges leave a gap of exactly one key.
-      actor('apart', ['left', 'beyond']),
-      actor('upward', ['upward', 'reader']),
-      actor('mixed', ['first', 'second']),
-      actor('root', ['root']),
-      actor('admin', ['reader', 'root']),
-      actor(DELETED, ['left', 'right'], 'ended'),
-      actor(CHANGED, ['root'], 'ended'),
+      user('apart', ['left', 'beyond']),
+      user('upward', ['upward', 'reader']),
+      user('mixed', ['first', 'second']),
+      user('root', ['root']),
+      user('admin', ['reader', 'root']),
+      user(DELETED, ['left', 'right'], 'ended'),
+      user(CHANGED, ['root'], 'ended'),
     ],
   };
 }
 
 /** Returns the effective permissions. A later permission replaces an earlier one for the same range. */
-function inForce(granted: readonly Permission[]): readonly Permission[] {
+function effectivePermissions(granted: readonly Permission[]): readonly Permission[] {
   return granted.filter(
     ({ key, rangeEnd }, place) =>
       !granted.slice(place + 1).some((later) => later.key === key && later.rangeEnd === rangeEnd),
@@ -82,8 +82,8 @@ function inForce(granted: readonly Permission[]): readonly Permission[] {
 /**
  * Draws three ascending range boundaries. Half of the draws use single letters, so that ranges cover whole prefixes.
  */
-function threeMarks(random: Random): readonly [string, string, string] {
-  const marks = random.below(2) === 0 ? MARKS : MARKS.filter((mark) => mark.length === 1);
+function threeBoundaries(random: Random): readonly [string, string, string] {
+  const marks = random.below(2) === 0 ? BOUNDARIES : BOUNDARIES.filter((mark) => mark.length === 1);
   const from = random.below(marks.length - 2);
   const middle = from + 1 + random.below(marks.length - from - 2);
   const to = middle + 1 + random.below(marks.length - middle - 1);
@@ -92,7 +92,7 @@ function threeMarks(random: Random): readonly [string, string, string] {
 
 function drawPermissions(random: Random): readonly Permission[] {
   return Array.from({ length: 1 + random.below(4) }, () => {
-    const [key, end] = threeMarks(random);
+    const [key, end] = threeBoundaries(random);
     const rangeEnd = pick(random, [end, end, end, '', OPEN_END]);
     return { key, rangeEnd, right: pick(random, ['read', 'write', 'readWrite']) };
   });

@@ -13,7 +13,7 @@ import { servedServices } from '../../../server/rpc/client-services.js';
 import { pathOf } from './call-rules.js';
 
 /** The paths of the server-streaming RPCs. */
-const ONE_WAY = new Set(
+const SERVER_STREAMING = new Set(
   servedServices.flatMap((service) =>
     Object.values(service.methods)
       .filter(({ requestStream, responseStream }) => responseStream && !requestStream)
@@ -25,7 +25,7 @@ type AnyStream = ClientReadableStream<Buffer> | ClientDuplexStream<Buffer, Buffe
 
 const pass = (bytes: Buffer): Buffer => bytes;
 
-export class GrpcLine implements Connection {
+export class GrpcJsConnection implements Connection {
   readonly #client: Client;
 
   constructor(client: Client) {
@@ -34,29 +34,29 @@ export class GrpcLine implements Connection {
 
   unary(method: string, request: Uint8Array, { metadata }: UnaryOptions, done: UnaryDone): () => void {
     const headers = headersOf(metadata);
-    const call = this.#client.makeUnaryRequest(method, pass, pass, Buffer.from(request), headers, (error, answer) =>
-      done(error === null ? statusOf({ code: status.OK, details: '' }) : statusOf(error), answer),
+    const call = this.#client.makeUnaryRequest(method, pass, pass, Buffer.from(request), headers, (error, result) =>
+      done(error === null ? statusOf({ code: status.OK, details: '' }) : statusOf(error), result),
     );
     return () => call.cancel();
   }
 
   stream(method: string, metadata: Values, handler: StreamHandler): Stream {
     const headers = headersOf(metadata);
-    const heard = <S extends AnyStream>(stream: S): S => {
+    const withHandlers = <S extends AnyStream>(stream: S): S => {
       stream.on('data', (bytes: Buffer) => handler.onMessage(bytes));
       stream.on('error', () => undefined);
       stream.on('status', (end: { code: number; details: string }) => handler.onEnd(statusOf(end)));
       return stream;
     };
-    const duplex = ONE_WAY.has(method)
+    const duplex = SERVER_STREAMING.has(method)
       ? undefined
-      : heard(this.#client.makeBidiStreamRequest(method, pass, pass, headers));
+      : withHandlers(this.#client.makeBidiStreamRequest(method, pass, pass, headers));
     let stream: AnyStream | undefined = duplex;
     return {
       send: (bytes) => {
         const request = Buffer.from(bytes);
         if (duplex === undefined)
-          stream = heard(this.#client.makeServerStreamRequest(method, pass, pass, request, headers));
+          stream = withHandlers(this.#client.makeServerStreamRequest(method, pass, pass, request, headers));
         else duplex.write(request);
       },
       pause: () => stream?.pause(),

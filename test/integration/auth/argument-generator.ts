@@ -3,8 +3,8 @@
  */
 import type { Random } from '../../../server/lib/random.js';
 import { pick } from '../../../testing/virtual/draws.js';
-import type { Actor } from './cast.js';
-import { MARKS, NAMES, OPEN_END, type Span } from './key-space.js';
+import type { TestUser } from './accounts.js';
+import { BOUNDARIES, NAMES, OPEN_END, type Span } from './key-space.js';
 import type { Attached } from './rights.js';
 
 export interface Attempt {
@@ -13,8 +13,8 @@ export interface Attempt {
 }
 
 /** Draws the arguments of one request, and records the leases and attempts that must exist before it is sent. */
-export class Draw {
-  readonly actor: Actor;
+export class ArgumentGenerator {
+  readonly user: TestUser;
   readonly leases = new Map<bigint, Attached>();
   readonly attempts = new Map<string, Attempt>();
   readonly #random: Random;
@@ -22,9 +22,9 @@ export class Draw {
   readonly #number: number;
   #deletesRange = false;
 
-  constructor(random: Random, actor: Actor, number: number) {
+  constructor(random: Random, user: TestUser, number: number) {
     this.#random = random;
-    this.actor = actor;
+    this.user = user;
     this.#number = number;
   }
 
@@ -63,7 +63,7 @@ export class Draw {
       case 'edge':
         return this.#between(begin + this.below(3) - 1, end + this.below(3) - 1);
       case 'far':
-        return this.#between(this.below(MARKS.length), this.below(MARKS.length));
+        return this.#between(this.below(BOUNDARIES.length), this.below(BOUNDARIES.length));
       case 'prefix': {
         const name = this.pick(NAMES);
         return { key: `${name}/`, rangeEnd: `${name}0` };
@@ -117,24 +117,24 @@ export class Draw {
   }
 
   #mark(place: number): string {
-    return MARKS[Math.min(Math.max(place, 0), MARKS.length - 1)] ?? '';
+    return BOUNDARIES[Math.min(Math.max(place, 0), BOUNDARIES.length - 1)] ?? '';
   }
 
-  /** Returns the index in `MARKS` at which a random permission of the user starts. */
+  /** Returns the index in `BOUNDARIES` at which a random permission of the user starts. */
   #begin(): number {
     const { key } = this.#permission();
-    return MARKS.indexOf(key);
+    return BOUNDARIES.indexOf(key);
   }
 
-  /** Returns the index in `MARKS` at which a random permission of the user ends. */
+  /** Returns the index in `BOUNDARIES` at which a random permission of the user ends. */
   #end(): number {
     const { key, rangeEnd } = this.#permission();
-    if (rangeEnd === '') return MARKS.indexOf(key) + 1;
-    return rangeEnd === OPEN_END ? MARKS.length : MARKS.indexOf(rangeEnd);
+    if (rangeEnd === '') return BOUNDARIES.indexOf(key) + 1;
+    return rangeEnd === OPEN_END ? BOUNDARIES.length : BOUNDARIES.indexOf(rangeEnd);
   }
 
   #permission(): Span {
-    const { permissions } = this.actor.rights;
-    return permissions.length === 0 ? { key: this.pick(MARKS), rangeEnd: OPEN_END } : this.pick(permissions);
+    const { permissions } = this.user.rights;
+    return permissions.length === 0 ? { key: this.pick(BOUNDARIES), rangeEnd: OPEN_END } : this.pick(permissions);
   }
 }

@@ -2,22 +2,22 @@
 import { ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { Connection, Stream } from '../../../client/transport/transport.js';
 import { openFrame, request, requestsFrame } from '../../server/rpc/session-client.js';
-import { type Answer, answerOf, answerOfFailure } from './answer.js';
-import type { Asked } from './call-rules.js';
-import { type PendingCall, metadataOf, SESSION } from './member-line.js';
+import { type AuthResult, resultOf, resultOfFailure } from './auth-result.js';
+import type { SessionRequest } from './call-rules.js';
+import { type PendingCall, metadataOf, SESSION } from './member-call.js';
 import { isWrite } from './session-requests.js';
 
 interface Sent extends PendingCall {
-  readonly asked: Asked;
+  readonly body: SessionRequest;
   readonly sequence: number;
 }
 
 const nothing = (): void => undefined;
 
-export class SessionLine {
+export class UserSession {
   readonly #connection: Connection;
   readonly #token: string | undefined;
-  readonly #asked = new Map<bigint, Sent>();
+  readonly #pending = new Map<bigint, Sent>();
   #stream: Stream | undefined;
   #number = 0;
   #sequence = 0;
@@ -27,11 +27,11 @@ export class SessionLine {
     this.#token = token;
   }
 
-  ask(asked: Asked): PendingCall {
+  send(body: SessionRequest): PendingCall {
     this.#stream ??= this.#open();
-    if (isWrite(asked)) this.#sequence += 1;
-    const sent: Sent = { asked, sequence: isWrite(asked) ? this.#sequence : 0, answer: undefined, cancel: nothing };
-    this.#send(sent);
+    if (isWrite(body)) this.#sequence += 1;
+    const sent: Sent = { body, sequence: isWrite(body) ? this.#sequence : 0, result: undefined, cancel: nothing };
+    this.#write(sent);
     return sent;
   }
 
@@ -39,17 +39,17 @@ export class SessionLine {
     this.#stream?.cancel();
   }
 
-  #send(sent: Sent): void {
+  #write(sent: Sent): void {
     this.#number += 1;
     const number = BigInt(this.#number);
-    sent.cancel = () => this.#asked.delete(number);
-    this.#asked.set(number, sent);
-    this.#stream?.send(requestsFrame([request(this.#number, sent.asked, sent.sequence)], BigInt(this.#settled)));
+    sent.cancel = () => this.#pending.delete(number);
+    this.#pending.set(number, sent);
+    this.#stream?.send(requestsFrame([request(this.#number, sent.body, sent.sequence)], BigInt(this.#settled)));
   }
 
   /** The sequence number up to which every write has been answered or abandoned. */
   get #settled(): number {
-    const open = [...this.#asked.values()].flatMap(({ sequence }) => (sequence > 0 ? [sequence] : []));
+    const open = [...this.#pending.values()].flatMap(({ sequence }) => (sequence > 0 ? [sequence] : []));
     return Math.min(this.#sequence + 1, ...open) - 1;
   }
 
@@ -58,7 +58,7 @@ export class SessionLine {
     const stream = this.#connection.stream(SESSION, metadataOf(this.#token), {
       onMessage: (message) => this.#onFrame(ServerFrame.decode(message)),
       onEnd: (status) => {
-        if (this.#stream === stream) this.#end(answerOf(SESSION, status));
+        if (this.#stream === stream) this.#end(resultOf(SESSION, status));
       },
     });
     stream.send(openFrame());
@@ -66,23 +66,23 @@ export class SessionLine {
   }
 
   #onFrame({ frame }: ServerFrame): void {
-    if (frame?.$case === 'goodbye') this.#end(answerOfFailure(frame.value.failure));
+    if (frame?.$case === 'goodbye') this.#end(resultOfFailure(frame.value.failure));
     if (frame?.$case !== 'replies') return;
     for (const { number, reply } of frame.value.replies) {
-      const sent = this.#asked.get(number);
-      this.#asked.delete(number);
+      const sent = this.#pending.get(number);
+      this.#pending.delete(number);
       if (sent === undefined) continue;
       // An earlier write was denied and consumes its sequence number only a little later, so retry.
-      if (reply?.$case === 'failure' && reply.value.code === 'SEQUENCE_GAP') this.#send(sent);
-      else sent.answer = reply?.$case === 'failure' ? answerOfFailure(reply.value) : DONE;
+      if (reply?.$case === 'failure' && reply.value.code === 'SEQUENCE_GAP') this.#write(sent);
+      else sent.result = reply?.$case === 'failure' ? resultOfFailure(reply.value) : DONE;
     }
   }
 
-  #end(answer: Answer): void {
+  #end(result: AuthResult): void {
     this.#stream = undefined;
-    for (const pending of this.#asked.values()) pending.answer = answer;
-    this.#asked.clear();
+    for (const pending of this.#pending.values()) pending.result = result;
+    this.#pending.clear();
   }
 }
 
-const DONE: Answer = { verdict: 'allowed', said: 'done' };
+const DONE: AuthResult = { verdict: 'allowed', detail: 'done' };

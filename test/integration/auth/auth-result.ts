@@ -5,9 +5,9 @@ import type { CallStatus, StatusName } from '../../../client/transport/transport
 /** `allowed`: the call passed authorization, even if it then failed. `malformed denial`: the code or text is wrong. */
 export type Verdict = 'allowed' | 'denied' | 'unauthenticated' | 'invalid token' | 'not served' | 'malformed denial';
 
-export interface Answer {
+export interface AuthResult {
   readonly verdict: Verdict;
-  readonly said: string;
+  readonly detail: string;
   /** The first response message. */
   readonly message?: Uint8Array | undefined;
 }
@@ -21,25 +21,25 @@ const REFUSALS = [
 /** As in etcd, the lock and election services report every error with the code UNKNOWN. */
 const UNTYPED = /^\/v3(lock|election)pb\./;
 
-export function answerOf(path: string, { name, text }: Pick<CallStatus, 'name' | 'text'>): Answer {
-  const said = `${name} ${text}`;
-  if (name === 'UNIMPLEMENTED') return { verdict: 'not served', said };
+export function resultOf(path: string, { name, text }: Pick<CallStatus, 'name' | 'text'>): AuthResult {
+  const detail = `${name} ${text}`;
+  if (name === 'UNIMPLEMENTED') return { verdict: 'not served', detail };
   const refusal = REFUSALS.find((one) => text.includes(one.text));
-  if (refusal === undefined) return { verdict: 'allowed', said };
+  if (refusal === undefined) return { verdict: 'allowed', detail };
   const isRight = text === refusal.text && (name === refusal.name || (name === 'UNKNOWN' && UNTYPED.test(path)));
-  return { verdict: isRight ? refusal.verdict : 'malformed denial', said };
+  return { verdict: isRight ? refusal.verdict : 'malformed denial', detail };
 }
 
 /** Classifies the cancel reason in a watch's first response, which has the format of a grpc-go error. */
-export function answerOfReason(reason: string): Answer {
+export function resultOfReason(reason: string): AuthResult {
   const refusal = REFUSALS.find((one) => reason.endsWith(` desc = ${one.text}`));
-  return { verdict: refusal?.verdict ?? 'allowed', said: reason };
+  return { verdict: refusal?.verdict ?? 'allowed', detail: reason };
 }
 
 /** Classifies a session failure, which carries Quorate's own error code. */
-export function answerOfFailure(failure: Failure | undefined): Answer {
+export function resultOfFailure(failure: Failure | undefined): AuthResult {
   const { code = '', message = '' } = failure ?? {};
-  return answerOf('', { name: NAMES.get(code) ?? 'FAILED_PRECONDITION', text: message });
+  return resultOf('', { name: NAMES.get(code) ?? 'FAILED_PRECONDITION', text: message });
 }
 
 const NAMES = new Map<string, StatusName>([

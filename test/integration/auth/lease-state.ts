@@ -2,26 +2,26 @@
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { bytesFrom } from '../../../server/lib/bytes.js';
-import type { Asked, Holdings } from './call-rules.js';
-import type { Draw } from './draw.js';
+import type { SessionRequest, LeaseState } from './call-rules.js';
+import type { ArgumentGenerator } from './argument-generator.js';
 import type { Attached } from './rights.js';
-import type { SessionLine } from './session-line.js';
+import type { UserSession } from './user-session.js';
 
 const OPS_MAX = 128;
 
 /** Waits until the predicate is true. */
 export type Until = (holds: () => boolean) => Promise<void>;
 
-export async function placeHoldings(
+export async function createLeaseState(
   until: Until,
-  root: SessionLine,
-  cases: readonly { readonly draw: Draw }[],
-): Promise<Holdings> {
-  const leases = new Map(cases.flatMap(({ draw }) => [...draw.leases]));
-  const attempts = new Map(cases.flatMap(({ draw }) => [...draw.attempts]));
+  root: UserSession,
+  cases: readonly { readonly generator: ArgumentGenerator }[],
+): Promise<LeaseState> {
+  const leases = new Map(cases.flatMap(({ generator }) => [...generator.leases]));
+  const attempts = new Map(cases.flatMap(({ generator }) => [...generator.attempts]));
   const attemptOn = new Map([...attempts].map(([attempt, { lease }]) => [lease, attempt]));
-  await ask(until, root, [
-    ...[...leases.keys()].map((ID): Asked => ({ $case: 'leaseGrant', value: { ID, TTL: 600n } })),
+  await sendAll(until, root, [
+    ...[...leases.keys()].map((ID): SessionRequest => ({ $case: 'leaseGrant', value: { ID, TTL: 600n } })),
     ...attachKeys(leases),
     ...[...leases].flatMap(([lease, { names }]) => attachNames(lease, names, attemptOn.get(lease) ?? `on ${lease}`)),
   ]);
@@ -29,7 +29,7 @@ export async function placeHoldings(
 }
 
 /** Returns transactions that attach the keys to their leases, with at most `OPS_MAX` puts each. */
-function attachKeys(leases: ReadonlyMap<bigint, Attached>): readonly Asked[] {
+function attachKeys(leases: ReadonlyMap<bigint, Attached>): readonly SessionRequest[] {
   const puts = [...leases].flatMap(([lease, { keys }]) =>
     keys.map((key) => ({ request: { $case: 'requestPut', value: { key: bytesFrom(key), lease } } }) as const),
   );
@@ -39,15 +39,15 @@ function attachKeys(leases: ReadonlyMap<bigint, Attached>): readonly Asked[] {
   });
 }
 
-function attachNames(lease: bigint, names: readonly string[], attempt: string): readonly Asked[] {
+function attachNames(lease: bigint, names: readonly string[], attempt: string): readonly SessionRequest[] {
   if (names.length === 0) return [];
   const value = GrantAcquireRequest.fromPartial({ attempt, lease, names: names.map(bytesFrom) });
   return [{ $case: 'grantAcquire', value }];
 }
 
-async function ask(until: Until, root: SessionLine, requests: readonly Asked[]): Promise<void> {
-  const pendingCalls = requests.map((wish) => root.ask(wish));
-  await until(() => pendingCalls.every(({ answer }) => answer !== undefined));
-  const failed = pendingCalls.findIndex(({ answer }) => answer?.said !== 'done');
-  if (failed !== -1) throw new Error(`${requests[failed]?.$case}: ${pendingCalls[failed]?.answer?.said}`);
+async function sendAll(until: Until, root: UserSession, requests: readonly SessionRequest[]): Promise<void> {
+  const pendingCalls = requests.map((each) => root.send(each));
+  await until(() => pendingCalls.every(({ result }) => result !== undefined));
+  const failed = pendingCalls.findIndex(({ result }) => result?.detail !== 'done');
+  if (failed !== -1) throw new Error(`${requests[failed]?.$case}: ${pendingCalls[failed]?.result?.detail}`);
 }

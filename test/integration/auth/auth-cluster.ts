@@ -3,15 +3,22 @@ import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { Connection } from '../../../client/transport/transport.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
 import type { Caller } from './call-rules.js';
-import type { Cast } from './cast.js';
-import { authCall, castCalls, type EncodedCall, ENDING_CALLS, loginCall, tokenIn } from './cast-calls.js';
-import type { Answer } from './answer.js';
-import type { Until } from './holdings.js';
-import { call } from './member-line.js';
+import type { Accounts } from './accounts.js';
+import {
+  authCall,
+  setupCalls,
+  type EncodedCall,
+  TOKEN_INVALIDATION_CALLS,
+  loginCall,
+  tokenIn,
+} from './account-calls.js';
+import type { AuthResult } from './auth-result.js';
+import type { Until } from './lease-state.js';
+import { call } from './member-call.js';
 
 const { methods } = AuthDefinition;
 
-export class Stage extends SdkCluster {
+export class AuthCluster extends SdkCluster {
   /** Keyed by user name. */
   readonly tokens = new Map<string, string>();
 
@@ -21,15 +28,15 @@ export class Stage extends SdkCluster {
     return this.quiet.connect(`m${member}:1`);
   }
 
-  async set(cast: Cast): Promise<void> {
+  async setUp(accounts: Accounts): Promise<void> {
     await this.startAll();
-    for (const each of castCalls(cast)) await this.#manage(each);
-    for (const actor of cast.actors) {
-      if (actor.login === 'none') continue;
-      const { message } = await this.#manage(loginCall(actor));
-      this.tokens.set(actor.name, tokenIn(message));
+    for (const each of setupCalls(accounts)) await this.#manage(each);
+    for (const user of accounts.users) {
+      if (user.login === 'none') continue;
+      const { message } = await this.#manage(loginCall(user));
+      this.tokens.set(user.name, tokenIn(message));
     }
-    for (const each of ENDING_CALLS) await this.#manage(each);
+    for (const each of TOKEN_INVALIDATION_CALLS) await this.#manage(each);
   }
 
   /** Revokes all roles of these users. */
@@ -40,12 +47,12 @@ export class Stage extends SdkCluster {
   }
 
   /** Sends an Auth call to the leader, as root once root has a token. Throws if the call fails. */
-  async #manage({ path, request }: EncodedCall): Promise<Answer> {
+  async #manage({ path, request }: EncodedCall): Promise<AuthResult> {
     const { node } = await this.nodes.untilLeader();
     const pending = call(this.connectionTo(node.id), { path, isStream: false, request }, this.tokens.get('root'));
-    await this.until(() => pending.answer !== undefined);
-    const { answer } = pending;
-    if (!answer?.said.startsWith('OK')) throw new Error(`${path}: ${answer?.said}`);
-    return answer;
+    await this.until(() => pending.result !== undefined);
+    const { result } = pending;
+    if (!result?.detail.startsWith('OK')) throw new Error(`${path}: ${result?.detail}`);
+    return result;
   }
 }

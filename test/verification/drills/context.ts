@@ -13,7 +13,7 @@ import { StatefulSet } from './pods/stateful-set.js';
 const CLIENT_PORT = 2379;
 const DNS_PORT = 53;
 
-export class Stage {
+export class DrillContext {
   /** Temporary directory for the drill's volumes, logs and other files. */
   readonly folder: string;
   readonly #around: readonly { stop(): void }[];
@@ -29,13 +29,13 @@ export class Stage {
     this.#around = around;
   }
 
-  static async open(seed: number): Promise<Stage> {
+  static async open(seed: number): Promise<DrillContext> {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-drill-'));
     const api = await ApiServer.start(folder, (path) => set.objectAt(path));
     const set = new StatefulSet(folder, await readSetSpec(), api);
     const names = await NameServer.start({ address: GATEWAY, port: DNS_PORT }, (name) => set.lookUp(name));
     const ready = (): readonly string[] => set.pods.filter(({ isReady }) => isReady).map(({ address }) => address);
-    return new Stage(folder, set, seed, [api, names, await ClientService.start(CLIENT_PORT, ready)]);
+    return new DrillContext(folder, set, seed, [api, names, await ClientService.start(CLIENT_PORT, ready)]);
   }
 
   /** Starts the pods, then starts the workload once they are ready. `changed` overrides flags of the manifest. */

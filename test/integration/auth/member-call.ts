@@ -2,7 +2,7 @@
 import { WatchDefinition, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Connection, Metadata } from '../../../client/transport/transport.js';
 import { ServerFrame, SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
-import { type Answer, answerOf, answerOfFailure, answerOfReason } from './answer.js';
+import { type AuthResult, resultOf, resultOfFailure, resultOfReason } from './auth-result.js';
 import { pathOf } from './call-rules.js';
 
 const WATCH = pathOf(WatchDefinition, WatchDefinition.methods.watch);
@@ -10,7 +10,7 @@ export const SESSION = pathOf(SessionDefinition, SessionDefinition.methods.excha
 
 export interface PendingCall {
   /** Undefined until the first response arrives. */
-  answer: Answer | undefined;
+  result: AuthResult | undefined;
   /** Cancels the call. */
   cancel(): void;
 }
@@ -29,28 +29,28 @@ export function call(
   token: string | undefined,
 ): PendingCall {
   const metadata = metadataOf(token);
-  const pending: PendingCall = { answer: undefined, cancel: () => undefined };
-  const hear = (answer: Answer): void => {
-    pending.answer ??= answer;
+  const pending: PendingCall = { result: undefined, cancel: () => undefined };
+  const settle = (result: AuthResult): void => {
+    pending.result ??= result;
   };
   if (!isStream) {
     pending.cancel = connection.unary(path, request, { timeoutMs: 10_000, metadata }, (status, message) =>
-      hear({ ...answerOf(path, status), message }),
+      settle({ ...resultOf(path, status), message }),
     );
     return pending;
   }
   const stream = connection.stream(path, metadata, {
-    onMessage: (message) => hear(streamAnswer(path, message)),
-    onEnd: (status) => hear(answerOf(path, status)),
+    onMessage: (message) => settle(streamResult(path, message)),
+    onEnd: (status) => settle(resultOf(path, status)),
   });
   pending.cancel = () => stream.cancel();
   stream.send(request);
   return pending;
 }
 
-function streamAnswer(path: string, message: Uint8Array): Answer {
-  if (path === WATCH) return { ...answerOfReason(WatchResponse.decode(message).cancelReason), message };
+function streamResult(path: string, message: Uint8Array): AuthResult {
+  if (path === WATCH) return { ...resultOfReason(WatchResponse.decode(message).cancelReason), message };
   const frame = path === SESSION ? ServerFrame.decode(message).frame : undefined;
-  if (frame?.$case === 'goodbye') return answerOfFailure(frame.value.failure);
-  return { verdict: 'allowed', said: 'a message', message };
+  if (frame?.$case === 'goodbye') return resultOfFailure(frame.value.failure);
+  return { verdict: 'allowed', detail: 'a message', message };
 }

@@ -3,7 +3,7 @@ import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { bytesFrom } from '../../../server/lib/bytes.js';
 import { type Method, pathOf, type Service } from './call-rules.js';
-import { type Actor, type Cast, CHANGED, DELETED, passwordOf, SPARE, SPARE_ROLE } from './cast.js';
+import { type TestUser, type Accounts, CHANGED, DELETED, passwordOf, SPARE, SPARE_ROLE } from './accounts.js';
 
 export interface EncodedCall {
   readonly path: string;
@@ -28,7 +28,7 @@ export const authCall = <Message>(
 ): EncodedCall => callOf(AuthDefinition, method, request);
 
 /** Returns the calls that create all roles and users, and then enable authentication. */
-export function castCalls({ roles, actors }: Cast): readonly EncodedCall[] {
+export function setupCalls({ roles, users }: Accounts): readonly EncodedCall[] {
   const ofRoles = [...roles].flatMap(([name, permissions]) => [
     authCall(methods.roleAdd, { name }),
     ...permissions.map(({ key, rangeEnd, right }) => {
@@ -36,7 +36,7 @@ export function castCalls({ roles, actors }: Cast): readonly EncodedCall[] {
       return authCall(methods.roleGrantPermission, { name, perm });
     }),
   ]);
-  const ofUsers = actors
+  const ofUsers = users
     .filter(({ login }) => login !== 'none')
     .flatMap(({ name, roles: granted }) => [
       authCall(methods.userAdd, { name, password: passwordOf(name) }),
@@ -49,16 +49,16 @@ export function castCalls({ roles, actors }: Cast): readonly EncodedCall[] {
   return [...ofRoles, ...ofUsers, ...spares, authCall(methods.authEnable, {})];
 }
 
-export function loginCall({ name }: Actor): EncodedCall {
+export function loginCall({ name }: TestUser): EncodedCall {
   return authCall(methods.authenticate, { name, password: passwordOf(name) });
 }
 
 /** The calls that invalidate the tokens of the `DELETED` and `CHANGED` users. */
-export const ENDING_CALLS: readonly EncodedCall[] = [
+export const TOKEN_INVALIDATION_CALLS: readonly EncodedCall[] = [
   authCall(methods.userDelete, { name: DELETED }),
   authCall(methods.userChangePassword, { name: CHANGED, password: 'another' }),
 ];
 
-export function tokenIn(answer: Uint8Array | undefined): string {
-  return methods.authenticate.responseType.decode(answer ?? new Uint8Array()).token;
+export function tokenIn(result: Uint8Array | undefined): string {
+  return methods.authenticate.responseType.decode(result ?? new Uint8Array()).token;
 }

@@ -1,51 +1,54 @@
 /** The request kinds of the matrix: every RPC of every service, and every session request. */
 import { servedServices } from '../../../server/rpc/client-services.js';
 import type { Connection } from '../../../client/transport/transport.js';
-import type { Verdict } from './answer.js';
+import type { Verdict } from './auth-result.js';
 import { REQUESTS } from './call-requests.js';
-import { type Caller, type Holdings, maySend, pathOf, RULES } from './call-rules.js';
-import type { Draw } from './draw.js';
-import { type PendingCall, call } from './member-line.js';
-import type { SessionLine } from './session-line.js';
-import { askedOf, KINDS } from './session-requests.js';
+import { type Caller, type LeaseState, maySend, pathOf, RULES } from './call-rules.js';
+import type { ArgumentGenerator } from './argument-generator.js';
+import { type PendingCall, call } from './member-call.js';
+import type { UserSession } from './user-session.js';
+import { randomSessionRequest, KINDS } from './session-requests.js';
 
 /** One user's connection and session to one member. */
-export interface Line {
+export interface UserClient {
   readonly member: bigint;
   readonly connection: Connection;
-  readonly session: SessionLine;
+  readonly session: UserSession;
   readonly token: string | undefined;
 }
 
-export interface Question {
-  readonly rule: 'everybody' | ((caller: Caller, holdings: Holdings) => boolean);
-  readonly ask: (line: Line) => PendingCall;
+export interface TestRequest {
+  readonly rule: 'everybody' | ((caller: Caller, leaseState: LeaseState) => boolean);
+  readonly send: (client: UserClient) => PendingCall;
   /** Formats the request for failure messages. */
   readonly text: () => string;
 }
 
-export interface Subject {
+export interface RequestKind {
   readonly name: string;
-  readonly question: (draw: Draw) => Question;
+  readonly testRequest: (generator: ArgumentGenerator) => TestRequest;
 }
 
-export const SUBJECTS: readonly Subject[] = [...servedServices.flatMap(callsOf), ...KINDS.map(sessionRequests)];
+export const REQUEST_KINDS: readonly RequestKind[] = [
+  ...servedServices.flatMap(callsOf),
+  ...KINDS.map(sessionRequests),
+];
 
-function callsOf(service: (typeof servedServices)[number]): readonly Subject[] {
+function callsOf(service: (typeof servedServices)[number]): readonly RequestKind[] {
   return Object.values(service.methods).map(({ name, requestType, requestStream, responseStream }) => {
     const path = pathOf(service, { name });
     return {
       name: path,
-      question: (draw) => {
+      testRequest: (generator) => {
         const [rule, drawRequest] = [RULES.get(path), REQUESTS.get(path)];
         if (rule === undefined)
           throw new Error(`${path}: add its authorization rule to test/integration/auth/call-rules.ts`);
         if (drawRequest === undefined)
           throw new Error(`${path}: test/integration/auth/call-requests.ts has no request for it`);
-        const request = drawRequest(draw);
+        const request = drawRequest(generator);
         return {
-          rule: rule === 'everybody' ? rule : (caller, holdings) => rule(caller, request, holdings),
-          ask: ({ connection, token }) =>
+          rule: rule === 'everybody' ? rule : (caller, leaseState) => rule(caller, request, leaseState),
+          send: ({ connection, token }) =>
             call(connection, { path, isStream: requestStream || responseStream, request }, token),
           text: () => readable(requestType.decode(request)),
         };
@@ -54,30 +57,30 @@ function callsOf(service: (typeof servedServices)[number]): readonly Subject[] {
   });
 }
 
-function sessionRequests(kind: (typeof KINDS)[number]): Subject {
+function sessionRequests(kind: (typeof KINDS)[number]): RequestKind {
   return {
     name: `session ${kind}`,
-    question: (draw) => {
-      const asked = askedOf(kind, draw);
+    testRequest: (generator) => {
+      const request = randomSessionRequest(kind, generator);
       return {
-        rule: (caller, holdings) => maySend(caller, asked, holdings),
-        ask: ({ session }) => session.ask(asked),
-        text: () => readable(asked.value),
+        rule: (caller, leaseState) => maySend(caller, request, leaseState),
+        send: ({ session }) => session.send(request),
+        text: () => readable(request.value),
       };
     },
   };
 }
 
 export function verdictOf(
-  { rule }: Question,
+  { rule }: TestRequest,
   login: 'none' | 'valid' | 'ended',
   caller: Caller,
-  held: Holdings,
+  leaseState: LeaseState,
 ): Verdict {
   if (rule === 'everybody') return 'allowed';
   if (login === 'none') return 'unauthenticated';
   if (login === 'ended') return 'invalid token';
-  return rule(caller, held) ? 'allowed' : 'denied';
+  return rule(caller, leaseState) ? 'allowed' : 'denied';
 }
 
 function readable(message: unknown): string {
