@@ -4,7 +4,7 @@ import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { createAdmin } from '../../client/index.js';
-import { fill } from '../verification/bench/fill.js';
+import { fill } from '../harness/fill.js';
 import { Cluster, type ClusterMember } from '../harness/cluster.js';
 import { requirePeer } from '../harness/etcd.js';
 import { type Address, allScreens, launch, LISTS, open } from './browser.js';

@@ -9,8 +9,8 @@ import {
   PutRequest,
   RangeRequest,
 } from '@quorate/proto/etcd/kv.js';
-import { fill, keyOf } from '../../verification/bench/fill.js';
-import { serve } from '../../verification/bench/remote-process.js';
+import { fill, keyOf } from '../../harness/fill.js';
+import { serve } from '../../harness/remote-process.js';
 import { RawClient } from '../../harness/raw-client.js';
 import { askWithoutReading } from '../../harness/unread-answers.js';
 

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { DeleteRangeRequest } from '@quorate/proto/etcd/kv.js';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../server/host/exit-codes.js';
-import { fill } from '../../verification/bench/fill.js';
+import { fill } from '../../harness/fill.js';
 import { Cluster, ClusterMember, until } from '../../harness/cluster.js';
 import { RawClient } from '../../harness/raw-client.js';
 import { needsExplore } from '../../harness/requirements.js';

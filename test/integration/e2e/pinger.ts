@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { serve } from '../../verification/bench/remote-process.js';
+import { serve } from '../../harness/remote-process.js';
 import { mayRaisePriority, MEASURING_PRIORITY } from '../../harness/priority.js';
 import { RawClient } from '../../harness/raw-client.js';
 

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { RemoteProcess } from '../../verification/bench/remote-process.js';
+import { RemoteProcess } from '../../harness/remote-process.js';
 import { withCluster } from '../../harness/cluster.js';
 import { needsExplore } from '../../harness/requirements.js';
 import { percentile } from './figures.js';

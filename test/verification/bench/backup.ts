@@ -15,7 +15,7 @@ import { Cluster, ClusterMember, until } from '../../harness/cluster.js';
 import { planMembers, type Program, quorateMain } from '../../harness/etcd.js';
 import { mayRaisePriority, MEASURING_PRIORITY } from '../../harness/priority.js';
 import { RawClient } from '../../harness/raw-client.js';
-import { fill } from './fill.js';
+import { fill } from '../../harness/fill.js';
 import { memoryOf } from './memory.js';
 import { aligned } from './report.js';
 

@@ -16,7 +16,7 @@ import {
   type Target,
   TTL_SECONDS,
 } from './contender.js';
-import { RemoteProcess, serve } from './remote-process.js';
+import { RemoteProcess, serve } from '../../harness/remote-process.js';
 
 export interface Work {
   /** A lock operation is an acquire and a release. For the increments, see `Counters`. */

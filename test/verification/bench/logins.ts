@@ -9,7 +9,7 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { createConfig, startServer } from '../../../server/index.js';
 import { callOn } from '../../server/rpc/call-on.js';
-import { RemoteProcess, serve } from './remote-process.js';
+import { RemoteProcess, serve } from '../../harness/remote-process.js';
 
 /** `other` is the baseline: calls without a password at the same rate, to show the delay that logins do not cause. */
 const kinds = { first: 'first logins', again: 'logins with a cached password', other: 'other calls' };

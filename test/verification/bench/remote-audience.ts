@@ -3,7 +3,7 @@
  * this file gives the parent's API; running it is the child process.
  */
 import { fileURLToPath } from 'node:url';
-import { RemoteProcess, serve } from './remote-process.js';
+import { RemoteProcess, serve } from '../../harness/remote-process.js';
 import { type Arrivals, type AudienceOptions, type Received, WatchAudience } from './watch-audience.js';
 
 type Request =

@@ -8,7 +8,7 @@ import { spreadOf } from '../../integration/e2e/figures.js';
 import { Cluster, until } from '../../harness/cluster.js';
 import type { Program } from '../../harness/etcd.js';
 import { RawClient } from '../../harness/raw-client.js';
-import { fill, keyOf } from './fill.js';
+import { fill, keyOf } from '../../harness/fill.js';
 import { aligned } from './report.js';
 
 /** The bundled command, as the package installs it. */

@@ -6,7 +6,7 @@ import { credentials } from '@grpc/grpc-js';
 import { KVClient, RangeRequest, type RangeResponse, type RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
 import { spreadOf } from '../../integration/e2e/figures.js';
 import { Cluster } from '../../harness/cluster.js';
-import { fill } from './fill.js';
+import { fill } from '../../harness/fill.js';
 import { memoryOf } from './memory.js';
 import { aligned } from './report.js';
 
