@@ -4,7 +4,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { until } from '../../harness/cluster.js';
 import { History, isAcknowledged } from '../../integration/e2e/history.js';
 import { violationsOf } from '../../integration/e2e/history-checks.js';
-import { checkCycles } from '../../integration/e2e/mutex/cycle.js';
+import { checkCycles } from '../checkers/mutual-exclusion.js';
 import { readTimeline } from '../../integration/e2e/timeline.js';
 import { Writers } from '../../integration/e2e/writers.js';
 import { LockUsers } from './lock-users.js';

@@ -9,7 +9,7 @@ import { silentLogger } from '../../../server/lib/logger.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { Outcome } from '../checkers/operation.js';
 import type { History } from '../../integration/e2e/history.js';
-import type { Cycle } from '../../integration/e2e/mutex/cycle.js';
+import type { Cycle } from '../checkers/mutual-exclusion.js';
 
 const CONNECT_TIMEOUT_MS = 60_000;
 /** Time that `stop` waits for the clients. The lease of an abandoned lock expires after 10 s. */

@@ -5,14 +5,23 @@
  *
  * By default each fault occurs once and the holder is paused four times, in half a minute. With QUORATE_EXPLORE=1 the
  * test runs for ten minutes.
+ *
+ * The second suite tests the locks of etcd's API. Their writes are not fenced, so its only fault is a killed leader.
+ * QUORATE_TARGET=etcd runs that suite against etcd.
  */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../../../client/index.js';
 import { type Random, seededRandom } from '../../../../server/lib/random.js';
-import { seed } from '../../../integration/e2e/subject.js';
-import { type Cluster, withCluster } from '../../../harness/cluster.js';
+import { hasSubject, seed, subject } from '../../../integration/e2e/subject.js';
+import { type Cluster, until, withCluster } from '../../../harness/cluster.js';
 import { requirePeer } from '../../../harness/etcd.js';
+import { type CheckResult, checkCycles } from '../../../verification/checkers/mutual-exclusion.js';
+import { FileCounter } from './exclusion/file-counter.js';
+import type { LockKind } from './exclusion/locks.js';
 import type { Register } from './exclusion/messages.js';
 import { Registers } from './exclusion/registers.js';
 import { Workers } from './exclusion/workers.js';
@@ -113,7 +122,7 @@ describe.runIf(requirePeer('quorate'))('five processes that share a mutex under 
         url: registers.url,
         holdMs,
       }));
-      const workers = new Workers(orders);
+      const workers = new Workers('worker.ts', orders);
       const injector = new FaultInjector(cluster, workers, seededRandom(seed));
       try {
         await injector.until(performance.now() + durationMs);
@@ -159,5 +168,67 @@ describe.runIf(requirePeer('quorate'))('five processes that share a mutex under 
         guarded: 0,
       });
     });
+  });
+});
+
+/** Enough for the first workers to reach the cycle in which they abandon the lock (see etcd-worker.ts). */
+const cyclesMin = isExploring ? 200 : 80;
+const leaderKills = isExploring ? 3 : 1;
+/** Cycles before and after each leader kill, so that every kill happens while the lock is in use. */
+const cyclesBetween = 20;
+
+/** Runs the workers through the leader kills, and checks their cycles. Workers without a lock need no cluster. */
+async function runEtcdWorkers(kind: LockKind, cluster?: Cluster): Promise<CheckResult> {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-mutex-'));
+  const counterFile = join(folder, 'counter');
+  const counter = FileCounter.create(counterFile);
+  const endpoints = cluster?.members.map(({ spec }) => spec.endpoint) ?? [];
+  const configs = Array.from({ length: workerCount }, (_, worker) => ({ worker, kind, endpoints, counterFile, seed }));
+  const workers = new Workers('etcd-worker.ts', configs);
+  const cycles = workers.criticalSections;
+  const waitFor = (what: string, isDone: () => boolean): Promise<true> =>
+    until(what, waitMs, async () => {
+      expect(workers.errors).toEqual([]);
+      return isDone() || undefined;
+    });
+  const untilCycles = (count: number): Promise<true> => waitFor(`${count} cycles`, () => cycles.length >= count);
+  try {
+    await waitFor('a cycle of every worker', () => new Set(cycles.map(({ worker }) => worker)).size === workerCount);
+    if (cluster !== undefined) {
+      for (let kill = 0; kill < leaderKills; kill += 1) {
+        await untilCycles(cycles.length + cyclesBetween);
+        const { leader } = await cluster.untilLeadership(waitMs);
+        leader.kill();
+        await leader.exited();
+        await untilCycles(cycles.length + cyclesBetween);
+        await leader.start();
+        await cluster.untilSettled(waitMs);
+      }
+    }
+    await untilCycles(Math.max(cyclesMin, cycles.length + cyclesBetween));
+    await workers.finish();
+    expect(workers.errors).toEqual([]);
+    return checkCycles(cycles, counter.read());
+  } finally {
+    console.log(`${subject}, ${kind}: seed ${seed}, ${cycles.length} cycles`);
+    await workers.end();
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+describe.runIf(hasSubject())(`five etcd client processes that increment a counter (server: ${subject})`, () => {
+  it.each([
+    ["etcd's Lock service", 'service'],
+    ['lock() of the npm package etcd3', 'npm'],
+  ] as const)('never overlap or lose an update with %s while the leader is killed', async (_, kind) => {
+    await withCluster({ program: subject }, async (cluster) => {
+      expect(await runEtcdWorkers(kind, cluster)).toEqual({ lost: 0, overlaps: [], tokens: [], overdue: 0 });
+    });
+  });
+
+  it('overlap and lose updates without a lock (negative control)', async () => {
+    const { lost, overlaps } = await runEtcdWorkers('none');
+    expect(lost).toBeGreaterThan(0);
+    expect(overlaps.length).toBeGreaterThan(0);
   });
 });

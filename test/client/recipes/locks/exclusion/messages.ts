@@ -1,4 +1,6 @@
 /** The messages between a worker process and the test that injects its faults. */
+import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.js';
+
 export interface WorkerConfig {
   readonly name: string;
   readonly endpoints: readonly string[];
@@ -19,4 +21,6 @@ export type FromWorker =
   /** The write was acknowledged, or was rejected as stale. */
   | { readonly kind: 'wrote' | 'refused'; readonly register: Register }
   | { readonly kind: 'cycle' }
+  /** Sent by etcd-worker.ts after each increment. */
+  | { readonly kind: 'criticalSection'; readonly cycle: Cycle }
   | { readonly kind: 'failed'; readonly code: string };

@@ -6,8 +6,8 @@ import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import type { Random } from '../../../../server/lib/random.js';
-import { callOn } from '../../../server/rpc/call-on.js';
+import type { Random } from '../../../../../server/lib/random.js';
+import { callOn } from '../../../../server/rpc/call-on.js';
 import { type ExclusiveLock, type Held, pause } from './locks.js';
 
 const callMs = 3_000;

@@ -1,18 +1,19 @@
 /**
- * A worker process. Until its parent stops it, it acquires the lock, reads the counter, sleeps briefly, writes the
- * counter plus one, and releases the lock. It reports each cycle to the parent.
+ * A worker process for the locks of etcd's API. Until its parent stops it, it acquires the lock, reads the counter,
+ * sleeps briefly, writes the counter plus one, and releases the lock. It reports each cycle to the parent.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { seededRandom } from '../../../../server/lib/random.js';
-import type { Cycle } from './cycle.js';
+import { seededRandom } from '../../../../../server/lib/random.js';
+import type { Cycle } from '../../../../verification/checkers/mutual-exclusion.js';
 import { type ExclusiveLock, type Held, type LockKind, NoLock } from './locks.js';
-import { OutsideRegister } from './register.js';
+import { FileCounter } from './file-counter.js';
+import type { FromWorker } from './messages.js';
 
 export interface WorkerOptions {
   readonly worker: number;
   readonly kind: LockKind;
   readonly endpoints: readonly string[];
-  readonly registerFile: string;
+  readonly counterFile: string;
   readonly seed: number;
 }
 
@@ -35,9 +36,8 @@ const nowUs = (): number => Number(process.hrtime.bigint() / 1000n);
 
 async function run(options: WorkerOptions, isStopped: () => boolean): Promise<void> {
   const random = seededRandom(options.seed - options.worker);
-  const register = new OutsideRegister(options.registerFile);
+  const counter = new FileCounter(options.counterFile);
   const lock = await lockOf(options);
-  process.send?.('ready');
   for (let count = 1; !isStopped(); count += 1) {
     const isToBeAbandoned = options.kind === 'service' && isAbandoned(options.worker, count);
     const held = await lock.acquire({ ttlSeconds: isToBeAbandoned ? abandonedTtlSeconds : ttlSeconds });
@@ -46,10 +46,10 @@ async function run(options: WorkerOptions, isStopped: () => boolean): Promise<vo
     const fromUs = nowUs();
     // Skip the cycle if the lease had almost expired when the lock was granted.
     if (workMs > 0) {
-      const read = register.read();
+      const read = counter.read();
       await delay(workMs);
       if (leftMs(held) > 0) {
-        register.write(read + 1);
+        counter.write(read + 1);
         const cycle: Cycle = {
           worker: options.worker,
           fromUs,
@@ -58,7 +58,7 @@ async function run(options: WorkerOptions, isStopped: () => boolean): Promise<vo
           token: held.token,
           isOverdue: leftMs(held) <= 0,
         };
-        process.send?.(cycle);
+        process.send?.({ kind: 'criticalSection', cycle } satisfies FromWorker);
       }
     }
     if (abandon === undefined) await held.release();

@@ -1,6 +1,6 @@
 /** A lock based on lock() of the etcd3 npm package, which fails instead of waiting, so contenders poll. */
 import { Etcd3, EtcdLockFailedError, type Lock } from 'etcd3';
-import type { Random } from '../../../../server/lib/random.js';
+import type { Random } from '../../../../../server/lib/random.js';
 import { type ExclusiveLock, type Held, pause } from './locks.js';
 
 const callMs = 3_000;

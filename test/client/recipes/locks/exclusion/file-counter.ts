@@ -1,10 +1,10 @@
-/** An unsynchronized counter in a file, outside the cluster, that all worker processes read and write. */
+/** An unprotected counter in a file. Writes are synchronous, so a worker can check its lease right before each one. */
 import { readFileSync, writeFileSync } from 'node:fs';
 
 /** A fixed width makes each write overwrite the previous value completely. */
 const digits = 12;
 
-export class OutsideRegister {
+export class FileCounter {
   readonly #file: string;
 
   constructor(file: string) {
@@ -21,8 +21,8 @@ export class OutsideRegister {
   }
 
   /** Creates the file with the value 0. */
-  static create(file: string): OutsideRegister {
+  static create(file: string): FileCounter {
     writeFileSync(file, '0'.repeat(digits));
-    return new OutsideRegister(file);
+    return new FileCounter(file);
   }
 }
