@@ -84,7 +84,10 @@ describe('the documentation', () => {
 
   it('links to every page from the index', async () => {
     const index = join(root, 'docs/README.md');
-    const linked = new Set([index, ...linksOf(index).map(({ target }) => target)]);
+    const linked = new Set([
+      index,
+      ...[index, join(root, 'docs/adr/README.md')].flatMap(linksOf).map(({ target }) => target),
+    ]);
     expect((await markdownFiles(join(root, 'docs'))).filter((page) => !linked.has(page))).toEqual([]);
   });
 

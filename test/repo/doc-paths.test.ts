@@ -3,11 +3,13 @@ import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 
 const root = resolve(import.meta.dirname, '../..');
-const serverPages = readdirSync(join(root, 'server'), { recursive: true, encoding: 'utf8' })
-  .filter((file) => file.endsWith('.md') && !file.startsWith('node_modules'))
-  .map((file) => join('server', file));
+const pagesIn = (folder: string) =>
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.md') && !file.startsWith('node_modules'))
+    .map((file) => join(folder, file));
+const pages = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'test/README.md', ...pagesIn('server'), ...pagesIn('docs/adr')];
 
-it.each(['ARCHITECTURE.md', 'CONTRIBUTING.md', ...serverPages])('every source file that %s names exists', (page) => {
+it.each(pages)('every source file that %s names exists', (page) => {
   const paths = readFileSync(join(root, page), 'utf8').match(/(?<=`)[\w-]+\/[\w./-]+\.(ts|proto|sh)(?=`)/g) ?? [];
   expect(paths.filter((path) => !existsSync(join(root, path)) && !existsSync(join(root, 'server', path)))).toEqual([]);
 });
