@@ -2,13 +2,13 @@
 import { expect, it } from 'vitest';
 import { parseImportArgs } from '../../../server/backup/import-args.js';
 
-it('ETCDCTL_ENDPOINTS applies only without a file', () => {
+it('import-etcd ignores ETCDCTL_ENDPOINTS when a file is given', () => {
   const environment = { ETCDCTL_ENDPOINTS: 'a:1' };
   expect(parseImportArgs([], environment).source?.endpoints).toMatchObject([{ url: 'http://a:1' }]);
   expect(parseImportArgs(['etcd.db'], environment).source).toBeUndefined();
 });
 
-it("etcdctl's other variables select its default endpoint, except for DNS discovery", () => {
+it('import-etcd uses the default endpoint if ETCDCTL_USER is set, and rejects ETCDCTL_DISCOVERY_SRV', () => {
   expect(parseImportArgs([], { ETCDCTL_USER: 'u:p' }).source?.endpoints).toMatchObject([{ port: 2379 }]);
   expect(() => parseImportArgs([], { ETCDCTL_DISCOVERY_SRV: 'example.test' })).toThrow('is not supported');
 });

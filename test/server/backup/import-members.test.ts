@@ -11,7 +11,7 @@ it.each([
   [['--name=b', '--discovery-srv=example.test'], {}],
   [['--listen-peer-urls=http://127.0.0.1:2'], {}],
   [[], { ETCD_INITIAL_ADVERTISE_PEER_URLS: 'http://127.0.0.1:2' }],
-])('%j %j selects a member, and takes all started members of the source', (flags, environment) => {
+])('import-etcd with flags %j and environment %j keeps the started members of the source', (flags, environment) => {
   const { config } = chooseMembers(source, flags, environment);
   expect(config).toMatchObject({ name: 'b', initialAdvertisePeerUrls: [{ port: 2 }] });
   expect(config.initialCluster.map(({ name }) => name).sort()).toEqual(['b', 'c', 'default']);
@@ -22,25 +22,25 @@ it.each([
   [['--name=other']],
   [['--name=b', '--initial-advertise-peer-urls=http://127.0.0.2:2']],
   [['--name=b', '--listen-peer-urls=http://127.0.0.1:9']],
-])('%j creates a single member, with a warning', (flags) => {
+])('import-etcd with flags %j creates a single-member cluster and warns', (flags) => {
   const { config, notes } = chooseMembers(source, flags, {});
   expect(config.initialCluster).toHaveLength(1);
   expect(notes[0]).toMatch(/^warning: .*b=http:\/\/127.0.0.1:2,.*single member/);
 });
 
-it('an explicit list wins, with a warning if it omits members', () => {
+it('import-etcd prefers an explicit initial cluster, and warns if it omits source members', () => {
   const { config, notes } = chooseMembers(source, ['--name=b'], { ETCD_INITIAL_CLUSTER: 'b=http://127.0.0.1:2380' });
   expect(config.initialCluster).toHaveLength(1);
   expect(notes[0]).toContain('omits members of the source');
 });
 
-it('--peer-service wins', () => {
+it('import-etcd prefers --peer-service to the member list of the source', () => {
   const { config } = chooseMembers([member('q-0', 1), member('q-1', 2)], ['--name=q-0', '--peer-service=q'], {});
   expect(config.initialCluster).toHaveLength(3);
 });
 
 it.each([member('c', 5), member('with,comma', 5)])(
-  'a source with the member $name needs --initial-cluster',
+  'import-etcd requires --initial-cluster for the duplicate or invalid member name $name',
   (other) => {
     expect(() => chooseMembers([...source, other], ['--name=b'], {})).toThrow('pass --initial-cluster');
   },

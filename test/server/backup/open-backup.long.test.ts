@@ -28,7 +28,7 @@ async function makeState(engine: (typeof ENGINES)[number], location: string): Pr
   }
 }
 
-describe.each(ENGINES)('%s', (engine) => {
+describe.each(ENGINES)('openThreadedBackup on %s', (engine) => {
   let location: string;
   beforeEach(async () => {
     location = await mkdtemp(join(tmpdir(), 'quorate-backup-'));
@@ -36,7 +36,7 @@ describe.each(ENGINES)('%s', (engine) => {
   });
   afterEach(() => rm(location, { recursive: true }));
 
-  it('a table that was damaged is named, and nothing is sent', async () => {
+  it('rejects with CORRUPT and names the corrupt table file', async () => {
     const open = () => openThreadedBackup({ engine, location, generation: 1 }, silentLogger);
     const whole = await open();
     expect(whole?.revision).toBe(ENTRIES + 1);
@@ -53,7 +53,7 @@ describe.each(ENGINES)('%s', (engine) => {
     });
   });
 
-  it.skipIf(!requirePeer('strace'))('it is made where a sandbox forbids to lower a priority', async () => {
+  it.skipIf(!requirePeer('strace'))('succeeds when a sandbox denies setpriority', async () => {
     const program = `
       const { openThreadedBackup } = await import(process.argv[1]);
       const backup = await openThreadedBackup(JSON.parse(process.argv[2]), { warn: console.error });
@@ -68,7 +68,7 @@ describe.each(ENGINES)('%s', (engine) => {
   });
 });
 
-it('a thread that fails is noticed also where a rejected promise is a warning', async () => {
+it('openThreadedBackup detects a failed worker thread under --unhandled-rejections=warn', async () => {
   const program = `
     const { openThreadedBackup } = await import(process.argv[1]);
     const source = { engine: 'rocksdb', location: '/nowhere', generation: 1 };

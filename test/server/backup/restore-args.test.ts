@@ -27,7 +27,7 @@ describe.each([
   });
 });
 
-it.each(['--replace', '-name', ' "quoted" '])('the import takes the password %j literally', (password) => {
+it.each(['--replace', '-name', ' "quoted" '])('import-etcd takes --password %j literally', (password) => {
   const { source } = parseImportArgs(['--endpoints=127.0.0.1:1', '--user=root', '--password', password], {});
   expect(source?.login).toEqual({ user: 'root', password });
 });

@@ -73,7 +73,7 @@ async function stop(place: number): Promise<void> {
 const untilLogged = (text: string): Promise<void> =>
   expect.poll(() => lines.some((line) => line.includes(text))).toBe(true);
 
-it('wait for their records, also for those that come late, and need none once they have data', async () => {
+it('DNS discovery waits for late SRV records, and is skipped once the member has data', async () => {
   dns.records.set(NAME, [record(1)]);
   const first = start(0);
   await untilLogged(`${NAME} does not name this member, at http://127.0.0.1:${ports[0]}`);
@@ -95,7 +95,7 @@ it('wait for their records, also for those that come late, and need none once th
   expect(await namesAt(await start(0))).toEqual(['m0', 'm1', 'm2']);
 }, 30_000);
 
-it('find a cluster to join, which need not name them', async () => {
+it('DNS discovery joins an existing cluster whose SRV records omit the new member', async () => {
   dns.records.set('_etcd-server-blue._tcp.example.test', [record(0)]);
   const blue = { 'discovery-srv-name': 'blue' };
   const first = await start(0, blue);
@@ -106,10 +106,10 @@ it('find a cluster to join, which need not name them', async () => {
 });
 
 it.each<[string, string, () => readonly string[], string]>([
-  ['are not there', 'other.test', () => [record(0)], `${NAME} has no SRV record`],
-  ['speak TLS, and it does not', SECURE, () => [record(0)], `${NAME} does not name this member`],
-  ['are this one twice', NAME, () => [record(0), `127.0.0.1:${ports[0]}`], 'more than once'],
-])('say why they wait when the records %s, and stop when they are asked to', async (_, name, records, reason) => {
+  ['are missing', 'other.test', () => [record(0)], `${NAME} has no SRV record`],
+  ['are for TLS only', SECURE, () => [record(0)], `${NAME} does not name this member`],
+  ['list this member twice', NAME, () => [record(0), `127.0.0.1:${ports[0]}`], 'more than once'],
+])('DNS discovery logs why it waits, and can be aborted, when the SRV records %s', async (_, name, records, reason) => {
   dns.records.set(name, records());
   const stopping = new AbortController();
   const server = start(0, {}, stopping.signal);

@@ -41,7 +41,7 @@ it.each([
   expect(contents()).toEqual(before);
 });
 
-it('the printed command restores the keys, and the member then starts with a warning', async () => {
+it('the restore command suggested for an etcd data directory works, and the member then warns', async () => {
   const source = await start(join(root, 'source'));
   const writer = await connect(source);
   const { revision } = await writer.kv.put('old', 'data');

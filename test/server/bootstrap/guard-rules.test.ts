@@ -11,7 +11,7 @@ const member = (name: string) => ({
 const members = (names: string) => names.split('').map(member);
 
 it.each([
-  ['a lone founder beside any serving cluster', 'a', 'b', true, false, 'stop'],
+  ['a single restored member beside any serving cluster', 'a', 'b', true, false, 'stop'],
   ['a cluster on new machines beside an unrelated one', 'ade', 'bxy', true, false, 'serve'],
   ['a cluster on new machines beside the old one', 'ade', 'abc', true, false, 'stop'],
   ['--confirm-cluster beside an unrelated cluster', 'a', 'bxy', true, true, 'confirm'],
@@ -19,18 +19,21 @@ it.each([
   ['a single member of an older release', 'a', 'b', undefined, false, 'stop'],
   ['a stale member of an older release', 'a', 'abc', undefined, false, 'serve'],
   ['a member that has not applied its log yet', 'a', 'b', false, false, 'serve'],
-])('a restore of a, b and c decides on %s', (_, own, listedByB, hasLeader, isConfirmed, kind) => {
-  const description = { clusterId: 2n, members: members(listedByB), bootstrapDisks: new Map(), hasLeader };
-  const decision = decide({
-    kind: 'guarded',
-    guard: { origin: 'restore', members: members('abc') },
-    clusterId: 1n,
-    initialId: member('a').id,
-    peerUrls: member('a').peerUrls,
-    members: members(own),
-    isConfirmed,
-    named: [{ ...member('b'), description }],
-    callers: [],
-  });
-  expect(decision.kind).toBe(kind);
-});
+])(
+  'the split-brain check after a restore decides whether to serve or stop: %s',
+  (_, own, listedByB, hasLeader, isConfirmed, kind) => {
+    const description = { clusterId: 2n, members: members(listedByB), bootstrapDisks: new Map(), hasLeader };
+    const decision = decide({
+      kind: 'guarded',
+      guard: { origin: 'restore', members: members('abc') },
+      clusterId: 1n,
+      initialId: member('a').id,
+      peerUrls: member('a').peerUrls,
+      members: members(own),
+      isConfirmed,
+      named: [{ ...member('b'), description }],
+      callers: [],
+    });
+    expect(decision.kind).toBe(kind);
+  },
+);

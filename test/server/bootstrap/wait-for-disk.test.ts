@@ -6,7 +6,7 @@ import { EngineError } from '../../../server/storage/engine/engine.js';
 
 const MIB = 1024 * 1024;
 
-function toDiskUsage(frees: readonly number[], size = 10_000 * MIB) {
+function spaceOf(frees: readonly number[], size = 10_000 * MIB) {
   const logged: unknown[] = [];
   const stop = new AbortController();
   const samples = frees.map((free) => ({ free, size }));
@@ -15,13 +15,13 @@ function toDiskUsage(frees: readonly number[], size = 10_000 * MIB) {
   return { space: new DiskSpace('/data', { logger, signal: stop.signal }, 1, readSpace), logged, stop, samples };
 }
 
-test('an engine that finds no space is opened again until it does', async () => {
+test('DiskSpace retries opening the storage engine while the disk is full', async () => {
   const full = [
     new EngineError('NO_SPACE', 'rocksdb: No space left on device'),
     Object.assign(new Error('write'), { code: 'ENOSPC' }),
     Object.assign(new Error('write'), { code: 'EDQUOT' }),
   ];
-  const { space, logged } = toDiskUsage([]);
+  const { space, logged } = spaceOf([]);
   const opened = await space.opening(async () => {
     const failure = full.shift();
     if (failure !== undefined) throw failure;
@@ -32,8 +32,8 @@ test('an engine that finds no space is opened again until it does', async () => 
   expect(logged).toEqual(['the disk is full: waiting for space', { dataDir: '/data', reason }]);
 });
 
-test('an engine is not opened again before there is more space', async () => {
-  const { space, samples } = toDiskUsage([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
+test('DiskSpace retries opening the storage engine only after free space has grown', async () => {
+  const { space, samples } = spaceOf([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
   const samplesLeft: number[] = [];
   await space.opening(async () => {
     samplesLeft.push(samples.length);
@@ -42,23 +42,23 @@ test('an engine is not opened again before there is more space', async () => {
   expect(samplesLeft).toEqual([6, 1]);
 });
 
-test('any other failure ends the start', async () => {
-  const { space } = toDiskUsage([]);
+test('DiskSpace rethrows an open error other than a full disk', async () => {
+  const { space } = spaceOf([]);
   const failure = new EngineError('CORRUPTION', 'damaged');
   await expect(space.opening(() => Promise.reject(failure))).rejects.toBe(failure);
 });
 
-test('a member begins with some space: 16 MiB, or a hundredth of a small disk', async () => {
-  const large = toDiskUsage([0, 15 * MIB, 16 * MIB, 0]);
+test('DiskSpace delays startup until 16 MiB, or 1% of a small disk, is free', async () => {
+  const large = spaceOf([0, 15 * MIB, 16 * MIB, 0]);
   await large.space.enough();
   expect(large.samples.length).toBe(1);
   expect(large.logged[1]).toEqual({ dataDir: '/data', freeBytes: 0, neededBytes: 16 * MIB });
-  const small = toDiskUsage([0.5 * MIB, MIB, 0], 100 * MIB);
+  const small = spaceOf([0.5 * MIB, MIB, 0], 100 * MIB);
   await small.space.enough();
   expect(small.samples.length).toBe(1);
 });
 
-test('a disk that takes no more files is full', () => {
+test('spaceIn reports no free space when fewer than 32 inodes are free', () => {
   const disk = { type: 0, bsize: 4_096, blocks: 1_000, bfree: 900, bavail: 800, files: 100, ffree: 32 };
   const space = { free: 800 * 4_096, size: 1_000 * 4_096 };
   expect(spaceIn(disk)).toEqual(space);
@@ -66,15 +66,15 @@ test('a disk that takes no more files is full', () => {
   expect(spaceIn({ ...disk, files: 0, ffree: 0 })).toEqual(space);
 });
 
-test('a member that is asked to stop waits no longer', async () => {
-  const { space, stop } = toDiskUsage(Array.from({ length: 1_000_000 }, () => 0));
+test('DiskSpace stops waiting when its signal is aborted', async () => {
+  const { space, stop } = spaceOf(Array.from({ length: 1_000_000 }, () => 0));
   const waiting = space.enough();
   stop.abort();
   await expect(waiting).rejects.toMatchObject({ reason: 'stopped' });
 });
 
-test('a state of another member is taken as long as the engine has room to write it once more', async () => {
-  const { space, logged, samples } = toDiskUsage([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
+test('DiskSpace pauses an incoming snapshot until as many bytes are free as were written, up to 64 MiB', async () => {
+  const { space, logged, samples } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
   await space.enoughForState(0);
   await space.enoughForState(30 * MIB);
   await space.enoughForState(30 * MIB);
@@ -83,9 +83,9 @@ test('a state of another member is taken as long as the engine has room to write
   expect(samples.length).toBe(1);
 });
 
-test('a state that did not fit is refused, and the next one waits for more space than there was', async () => {
+test('DiskSpace rejects a snapshot that does not fit, and delays the next until more space is free', async () => {
   const full = Array.from({ length: 10 }, () => 20 * MIB);
-  const { space, samples } = toDiskUsage([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
+  const { space, samples } = spaceOf([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
   await space.enoughForState(0);
   await expect(space.enoughForState(40 * MIB)).rejects.toMatchObject({ name: 'SnapshotError', code: 'NO_SPACE' });
   await space.enoughForState(0);

@@ -23,7 +23,7 @@ const NO_SYNC = { sync: false };
 const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };
 
 export function describeEngine(name: string, setUp: () => Promise<EngineFixture>): void {
-  describe(`engine contract: ${name}`, () => {
+  describe(`storage engine contract: ${name}`, () => {
     let fixture: EngineFixture;
     let engine: Engine;
 
@@ -54,14 +54,14 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect(await contents(engine)).toEqual(['b=4', 'c=3']);
       });
 
-      test('getMany answers by position, absent keys and repeats included', async () => {
+      test('getMany returns values in key argument order, including missing and repeated keys', async () => {
         await engine.write([put('a', '1'), put('c', '3')], NO_SYNC);
         const values = await engine.getMany([key('c'), key('b'), key('a'), key('c')]);
         expect(values.map(text)).toEqual(['3', undefined, '1', '3']);
         expect(await engine.getMany([])).toEqual([]);
       });
 
-      test('an empty value reads back empty, and values of zero bytes as they are', async () => {
+      test('empty and zero-filled values round-trip', async () => {
         const values = [0, 1, 2, 5].map((length) => Buffer.alloc(length));
         const keys = values.map((_, i) => key(`k${i}`));
         await engine.write(
@@ -93,7 +93,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect((await engine.get(key('large')))?.equals(value)).toBe(true);
       });
 
-      test("answers are the caller's own: changing one changes nothing stored", async () => {
+      test('mutating a returned buffer does not change the stored value', async () => {
         await engine.write([put('a', '1')], SYNC);
         (await engine.get(key('a')))?.fill(0x78);
         for (const [, value] of await drain(engine.iterate(ALL), 1)) value.fill(0x78);
@@ -108,7 +108,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect(text(await engine.get(key('k')))).toBe('299');
       });
 
-      test('a batch that is handed over in slices takes effect in its order, and all at once', async () => {
+      test('a batch of thousands of operations is applied atomically and in order', async () => {
         const many = Array.from({ length: 4_500 }, (_, i) => put(`k${i}`, 'first'));
         const deleted = many.slice(2).map(({ key }) => ({ type: 'del', key }) as const);
         let isWritten = false;
@@ -127,7 +127,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         }
       });
 
-      test('what was written is there after a clean close, synced or not', async () => {
+      test('synced and unsynced writes survive a clean close', async () => {
         await engine.write([put('a', '1')], SYNC);
         await engine.write([put('b', '2')], NO_SYNC);
         await engine.write([put('c', '3')], NO_SYNC);
@@ -169,7 +169,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect(await drain(engine.iterate({ gte: key('x'), lt: key('z') }), 10)).toEqual([]);
       });
 
-      test('next gives at most what was asked for, then empty lists for ever', async () => {
+      test('next returns at most the requested count, and empty lists after the end', async () => {
         const iterator = engine.iterate(ALL);
         const keys: string[] = [];
         for (;;) {
@@ -195,13 +195,13 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect(await contents(engine)).toEqual(['a=a', 'aa=new', 'c=changed', 'd=d', 'f=new']);
       });
 
-      test('several iterators run beside each other', async () => {
+      test('several iterators can run concurrently', async () => {
         const iterators = Array.from({ length: 5 }, () => engine.iterate(ALL));
         const all = await Promise.all(iterators.map((iterator) => drain(iterator, 2)));
         expect(all.map((pairs) => pairs.length)).toEqual([5, 5, 5, 5, 5]);
       });
 
-      test('large values end an answer early and none is lost', async () => {
+      test('next returns smaller pages for large values and skips none', async () => {
         const value = Buffer.alloc(engineLimits.iterateBytesTarget / 2 + 1, 'v');
         const keys = Array.from({ length: 9 }, (_, i) => key(`large${i}`));
         await engine.write(
@@ -236,7 +236,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect((await next).length).toBeGreaterThan(0);
       });
 
-      test('a second next in flight is refused', async () => {
+      test('a concurrent second next fails with INVALID_ARGUMENT', async () => {
         const iterator = engine.iterate(ALL);
         const first = iterator.next(1);
         await expectCode(iterator.next(1), 'INVALID_ARGUMENT');
@@ -257,19 +257,19 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       });
     });
 
-    describe('one life', () => {
-      test('before open every call is refused and nothing crashes', async () => {
+    describe('lifecycle', () => {
+      test('every call before open fails with CLOSED', async () => {
         await engine.close();
         await expectEveryCallClosed(fixture.create());
       });
 
-      test('after close every call is refused and nothing crashes', async () => {
+      test('every call after close fails with CLOSED', async () => {
         await engine.close();
         await expectEveryCallClosed(engine);
         await expectCode(engine.open(), 'CLOSED');
       });
 
-      test('calls made right after close, without waiting for it, are refused', async () => {
+      test('every call during close fails with CLOSED', async () => {
         const closing = engine.close();
         await expectEveryCallClosed(engine);
         await closing;
@@ -283,7 +283,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         await expectCode(fresh.open(), 'CLOSED');
       });
 
-      test('close while open is under way waits for it and closes', async () => {
+      test('close waits for a pending open, then closes the engine', async () => {
         await engine.close();
         const fresh = fixture.create();
         const opening = fresh.open();
@@ -294,7 +294,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         await engine.open();
       });
 
-      test('a second opener is refused while the first one has it, and may open afterwards', async () => {
+      test('a second instance fails with LOCKED until the first one closes', async () => {
         await engine.write([put('a', '1')], SYNC);
         const second = fixture.create();
         await expectCode(second.open(), 'LOCKED');
@@ -309,7 +309,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
     describe('arguments', () => {
       const notABuffer = new Uint8Array([1, 2, 3]) as Buffer; // An untyped caller could pass this.
 
-      test('refused ones change nothing and leave the engine usable', async () => {
+      test('invalid arguments change nothing and leave the engine usable', async () => {
         const tooLong = Buffer.alloc(engineLimits.keyBytesMax + 1);
         const badBatches: readonly (readonly EngineOp[])[] = [
           [put('a', '1'), { type: 'put', key: notABuffer, value: Buffer.from('x') }],
@@ -333,7 +333,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         expect(await contents(engine)).toEqual(['a=1']);
       });
 
-      test('limits are taken at the edge', async () => {
+      test('key length, getMany count and page size are accepted up to their limits', async () => {
         const longest = Buffer.alloc(engineLimits.keyBytesMax, 'k');
         await engine.write([{ type: 'put', key: longest, value: Buffer.from('1') }], SYNC);
         expect(text(await engine.get(longest))).toBe('1');
@@ -348,7 +348,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
         await iterator.close();
       });
 
-      test('a runaway loop meets the limit of waiting batches; what was taken is written', async () => {
+      test('a write beyond the queue limit is rejected, and the queued writes succeed', async () => {
         const count = engineLimits.waitingBatchesMax;
         const writes = Array.from({ length: count + 1 }, (_, i) => engine.write([put('k', `${i}`)], NO_SYNC));
         const settled = await Promise.allSettled(writes);
@@ -357,7 +357,7 @@ export function describeEngine(name: string, setUp: () => Promise<EngineFixture>
       });
     });
 
-    test('space: allocatedBytes counts what was written, and compactRange keeps what is live', async () => {
+    test('allocatedBytes reflects written data, and compactRange keeps live keys', async () => {
       const value = Buffer.alloc(1000, 'v');
       for (let round = 0; round < 4; round += 1) {
         const ops = Array.from({ length: 500 }, (_, i): EngineOp => ({ type: 'put', key: key(`k${i}`), value }));

@@ -16,7 +16,7 @@ describeEngine('memory', async () => {
   return { create: () => new MemoryEngine(disk), dispose: async () => undefined };
 });
 // The RocksDB binding is never imported where it would abort the process.
-describe.runIf(needsRocksdb())('where RocksDB loads', () => {
+describe.runIf(needsRocksdb())('on hosts that support RocksDB', () => {
   describeEngine('rocksdb', () => onDisk((location) => new RocksdbEngine(location)));
 });
 describeEngine('classic-level', () => onDisk((location) => new ClassicLevelEngine(location)));

@@ -98,8 +98,8 @@ describe.concurrent.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb })
   const binary = binaries.get(wanted) ?? '';
   const engine = loadsRocksdb ? 'rocksdb' : 'classic-level';
 
-  describe.skipIf(binary === '')('fetched from the registry', () => {
-    test('runs the engines that can load, and refuses RocksDB in words where it would abort', async () => {
+  describe.skipIf(binary === '')('the built server', () => {
+    test('runs the supported storage engines, and reports UNSUPPORTED where RocksDB would crash', async () => {
       const { stdout } = await run(binary, [smoke, join(root, `engines-${wanted}`)]);
       const report: unknown = JSON.parse(stdout);
       expect(report).toMatchObject({
@@ -123,7 +123,7 @@ describe.concurrent.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb })
     });
 
     if (loadsRocksdb) return;
-    test('ends with its exit code when RocksDB is asked for', async () => {
+    test('exits with code 8 for --storage-engine rocksdb', async () => {
       const member = await start(binary, await planOne(), '--storage-engine', 'rocksdb');
       expect(await member.exited, member.logTail()).toEqual({ code: STORAGE_UNAVAILABLE, signal: null });
       expect(member.logTail()).toContain('--storage-engine classic-level');
@@ -134,8 +134,8 @@ describe.concurrent.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb })
 const older = binaries.get(lastNode20) ?? '';
 const newer = binaries.get('22') ?? '';
 
-describe.skipIf(older === '' || newer === '').concurrent('a data directory that moves between releases', () => {
-  test('stays with classic-level where RocksDB could load too', async () => {
+describe.skipIf(older === '' || newer === '').concurrent('a data directory opened by another Node.js version', () => {
+  test('keeps using classic-level even if RocksDB is available', async () => {
     const spec = await planOne();
     await withMember(newer, spec, async (client) => {
       await client.put('key', 'value');
@@ -146,7 +146,7 @@ describe.skipIf(older === '' || newer === '').concurrent('a data directory that 
     expect(existsSync(join(spec.dataDir, 'rocksdb'))).toBe(false);
   });
 
-  test('is refused in words where the engine that made it cannot load, and left whole', async () => {
+  test('is rejected with an explanation, and left intact, if its engine cannot load', async () => {
     const spec = await planOne();
     await withMember(older, spec, async (client) => {
       await client.put('key', 'value');

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Clock } from '../../../client/lib/clock.js';
 
-describe.each(['server', 'client'])('a timer of the %s', (side) => {
+describe.each(['server', 'client'])('systemClock.setTimer of the %s', (side) => {
   let clock: Clock;
 
   // The clock captures the timer functions at load, so it must be loaded after the fake timers are installed.
@@ -15,7 +15,7 @@ describe.each(['server', 'client'])('a timer of the %s', (side) => {
     vi.resetModules();
   });
 
-  it.each([7, 2 ** 31 - 1, 2 ** 31, 2 ** 33 + 5])('waits for %i ms, however long that is', (ms) => {
+  it.each([7, 2 ** 31 - 1, 2 ** 31, 2 ** 33 + 5])('fires after exactly %i ms', (ms) => {
     let fired = 0;
     clock.setTimer(() => (fired += 1), ms);
     vi.advanceTimersByTime(ms - 1);
@@ -24,7 +24,7 @@ describe.each(['server', 'client'])('a timer of the %s', (side) => {
     expect(fired).toBe(1);
   });
 
-  it('can be cancelled at any time, and waits for ever when asked to', () => {
+  it('never fires a canceled long timer or one with an infinite delay', () => {
     let fired = 0;
     const timer = clock.setTimer(() => (fired += 1), 2 ** 33);
     clock.setTimer(() => (fired += 1), Infinity);

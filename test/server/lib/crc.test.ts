@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CRC_START, crcOver, crcTables } from '../../../server/lib/crc.js';
 
-test('it is the checksum of Node.js where that has one, over any part of any bytes, in one piece or two', () => {
+test('crcOver matches zlib.crc32 for any byte range, computed incrementally', () => {
   const tables = crcTables(0xedb8_8320);
   const bytes = fc.uint8Array({ minLength: 1, maxLength: 100 });
   fc.assert(

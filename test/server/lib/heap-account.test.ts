@@ -12,7 +12,7 @@ function accountWith(stateMib: number, deletableKeys = 0) {
 }
 
 describe('HeapAccount', () => {
-  it('follows the state between two measurements', () => {
+  it('adds the growth of the state machine to the last heap measurement', () => {
     const { heap, state } = accountWith(100);
     heap.measured(500 * MIB);
     expect(shareOf(heap)).toBeCloseTo(0.625);
@@ -55,12 +55,12 @@ describe('HeapAccount', () => {
     expect(shareOf(heap)).toBeLessThan(0.1);
   });
 
-  it('refuses data before locks, and locks before sessions', () => {
+  it('leaves the least headroom for data, more for locks, and the most for sessions', () => {
     const { heap } = accountWith(800 - 16);
     expect((['data', 'coordination', 'access'] as const).map((use) => roomFor(use, heap) / MIB)).toEqual([20, 40, 50]);
   });
 
-  it('lets background work reserve what the retained data leaves, and at most half of the heap', () => {
+  it('limits reservations to the free heap, and to half of the total', () => {
     expect(accountWith(0).heap.reservableBytes).toBe(500 * MIB);
     const { heap } = accountWith(800 - 16);
     heap.hold(150 * MIB);
@@ -69,7 +69,7 @@ describe('HeapAccount', () => {
     expect(heap.freeBytes).toBe(180 * MIB);
   });
 
-  it('counts what clients retain toward the alarm', () => {
+  it('counts memory retained for clients toward the NOSPACE threshold', () => {
     const { heap } = accountWith(700 - 16);
     expect([heap.tryRetain(151 * MIB), heap.tryRetain(100 * MIB), shareOf(heap)]).toEqual([false, true, 1]);
     heap.dismiss(100 * MIB);
@@ -83,7 +83,7 @@ describe('HeapAccount', () => {
     expect([overfull.tryRetain(9 * MIB), overfull.tryRetain(2 * MIB)]).toEqual([true, false]);
   });
 
-  it('loads every state that it would accept, and a larger one only if its values are outside the heap', () => {
+  it('assertLoadable throws only if both the estimated and the measured heap are too large', () => {
     const heap = new HeapAccount(64 * MIB);
     const accepted = roomFor('access', heap);
     expect(() => heap.assertLoadable(accepted, () => 64 * MIB)).not.toThrow();

@@ -5,7 +5,7 @@ import { firstSeed } from '../../harness/seed.js';
 
 const SEED = firstSeed();
 
-it(`matches a Map when its entries are spread over several (QUORATE_SEED=${SEED})`, () => {
+it(`LargeMap behaves like a single Map (QUORATE_SEED=${SEED})`, () => {
   const random = seededRandom(SEED);
   const model = new Map<number, number>();
   const map = new LargeMap<number, number>(3);
@@ -19,7 +19,7 @@ it(`matches a Map when its entries are spread over several (QUORATE_SEED=${SEED}
   }
 });
 
-it('puts no more than the given number of entries into one Map', () => {
+it('LargeMap limits the number of entries in each underlying Map', () => {
   const map = new LargeMap<number, number>(3);
   const set = vi.spyOn(Map.prototype, 'set');
   for (let key = 0; key < 10; key += 1) map.set(key, key);

@@ -4,9 +4,9 @@ import { append } from '../../../server/lib/pieces.js';
 const BYTES = 10_000;
 
 it.each([
-  ['as many as were expected', BYTES],
-  ['more than were expected', 5],
-])('single bytes are copied a few times only, when they are %s', (_, expected) => {
+  ['equals the size hint', BYTES],
+  ['exceeds the size hint', 5],
+])('append reallocates rarely for single-byte chunks whose total %s', (_, expected) => {
   let memory: Buffer = Buffer.alloc(0);
   let moves = 0;
   for (let filled = 0; filled < BYTES; filled += 1) {

@@ -24,7 +24,7 @@ describe('RequestMemory', () => {
     second.reserve(40 * MIB);
   });
 
-  it('keeps room for small requests that do not wait', () => {
+  it('rejects a low-priority request but admits a small normal one when the heap is nearly full', () => {
     const { heap } = nearlyFull();
     new RequestMemory(heap).admitUpTo(1_000 * MIB);
     const fits = [new RequestMemory(heap, 'low'), new RequestMemory(heap)].map((memory) => memory.tryAdmit(4_000));
@@ -37,7 +37,7 @@ describe('RequestMemory', () => {
     expect(new RequestMemory(heap).tryAdmit(4_000)).toBe(true);
   });
 
-  it('releases everything once, and stops work that outlives the request', () => {
+  it('close releases all memory once, and later reservations fail with CANCELED', () => {
     const { heap } = nearlyFull();
     const memory = new RequestMemory(heap);
     memory.admit(MIB);
@@ -49,7 +49,7 @@ describe('RequestMemory', () => {
     expect(heap.reservedBytes).toBe(0);
   });
 
-  it('gets the heap of deleted data only after a garbage collection has freed it', () => {
+  it('can reserve the memory of deleted data only after garbage collection', () => {
     const { heap, state } = nearlyFull();
     heap.measured(880 * MIB);
     state.heapBytes = 200 * MIB;
@@ -62,7 +62,7 @@ describe('RequestMemory', () => {
   });
 });
 
-it('counts code that is loaded on first use before, while and after it is loaded', () => {
+it('HeapAccount counts lazily loaded code once: before, during and after loading', () => {
   const { heap } = nearlyFull();
   const onLoaded = heap.expectCode(5 * MIB);
   heap.measured(900 * MIB);

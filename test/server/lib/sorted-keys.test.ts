@@ -17,8 +17,8 @@ function scanAll(keys: SortedKeys<number>, from = '', end?: string, slice = Infi
   return found;
 }
 
-describe('sorted keys', () => {
-  it(`hold what a Map holds, in order, whatever comes and goes (QUORATE_SEED=${SEED})`, () => {
+describe('SortedKeys', () => {
+  it(`matches a sorted Map under random sets and deletes (QUORATE_SEED=${SEED})`, () => {
     const random = seededRandom(SEED);
     const keys = new SortedKeys<number>();
     const model = new Map<string, number>();
@@ -49,7 +49,7 @@ describe('sorted keys', () => {
     ['in ascending order', (at: number) => at],
     ['in descending order', (at: number) => 9_999 - at],
     ['from both ends', (at: number) => (at % 2 === 0 ? at : 9_999 - at)],
-  ])('that arrive %s are all found', (_, nth) => {
+  ])('keeps keys sorted when they are inserted %s', (_, nth) => {
     const keys = new SortedKeys<number>();
     const name = (at: number) => `k${String(at).padStart(4, '0')}`;
     for (let at = 0; at < 10_000; at += 1) keys.set(name(nth(at)), nth(at));
@@ -64,7 +64,7 @@ describe('sorted keys', () => {
     ).toBe(true);
   });
 
-  it('scan half-open ranges in slices', () => {
+  it('scans half-open ranges in pages', () => {
     const keys = new SortedKeys<number>();
     ['\0', 'a', 'a\0', 'b', '\xff'].forEach((key, at) => keys.set(key, at));
     expect(scanAll(keys, 'a', 'b', 1).map(([key]) => key)).toEqual(['a', 'a\0']);
@@ -74,7 +74,7 @@ describe('sorted keys', () => {
     expect(scanAll(new SortedKeys<number>())).toEqual([]);
   });
 
-  it('go on from where a slice ended, whatever happened in between', () => {
+  it('resumes a paged scan correctly after concurrent inserts and deletes', () => {
     const keys = new SortedKeys<number>();
     for (let at = 0; at < 2_000; at += 1) keys.set(`k${at + 1_000}`, at);
     const seen: string[] = [];
@@ -91,7 +91,7 @@ describe('sorted keys', () => {
     );
   });
 
-  it('stop a scan when the visitor has enough', () => {
+  it('stops a scan when the callback returns false', () => {
     const keys = new SortedKeys<number>();
     for (let at = 0; at < 10; at += 1) keys.set(`k${at}`, at);
     const seen: number[] = [];
@@ -99,7 +99,7 @@ describe('sorted keys', () => {
     expect([seen, next]).toEqual([[2, 3, 4], undefined]);
   });
 
-  it('replace the value of a key that is there', () => {
+  it('replaces the value of an existing key', () => {
     const keys = new SortedKeys<number>();
     keys.set('a', 1);
     keys.set('a', 2);
@@ -107,7 +107,7 @@ describe('sorted keys', () => {
   });
 });
 
-it('counts the keys of a range exactly', () => {
+it('SortedKeys.count returns the exact number of keys in a range', () => {
   const keys = new SortedKeys<number>();
   expect([keys.count('', undefined), keys.count('a', 'b')]).toEqual([0, 0]);
   for (let number = 0; number < 100_000; number += 1) keys.set(String(number).padStart(6, '0'), number);
@@ -118,7 +118,7 @@ it('counts the keys of a range exactly', () => {
   expect(keys.count('', 'z')).toBe(100_000);
 });
 
-it('filters into an independent map', () => {
+it('SortedKeys.filter returns an independent copy', () => {
   const keys = new SortedKeys<number>();
   for (let number = 0; number < 3_000; number += 1) keys.set(String(number).padStart(4, '0'), number);
   const odd = keys.filter((number) => number % 2 === 1);

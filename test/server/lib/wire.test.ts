@@ -34,8 +34,8 @@ function generated(write: (writer: BinaryWriter) => void): Buffer {
   return Buffer.from(writer.finish());
 }
 
-describe('a wire writer', () => {
-  it('writes numbers as protobuf does, in as many bytes as it says', () => {
+describe('WireWriter', () => {
+  it('encodes integers like the protobuf library, in the predicted size', () => {
     fc.assert(
       fc.property(safe, (value) => {
         const piece = written(10, (writer) => writer.varint(value));
@@ -59,13 +59,13 @@ describe('a wire writer', () => {
     );
   });
 
-  it('refuses numbers that protobuf would write as others', () => {
+  it('throws for a negative, fractional or unsafe varint', () => {
     for (const value of [-1, 0.5, 2 ** 53, NaN, Infinity]) {
       expect(() => written(10, (writer) => writer.varint(value))).toThrow(InvariantError);
     }
   });
 
-  it('writes fields as protobuf does, in as many bytes as it says', () => {
+  it('encodes fields like the protobuf library, in the predicted size', () => {
     fc.assert(
       fc.property(bytes, safe, (content, value) => {
         const piece = written(700, (writer) => {
@@ -85,7 +85,7 @@ describe('a wire writer', () => {
     );
   });
 
-  it('gives pieces that nothing written later touches, small ones and large ones in any order', () => {
+  it('returns buffers that later writes do not overwrite', () => {
     const sizes = fc.array(fc.tuple(fc.integer({ min: 0, max: 10_000 }), fc.nat(50)), { maxLength: 60 });
     fc.assert(
       fc.property(sizes, (wanted) => {
@@ -107,7 +107,7 @@ describe('a wire writer', () => {
     expect(new Set(kept.map(({ buffer }) => buffer)).size).toBeLessThan(10);
   });
 
-  it('forgets what was begun and not taken, and notices a piece that is longer than was said', () => {
+  it('discards an unfinished message, and throws if a message exceeds its declared size', () => {
     const writer = new WireWriter();
     writer.begin(10);
     writer.varint(1);
@@ -117,8 +117,8 @@ describe('a wire writer', () => {
   });
 });
 
-describe('a wire reader', () => {
-  it('reads back what a writer wrote', () => {
+describe('WireReader', () => {
+  it('decodes the output of WireWriter', () => {
     const id = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
     fc.assert(
       fc.property(bytes, safe, id, int64, (content, value, fixed, signed) => {
@@ -143,7 +143,7 @@ describe('a wire reader', () => {
     );
   });
 
-  it('is lost, and stays so, where bytes are missing or a number is no safe integer', () => {
+  it('enters a permanent error state on truncated input or an unsafe integer', () => {
     const lost: readonly (readonly [readonly number[], (reader: WireReader) => unknown])[] = [
       [[], (reader) => reader.varint()],
       [[0x80], (reader) => reader.varint()],

@@ -5,7 +5,7 @@ import { addCallMetrics } from '../../../server/metrics/call-metrics.js';
 import { MetricSet } from '../../../server/metrics/metric-set.js';
 import { parsePage } from '../../deploy/monitoring/scrape.js';
 
-it('tells requests of sessions that clients gave up from those that were refused', async () => {
+it('quorate_session_requests_total counts done, canceled, refused and failed requests separately', async () => {
   const calls = new CallStats();
   const metrics = new MetricSet();
   addCallMetrics(metrics, calls, new Traffic());

@@ -3,7 +3,7 @@ import { addCertificateMetrics } from '../../../server/metrics/metrics-page.js';
 import { MetricSet } from '../../../server/metrics/metric-set.js';
 import { parsePage } from '../../deploy/monitoring/scrape.js';
 
-it('tells of each port with a certificate when that ends, as it is now', async () => {
+it('the certificate metric reports the current expiry time for each TLS port', async () => {
   const metrics = new MetricSet();
   const client = { endsAt: 5_000 };
   addCertificateMetrics(metrics, { client, peer: undefined });

@@ -52,13 +52,13 @@ function acquire(attempt: string, wish: Partial<GrantAcquireCommand> = {}): Gran
 
 const release = (attempt: string): Command => ({ kind: 'grantRelease', attempt, to: '' });
 
-describe('grants', () => {
+describe('GrantStats (lock metrics)', () => {
   beforeEach(() => {
     apply({ kind: 'leaseGrant', id: 1n, ttlMs: 60_000 });
     apply({ kind: 'leaseGrant', id: 2n, ttlMs: 60_000 });
   });
 
-  it('tell how long clients wait for them and have them, and how they end', () => {
+  it('records wait times, hold times and end reasons', () => {
     apply(acquire('one'));
     now = 1_000;
     apply(acquire('two', { lease: 2n }));
@@ -75,7 +75,7 @@ describe('grants', () => {
     expect(grants.load().mutex).toEqual({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
   });
 
-  it('count as released when a transaction releases them', () => {
+  it('counts a lock that a transaction releases as released', () => {
     apply(acquire('one'));
     apply(acquire('two'));
     now = 2_000;
@@ -83,7 +83,7 @@ describe('grants', () => {
     expect([grants.ended.released, grants.holds.mutex.sum, grants.waits.mutex.sum]).toEqual([1, 2, 2]);
   });
 
-  it('are over when they are lost, also while they keep others out', () => {
+  it('does not count a force-released lock as held during its lock-delay', () => {
     const applied = apply(acquire('one', { lockDelayMs: 5_000 }));
     const { outcome } = applied;
     const token = outcome.ok && outcome.result.kind === 'grantAcquire' ? outcome.result.token : 0;
@@ -92,7 +92,7 @@ describe('grants', () => {
     expect(grants.load().mutex.held).toBe(0);
   });
 
-  it('are counted by the leader alone, and known to whoever leads next', () => {
+  it('records only on the leader, and a new leader knows the full hold time', () => {
     leads = false;
     apply(acquire('one', { mode: 'shared' }));
     now = 2_000;
@@ -109,12 +109,12 @@ describe('grants', () => {
     ['leader-election/mutex/a', 'mutex'],
     ['app.cron/election/a', 'election'],
     ['teamelection/a', 'election'],
-  ] as const)('of the name %s are of the kind %s', (name, kind) => {
+  ] as const)('classifies the lock name %s as %s', (name, kind) => {
     apply(acquire('one', { names: [name] }));
     expect([grants.load()[kind].held, grants.waits[kind].count]).toEqual([1, 1]);
   });
 
-  it('are known to a member that was started after them', () => {
+  it('loads existing holders and waiters at startup', () => {
     apply(acquire('one', { mode: 'shared', capacity: 3 }));
     apply(acquire('two'));
     apply(acquire('three', { names: ['team/election/a'] }));
@@ -125,7 +125,7 @@ describe('grants', () => {
   });
 });
 
-it('counts what fences have refused', () => {
+it('ClusterStats counts requests that were rejected for a stale fencing token', () => {
   const guard = { key: 'a', rangeEnd: '', result: 'equal', target: 'grant', operand: 7 } as const;
   apply({ kind: 'txn', compares: [guard], success: [], failure: [] });
   const claim = (token: number): Command => ({
@@ -140,7 +140,7 @@ it('counts what fences have refused', () => {
   expect(cluster.fenceRefusals).toEqual({ guard: 1, proclaim: 1, write: 1 });
 });
 
-it('counts writes of sessions that were sent again', () => {
+it('ClusterStats counts a retried session write as a duplicate, not as a second put', () => {
   apply({ kind: 'sessionOpen', clientName: 'test', ttlMs: 60_000 });
   const put: Command = {
     kind: 'put',
@@ -157,7 +157,7 @@ it('counts writes of sessions that were sent again', () => {
   expect(cluster.ops.get('put')?.durations.count).toBe(1);
 });
 
-it('counts leases and what was left of them', () => {
+it('ClusterStats counts lease operations and records the remaining TTL at renewal', () => {
   apply({ kind: 'leaseGrant', id: 1n, ttlMs: 60_000 });
   apply({ kind: 'leaseRevoke', id: 1n });
   cluster.renewed(15_000, 60_000);

@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { GcStats, occupiedHeapBytes } from '../../../server/metrics/gc-stats.js';
 
-it('reports to the heap account what each full garbage collection leaves', async () => {
+it('GcStats reports the live heap size to HeapAccount after a full garbage collection', async () => {
   const heap = new HeapAccount();
   const measured = vi.spyOn(heap, 'measured');
   const collections = new GcStats(heap);

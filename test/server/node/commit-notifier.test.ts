@@ -17,8 +17,8 @@ function build() {
   return { clock, raft, notifier, commit, turns: () => turns };
 }
 
-describe('news of what is committed', () => {
-  it('goes alone when no append has taken it along in time, once', async () => {
+describe('CommitNotifier', () => {
+  it('schedules one commit index update if no append has carried it in time', async () => {
     const { clock, notifier, commit, turns } = build();
     commit(5);
     expect([notifier.mayWait, turns()]).toEqual([true, 0]);
@@ -28,7 +28,7 @@ describe('news of what is committed', () => {
     expect(notifier.mayWait).toBe(true);
   });
 
-  it('costs nothing when an append took it along', async () => {
+  it('schedules nothing if an append has carried the commit index', async () => {
     const { clock, raft, notifier, commit, turns } = build();
     commit(5);
     raft.hasCommitUpdates = false;
@@ -36,7 +36,7 @@ describe('news of what is committed', () => {
     expect([notifier.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });
 
-  it('is looked after anew with every commit, and when a peer had no room for it', async () => {
+  it('restarts its timer on each commit, and while the update is still unsent', async () => {
     const { clock, notifier, commit, turns } = build();
     commit(5);
     await clock.advance(LIMITS.commitNotifyMs / 2);
@@ -51,7 +51,7 @@ describe('news of what is committed', () => {
     expect(turns()).toBe(2);
   });
 
-  it('waits for nothing once the member has stopped', () => {
+  it('cancels its timer on stop', () => {
     const { clock, notifier, commit } = build();
     commit(5);
     notifier.stop();
@@ -59,7 +59,7 @@ describe('news of what is committed', () => {
   });
 });
 
-describe('followers of a leader that holds back what it can', () => {
+describe('deferred commit index updates', () => {
   async function three() {
     const cluster = new NodeCluster(3);
     await cluster.startAll();
@@ -70,7 +70,7 @@ describe('followers of a leader that holds back what it can', () => {
     return { cluster, leader, follower };
   }
 
-  it('hear of a write that came by another member a moment after its answer', async () => {
+  it('reach a follower within the notification delay', async () => {
     const { cluster, leader, follower } = await three();
     const { header } = await cluster.run(leader.kv.put(put('k', 'v')));
     expect(follower.node.machine.revision).toBe(header.revision - 1);
@@ -79,7 +79,7 @@ describe('followers of a leader that holds back what it can', () => {
     expect(follower.node.machine.revision).toBe(header.revision);
   });
 
-  it('wait for the leader no longer with a write of their own clients than it takes', async () => {
+  it('add no latency to a write that a follower forwards', async () => {
     const { cluster, follower } = await three();
     const startedAt = cluster.clock.now();
     await cluster.run(follower.kv.put(put('k', 'v')));

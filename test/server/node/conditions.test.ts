@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { Conditions } from '../../../server/node/conditions.js';
 import { microtasks, VirtualClock } from './virtual-clock.js';
 
-describe('waiting for a condition', () => {
-  it('ends at once when it holds, and else when somebody says that something has changed', async () => {
+describe('Conditions.until', () => {
+  it('resolves at once if the predicate is true, and otherwise rechecks it on settle()', async () => {
     const conditions = new Conditions(new VirtualClock());
     await conditions.until(() => true);
     let holds = false;
@@ -23,7 +23,7 @@ describe('waiting for a condition', () => {
     await waiting;
   });
 
-  it('ends after its time, whether it holds or not', async () => {
+  it('resolves at its timeout even if the predicate is false', async () => {
     const clock = new VirtualClock();
     const conditions = new Conditions(clock);
     let over = 0;

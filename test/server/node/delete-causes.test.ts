@@ -57,8 +57,8 @@ async function caughtUp(member: RunningMember): Promise<Watching> {
   return watching;
 }
 
-describe('the cause of a deletion', () => {
-  it('is told live, from memory and, after a restart, from the disk', async () => {
+describe('the cause field of a watch delete event', () => {
+  it('is the same in live events, in-memory history and on-disk history after a restart', async () => {
     cluster = new NodeCluster(3);
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -80,7 +80,7 @@ describe('the cause of a deletion', () => {
     }
   });
 
-  it('comes with a snapshot', async () => {
+  it('is preserved on a follower that catches up from a snapshot', async () => {
     cluster = new NodeCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     await cluster.startAll();
     const leader = await cluster.untilLeader();

@@ -17,8 +17,8 @@ async function farFollower(): Promise<RunningMember> {
   return follower;
 }
 
-describe('a follower that the leader answers late', () => {
-  it('reads', async () => {
+describe('a follower with 140 ms of network latency', () => {
+  it('serves linearizable reads', async () => {
     const follower = await farFollower();
     await cluster.run(follower.kv.put(put('k', 'v')));
     const { kvs } = await cluster.run(follower.kv.range(get('k')));

@@ -48,7 +48,7 @@ describe('closed sessions', () => {
     return session;
   }
 
-  it('do not raise the level while they are few, and are freed at once after they have piled up', async () => {
+  it('are kept until a threshold raises the feature level, and freed immediately from then on', async () => {
     const leader = await start(6);
     await cluster.run(leader.sessions.register('open'));
     await connectAndClose(leader, closedSessionsMax - 1);
@@ -72,7 +72,7 @@ describe('closed sessions', () => {
     expect([levels(), leader.node.machine.sessions.closedCount]).toEqual([[0, 0, 0], 3 * closedSessionsMax]);
   });
 
-  it('are freed while a member is down, after twice as many have piled up', async () => {
+  it('are freed at twice the usual threshold while a member is down', async () => {
     const leader = await start(6);
     cluster.crash(3n);
     await connectAndClose(leader, 2 * closedSessionsMax - 1);
@@ -82,7 +82,7 @@ describe('closed sessions', () => {
   });
 });
 
-describe('a write from the reserve', () => {
+describe('a write that may use reserved space during a NOSPACE alarm', () => {
   const commitCursor = (id: bigint) =>
     codeOf(cluster.member(id).kv.put(put('feed/f/cursor', '{"revision":5,"synced":true}')));
   async function raiseAlarm({ kv }: RunningMember): Promise<void> {
@@ -92,7 +92,7 @@ describe('a write from the reserve', () => {
     await cluster.quiet();
   }
 
-  it('raises the level only during an alarm, even if a member is down', async () => {
+  it('raises the feature level only during the alarm, even if a member is down', async () => {
     const leader = await start(6);
     expect([await commitCursor(2n), levels()]).toEqual(['ok', [0, 0, 0]]);
     await raiseAlarm(leader);

@@ -5,7 +5,7 @@ import { put } from './requests.js';
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
-it('a write whose refusal was lost is tried again', async () => {
+it("a forwarded write is retried if the leader's rejection is lost", async () => {
   cluster = new NodeCluster(3);
   await cluster.startAll();
   const leader = await cluster.untilLeader();

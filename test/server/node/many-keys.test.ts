@@ -9,7 +9,7 @@ import { compact, del, getAll, put } from './requests.js';
 
 const KEYS = 6_000;
 
-it('removes old revisions in small batches, so that no write of a client waits for all of them', async () => {
+it('compaction deletes old revisions in small batches, so that it does not block client writes', async () => {
   const cluster = new NodeCluster(1);
   await cluster.startAll();
   const { kv: member, store } = await cluster.untilLeader();
@@ -33,44 +33,47 @@ const STAMP = { session: 1, sequence: 1, settled: 0 };
 const ranges = txn([put('k100x', 'v'), del('k2', 'k3'), txn([del('k', '\0')])]);
 
 it.each<[string, Command | undefined, Stamp | undefined, number]>([
-  ['a revocation', revoke(1n), undefined, 200],
-  ['a revocation in a session', revoke(1n), STAMP, 200],
-  ['an expiry', undefined, undefined, 200],
+  ['a lease revocation', revoke(1n), undefined, 200],
+  ['a lease revocation in a session', revoke(1n), STAMP, 200],
+  ['a lease expiry', undefined, undefined, 200],
   ['a transaction', ranges, undefined, 201],
   ['a transaction in a session', ranges, STAMP, 201],
-])('allocates the events of %s one slice in each turn', async (_, command, stamp, deleted) => {
-  const cluster = new NodeCluster(1, { iterationBudgetMs: 0, deletionSliceKeys: SLICE_KEYS });
-  await cluster.startAll();
-  const { kv, node, process } = await cluster.untilLeader();
-  const propose = (one: Command, origin = {}): Promise<unknown> =>
-    cluster.run(new Promise((applied, failed) => node.propose(one, Infinity, { applied, failed }, origin)));
-  await propose(sessionOpen());
-  await propose(grant(1n, 3000));
-  await cluster.run(
-    Promise.all(Array.from({ length: 200 }, (_, key) => kv.put(put(`k${299 - key}`, 'v', { lease: 1n })))),
-  );
-  // The allocation of an event reads the key of its history once.
-  const reads = vi.spyOn(KeyHistory.prototype, 'key', 'get');
-  onTestFinished(() => reads.mockRestore());
-  const perIteration: number[] = [];
-  const defer = process.defer.bind(process);
-  process.defer = (turn) =>
-    defer(() => {
-      reads.mockClear();
-      turn();
-      perIteration.push(reads.mock.calls.length);
-    });
-  let deletes = 0;
-  node.onEvents((events) => (deletes += events.filter(({ type }) => type === 'delete').length));
-  if (command !== undefined) await propose(command, { stamp });
-  await cluster.until(() => deletes > 0);
-  expect(deletes).toBe(deleted);
-  expect(perIteration.filter((count) => count > 0).length).toBeGreaterThan(15);
-  // The last iteration also allocates the event of the key that the transaction creates.
-  expect(Math.max(...perIteration)).toBeLessThanOrEqual(SLICE_KEYS + 1);
-});
+])(
+  'the delete events of %s are built in bounded batches per event loop iteration',
+  async (_, command, stamp, deleted) => {
+    const cluster = new NodeCluster(1, { iterationBudgetMs: 0, deletionSliceKeys: SLICE_KEYS });
+    await cluster.startAll();
+    const { kv, node, process } = await cluster.untilLeader();
+    const propose = (one: Command, origin = {}): Promise<unknown> =>
+      cluster.run(new Promise((applied, failed) => node.propose(one, Infinity, { applied, failed }, origin)));
+    await propose(sessionOpen());
+    await propose(grant(1n, 3000));
+    await cluster.run(
+      Promise.all(Array.from({ length: 200 }, (_, key) => kv.put(put(`k${299 - key}`, 'v', { lease: 1n })))),
+    );
+    // The allocation of an event reads the key of its history once.
+    const reads = vi.spyOn(KeyHistory.prototype, 'key', 'get');
+    onTestFinished(() => reads.mockRestore());
+    const perIteration: number[] = [];
+    const defer = process.defer.bind(process);
+    process.defer = (turn) =>
+      defer(() => {
+        reads.mockClear();
+        turn();
+        perIteration.push(reads.mock.calls.length);
+      });
+    let deletes = 0;
+    node.onEvents((events) => (deletes += events.filter(({ type }) => type === 'delete').length));
+    if (command !== undefined) await propose(command, { stamp });
+    await cluster.until(() => deletes > 0);
+    expect(deletes).toBe(deleted);
+    expect(perIteration.filter((count) => count > 0).length).toBeGreaterThan(15);
+    // The last iteration also allocates the event of the key that the transaction creates.
+    expect(Math.max(...perIteration)).toBeLessThanOrEqual(SLICE_KEYS + 1);
+  },
+);
 
-it('answers reads while a large deletion is prepared, with all keys or none', async () => {
+it('reads during a large DeleteRange see all of its keys or none', async () => {
   const cluster = new NodeCluster(1, { iterationBudgetMs: 0, deletionSliceKeys: 2 });
   await cluster.startAll();
   const { kv, node } = await cluster.untilLeader();

@@ -8,8 +8,8 @@ import { get, put } from './requests.js';
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
-describe('the members of a running cluster', () => {
-  it('a member that waits to be added stands still, follows once it is, and votes once it is promoted', async () => {
+describe('cluster membership', () => {
+  it('a new member stays idle until added, replicates as a learner, and can lead once promoted', async () => {
     cluster = new NodeCluster(1);
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -32,7 +32,7 @@ describe('the members of a running cluster', () => {
     expect(kvs.map(({ value }) => value)).toEqual(['v']);
   });
 
-  it('are changed by the leader alone, and leadership goes to no stranger', async () => {
+  it('changes and leadership transfers are rejected on a non-leader or for an unknown member', async () => {
     cluster = new NodeCluster(3);
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -49,14 +49,14 @@ describe('the members of a running cluster', () => {
   });
 });
 
-describe('a change of the members', () => {
+describe('a membership change', () => {
   const change = (member: RunningMember, command: Omit<ChangeMemberCommand, 'kind'>): Promise<Applied> =>
     new Promise((applied, failed) => {
       const deadline = member.process.now() + 10_000;
       member.node.propose({ kind: 'changeMember', ...command }, deadline, { applied, failed });
     });
 
-  it('is judged by a new leader that knows what the one before has changed', async () => {
+  it('is validated by a new leader against the changes of the previous leader', async () => {
     cluster = new NodeCluster(3);
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -85,8 +85,8 @@ describe('a change of the members', () => {
   });
 });
 
-describe('a member with nothing to do', () => {
-  it('takes hardly a turn between heartbeats', async () => {
+describe('an idle member', () => {
+  it('runs its Raft loop only for heartbeats and their responses', async () => {
     cluster = new NodeCluster(3);
     await cluster.startAll();
     await cluster.untilLeader();

@@ -4,13 +4,13 @@ import { raftConfig, requestTimeoutMs, tickMs } from '../../../server/node/optio
 import { assertConfig } from '../../../server/raft/config.js';
 import { TEST_OPTIONS } from './node-cluster.js';
 
-describe('the settings of the driver', () => {
-  it('make ticks fine enough for an election to start close to its drawn timeout', () => {
+describe('Raft node options', () => {
+  it('use ten ticks per heartbeat interval', () => {
     expect(tickMs(TEST_OPTIONS)).toBe(10);
     expect(raftConfig(TEST_OPTIONS, 4n, 7)).toMatchObject({ id: 4n, boot: 7, heartbeatTicks: 10, electionTicks: 100 });
   });
 
-  it('hold for any allowed pair of times', () => {
+  it('give a valid Raft configuration for a wide range of heartbeat and election timeouts', () => {
     for (const [heartbeatMs, electionMs] of [
       [1, 2],
       [7, 70],
@@ -30,11 +30,11 @@ describe('the settings of the driver', () => {
     expect(() => raftConfig({ ...TEST_OPTIONS, heartbeatMs: 500 }, 1n, 1)).not.toThrow();
   });
 
-  it('give requests the time that etcd gives them, and two elections more', () => {
+  it('set the request timeout to 5 s plus two election timeouts', () => {
     expect(requestTimeoutMs(TEST_OPTIONS)).toBe(7000);
   });
 
-  it('let a test override limits of the core, and nothing else of it', () => {
+  it('can override one Raft limit without changing the others', () => {
     const config = raftConfig({ ...TEST_OPTIONS, raft: { uncommittedBytesMax: 5 } }, 1n, 1);
     expect(config.uncommittedBytesMax).toBe(5);
     expect(config.appendBytesMax).toBe(raftConfig(TEST_OPTIONS, 1n, 1).appendBytesMax);

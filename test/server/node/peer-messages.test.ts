@@ -22,8 +22,8 @@ function raft(message: Message): PeerMessage {
   return { kind: 'raft', message };
 }
 
-describe('messages from peers', () => {
-  it('an answer that waited for the disk while the term moved on is not given: its entry may be overwritten', async () => {
+describe('RaftNode.receive', () => {
+  it('drops an append response if the term changed while the entry was being persisted', async () => {
     const { leader, one, other } = await three();
     const held = createDeferred<void>();
     cluster.probe(one.node.id).beforeWrite = () => held.promise;
@@ -65,7 +65,7 @@ describe('messages from peers', () => {
     for (const id of cluster.ids) cluster.crash(id);
   });
 
-  it('a snapshot that nobody has streamed is not installed', async () => {
+  it('ignores InstallSnapshot if no snapshot data was received', async () => {
     const { leader, one } = await three();
     const { term, lastIndex, conf } = leader.node.status();
     const meta = { index: lastIndex + 50, term, conf };
@@ -79,7 +79,7 @@ describe('messages from peers', () => {
     await cluster.run(one.kv.put(put('k', 'v')));
   });
 
-  it('for somebody else, or in the name of this member itself, change nothing', async () => {
+  it('ignores messages addressed to another member or sent under its own ID', async () => {
     const { leader, one, other } = await three();
     const { term } = one.node.status();
     const vote = (from: bigint, to: bigint): PeerMessage =>
@@ -99,7 +99,7 @@ describe('messages from peers', () => {
     expect(one.node.core.term).toBe(term);
   });
 
-  it('that are lost, doubled, delayed and out of order lose no write and double none', async () => {
+  it('applies acknowledged writes exactly once despite lost, duplicated and reordered messages', async () => {
     const { leader } = await three();
     let turn = 0;
     // A deterministic bad network: drops 1 in 7, duplicates 1 in 5, and reorders with delays of 1 to 40 ms.

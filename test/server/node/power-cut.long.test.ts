@@ -6,10 +6,10 @@ import { cutPoints, powerCutRun, togetherScript } from './power-cut.js';
 /** The number of random cut points, in addition to the sample of power-cut.test.ts. `npm run explore` runs all points. */
 const POINTS = runs({ always: 12, exploring: Infinity });
 
-describe('three members', () => {
+describe('a three-member cluster', () => {
   for (const scope of ['one', 'all'] as const) {
-    const who = scope === 'one' ? 'one of them' : 'all of them';
-    it(`keep what was acknowledged when ${who} loses power, at any point and with any outcome`, async () => {
+    const who = scope === 'one' ? 'one member' : 'all members';
+    it(`keeps acknowledged writes after a power failure of ${who} at random crash points`, async () => {
       const options = { members: 3, script: togetherScript };
       const points = cutPoints(await powerCutRun(options), scope);
       console.info(`three members, ${who}: ${points.length} points`);

@@ -33,8 +33,8 @@ function every<T>(count: number, items: readonly T[]): readonly T[] {
   return items.filter((_, place) => place % count === 0);
 }
 
-describe('a member that loses power', () => {
-  it('alone, at every point and with every outcome that the disk allows, keeps what it acknowledged', async () => {
+describe('a power failure', () => {
+  it('loses no acknowledged write of a single member, at any crash point', async () => {
     const whole = await powerCutRun(alone);
     expect(whole).toMatchObject({ problems: [], acknowledged: 54 });
     expect(whole.trims).toBeGreaterThan(10);
@@ -44,7 +44,7 @@ describe('a member that loses power', () => {
     expect(await problemsAt(alone, points)).toEqual([]);
   });
 
-  it('among three, or with the other two, keeps what was acknowledged (a sample of the points)', async () => {
+  it('of one or all of three members loses no acknowledged write, at sampled crash points', async () => {
     const whole = await powerCutRun(together);
     expect(whole).toMatchObject({ problems: [], acknowledged: 54, installed: 2 });
     // The same requests give the same history, whatever the cluster size and whether or not snapshots are sent.
@@ -72,8 +72,8 @@ class SyncSkippingEngine extends MemoryEngine {
   }
 }
 
-describe('this suite can fail:', () => {
-  it('it reports losses when the disk lies about a sync', async () => {
+describe('the power failure checker', () => {
+  it('detects data loss when the disk ignores fsync', async () => {
     const lying: PowerCutOptions = { ...alone, diskOf: (hooks) => new LyingDisk(hooks) };
     const whole = await powerCutRun(lying);
     expect(whole.problems).toEqual([]);
@@ -82,7 +82,7 @@ describe('this suite can fail:', () => {
     expect(problems.filter((problem) => problem.includes('lost')).length).toBeGreaterThan(5);
   });
 
-  it('it reports losses when nobody asks for a sync', async () => {
+  it('detects data loss when the engine never calls fsync', async () => {
     const skipping: PowerCutOptions = { ...alone, engineOn: (disk) => new SyncSkippingEngine(disk) };
     const whole = await powerCutRun(skipping);
     expect(whole.problems).toEqual([]);
@@ -90,7 +90,7 @@ describe('this suite can fail:', () => {
     expect(problems.filter((problem) => problem.includes('lost')).length).toBeGreaterThan(3);
   });
 
-  it('it reports what a disk keeps that tears batches apart', async () => {
+  it('detects an engine whose batches are not atomic', async () => {
     const tearing: PowerCutOptions = { ...alone, engineOn: (disk) => new TearingEngine(disk) };
     const whole = await powerCutRun(tearing);
     expect(whole.problems).toEqual([]);

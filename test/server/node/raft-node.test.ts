@@ -51,14 +51,14 @@ function proposeCounted(member: RunningMember, key: string): { readonly answers:
 describe('a leader whose disk takes longer than an election timeout', () => {
   const slowWrite = (): Promise<void> => new Promise((done) => void cluster.clock.setTimer(done, 1_200));
 
-  it('gives up its office', async () => {
+  it('steps down', async () => {
     const { leader } = await three();
     cluster.probe(leader.node.id).beforeWrite = slowWrite;
     await cluster.run(leader.kv.put(put('k', 'v')));
     await cluster.until(() => cluster.leader()?.node.id !== leader.node.id);
   });
 
-  it('keeps it where only the process stood still, and the disk has answered meanwhile', async () => {
+  it('stays leader if the delay was a process pause and the write has completed', async () => {
     cluster = new NodeCluster(1);
     const { node, kv } = await cluster.start(1n);
     await cluster.untilLeader();
@@ -71,7 +71,7 @@ describe('a leader whose disk takes longer than an election timeout', () => {
     expect(node.core.term).toBe(term);
   });
 
-  it('keeps it while a large batch is being written, which takes every member as long', async () => {
+  it('stays leader while it writes a large batch that is slow on every member', async () => {
     const keys = 20_000;
     let isSlow = false;
     const diskOf = (): MemoryDisk =>
@@ -91,7 +91,7 @@ describe('a leader whose disk takes longer than an election timeout', () => {
   });
 });
 
-describe('a cluster of members', () => {
+describe('a RaftNode cluster', () => {
   it('elects a leader, and any member takes writes and reads', async () => {
     await three();
     for (const id of cluster.ids) {
@@ -119,7 +119,7 @@ describe('a cluster of members', () => {
     }
   });
 
-  it('applies each entry once over any number of restarts, those that were refused too', async () => {
+  it('applies each entry exactly once across restarts, including failed commands', async () => {
     cluster = new NodeCluster(1);
     await cluster.start(1n);
     let leader = await cluster.untilLeader();
@@ -140,7 +140,7 @@ describe('a cluster of members', () => {
     }
   });
 
-  it('comes back with more history than is read in one slice', async () => {
+  it('restores a history larger than one read batch after a crash', async () => {
     cluster = new NodeCluster(1);
     await cluster.start(1n);
     const leader = await cluster.untilLeader();
@@ -161,7 +161,7 @@ describe('a cluster of members', () => {
     expect(await versionOf(again, 'k0')).toBe(requests);
   });
 
-  it('applies a burst that is larger than what may wait for the disk', async () => {
+  it('applies a burst that exceeds the limit of pending disk writes', async () => {
     cluster = new NodeCluster(1);
     await cluster.start(1n);
     const leader = await cluster.untilLeader();
@@ -187,8 +187,8 @@ describe('a cluster of members', () => {
   });
 });
 
-describe('requests under way when the leader changes', () => {
-  it('in the log of a leader that is cut off are dropped as soon as it hears of the next one', async () => {
+describe('in-flight writes during a leader change', () => {
+  it('fail with PROPOSAL_DROPPED as soon as the isolated old leader rejoins', async () => {
     const { leader, one } = await three();
     cluster.isolate(leader.node.id);
     const lost = Array.from({ length: 10 }, (_, i) => proposeCounted(leader, `lost${i}`));
@@ -202,7 +202,7 @@ describe('requests under way when the leader changes', () => {
     for (let i = 0; i < 10; i += 1) expect(await versionOf(one, `lost${i}`)).toBe(0);
   });
 
-  it('in the log of a leader that others have are applied, and answered so by the one that proposed them', async () => {
+  it('succeed on the old leader if they had been replicated', async () => {
     const { leader, one } = await three();
     // The followers receive everything, but their responses are lost, so nothing commits.
     for (const { node } of cluster.followers()) cluster.cutOneWay(node.id, leader.node.id);
@@ -214,7 +214,7 @@ describe('requests under way when the leader changes', () => {
     for (let i = 0; i < 10; i += 1) expect(await versionOf(one, `kept${i}`)).toBe(1);
   });
 
-  it('forwarded to a leader that dies are tried again with the next one, without the client noticing', async () => {
+  it('are retried transparently if they were forwarded to a crashed leader', async () => {
     const { leader, one, other } = await three();
     cluster.crash(leader.node.id);
     const forwarded = [one, other].flatMap((member) =>
@@ -229,7 +229,7 @@ describe('requests under way when the leader changes', () => {
     for (const { key } of forwarded) expect(await versionOf(one, key)).toBe(1);
   });
 
-  it('forwarded to a leader that dies right after it appended them are applied once', async () => {
+  it('are applied once if the leader crashes right after appending them', async () => {
     const { leader, one } = await three();
     const forwarded = Array.from({ length: 10 }, (_, i) => proposeCounted(one, `f${i}`));
     // The forward arrives and is replicated, but the leader's response to it is lost.
@@ -241,7 +241,7 @@ describe('requests under way when the leader changes', () => {
     for (let i = 0; i < 10; i += 1) expect(await versionOf(one, `f${i}`)).toBe(1);
   });
 
-  it('forwarded and lost on the way are sent again, once they get no answer', async () => {
+  it('are resent if the forwarded message is lost', async () => {
     const { one } = await three();
     let lost = 0;
     cluster.network = ({ message }) => {
@@ -257,7 +257,7 @@ describe('requests under way when the leader changes', () => {
     expect(await versionOf(one, 'k')).toBe(1);
   });
 
-  it('forwarded, doubled and delayed over several leaders are applied once', async () => {
+  it('are applied once if forwarded messages are duplicated and delayed across terms', async () => {
     const { one } = await three();
     // Each forward arrives three times: at once, a little later, and long after its term has ended.
     cluster.network = ({ message }) => (message.kind === 'forward' ? [1, 30, 4000] : [1]);
@@ -271,7 +271,7 @@ describe('requests under way when the leader changes', () => {
     for (const { key } of forwarded) expect(await versionOf(one, key)).toBe(1);
   });
 
-  it('that nobody can decide end at their deadline, each with what is known', async () => {
+  it('time out without a quorum: OUTCOME_UNKNOWN if appended, otherwise DEADLINE_EXCEEDED', async () => {
     const { leader, one, other } = await three();
     cluster.crash(one.node.id);
     cluster.crash(other.node.id);
@@ -289,7 +289,7 @@ describe('requests under way when the leader changes', () => {
 });
 
 describe('a linearizable read', () => {
-  it('that comes during the round of another one is asked as soon as that is answered, not with the next tick', async () => {
+  it('that arrives during a ReadIndex round starts the next round without waiting for a tick', async () => {
     cluster = new NodeCluster(3);
     await cluster.startAll();
     await cluster.untilLeader();
@@ -314,7 +314,7 @@ describe('a linearizable read', () => {
     expect(second).toBe(2 * first);
   });
 
-  it('is never answered by a leader that is cut off, though it does not know yet', async () => {
+  it('is never served by an isolated leader that has not stepped down yet', async () => {
     const { leader, one } = await three();
     await cluster.run(leader.kv.put(put('k', 'old')));
     cluster.isolate(leader.node.id);
@@ -344,7 +344,7 @@ describe('a linearizable read', () => {
     expect(new Set(answers)).toEqual(new Set(['new']));
   });
 
-  it('is never answered by a leader that was paused while another one took over', async () => {
+  it('returns no stale value from a leader that was replaced while paused', async () => {
     const { leader, one } = await three();
     await cluster.run(leader.kv.put(put('k', 'old')));
     // The process pauses after it starts the ReadIndex round, with the responses still queued.
@@ -360,7 +360,7 @@ describe('a linearizable read', () => {
     expect(second?.kvs[0]?.value).toBe('new');
   });
 
-  it('at a follower waits until that follower has applied what was acknowledged elsewhere', async () => {
+  it('on a follower waits until the follower has applied all acknowledged writes', async () => {
     const { leader, one } = await three();
     const held = createDeferred<void>();
     cluster.probe(one.node.id).beforeWrite = () => held.promise;
@@ -379,7 +379,7 @@ describe('a linearizable read', () => {
     expect(kvs[0]?.value).toBe('v');
   });
 
-  it('in great numbers costs few rounds', async () => {
+  it('shares one ReadIndex request with thousands of concurrent reads', async () => {
     const { one } = await three();
     let questions = 0;
     cluster.network = ({ message }) => {
@@ -392,8 +392,8 @@ describe('a linearizable read', () => {
   });
 });
 
-describe('the log', () => {
-  it('is kept for a follower that is slow but on its way: it never needs a snapshot', async () => {
+describe("the leader's Raft log", () => {
+  it('is retained for a slow but active follower, which needs no snapshot', async () => {
     const { leader, one } = await three({ snapshotCount: 20, snapshotCatchUpEntries: 2 });
     let rebuilds = 0;
     cluster.onRebuild = () => {
@@ -407,7 +407,7 @@ describe('the log', () => {
     expect(one.node.status().startIndex).toBeGreaterThan(100);
   });
 
-  it('is left behind by a follower that is gone, which comes back by snapshot', async () => {
+  it('is trimmed past a crashed follower, which then catches up from a snapshot', async () => {
     const { leader, one } = await three({ snapshotCount: 20, snapshotCatchUpEntries: 5 });
     cluster.crash(one.node.id);
     await cluster.clock.advance(2500);
@@ -421,8 +421,8 @@ describe('the log', () => {
   });
 });
 
-describe('a member that stood still', () => {
-  it('makes up for a few ticks only, and hears what came meanwhile before it campaigns', async () => {
+describe('a member that resumes from a long pause', () => {
+  it('does not depose the leader', async () => {
     const { leader, one } = await three();
     const { term } = leader.node.core;
     cluster.pause(one.node.id);
@@ -433,7 +433,7 @@ describe('a member that stood still', () => {
     await cluster.run(one.kv.put(put('k', 'v')));
   });
 
-  it('as leader finds that another one leads, and follows it', async () => {
+  it('steps down and follows the new leader if it was the leader', async () => {
     const { leader, one } = await three();
     cluster.pause(leader.node.id);
     await cluster.clock.advance(4000);

@@ -13,7 +13,7 @@ async function startThree() {
   return { cluster, leader };
 }
 
-it('nobody is removed while those who stay cannot commit it: they could never do without them again', async () => {
+it('MemberRemove fails with UNHEALTHY_CLUSTER if the remaining members would lack a quorum', async () => {
   const { cluster, leader } = await startThree();
   const [deadForGood = 0n, down = 0n] = cluster.followers().map(({ node }) => node.id);
   cluster.crash(down);
@@ -27,7 +27,7 @@ it('nobody is removed while those who stay cannot commit it: they could never do
   await cluster.until(() => cluster.leader() !== undefined, 30_000);
 });
 
-it('nor while one of them is silent, although its connection looks open', async () => {
+it('MemberRemove waits while a member needed for the new quorum is connected but unresponsive', async () => {
   const { cluster, leader } = await startThree();
   const [silent = 0n, healthy = 0n] = cluster.followers().map(({ node }) => node.id);
   cluster.pause(silent);

@@ -68,8 +68,8 @@ const everyKind: readonly SessionWrite[] = [
   VOID,
 ];
 
-describe('a write of a session', () => {
-  it('of any kind is told again word for word, on every member, after a leader change and a restart', async () => {
+describe('an exactly-once session write', () => {
+  it('returns the same response to a retry on any member, after a leader change and a restart', async () => {
     const leader = await start(3);
     await register(leader);
     const told: string[] = [];
@@ -89,7 +89,7 @@ describe('a write of a session', () => {
     expect(cluster.running.map(({ node }) => node.machine.revision)).toEqual([revision, revision, revision]);
   });
 
-  it('is told again by a member that got it in a snapshot', async () => {
+  it('returns the same response to a retry on a member that caught up from a snapshot', async () => {
     const leader = await start(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     await register(leader);
     const [laggard] = cluster.followers();
@@ -106,7 +106,7 @@ describe('a write of a session', () => {
     }
   });
 
-  it('is refused before its turn, when it is settled, and of no session', async () => {
+  it('is rejected for a sequence gap, an acknowledged sequence number or an unknown session', async () => {
     const leader = await start(1);
     await register(leader);
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { sequence: 2 })))).toBe('SEQUENCE_GAP');
@@ -117,7 +117,7 @@ describe('a write of a session', () => {
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { session: 9 })))).toBe('SESSION_EXPIRED');
   });
 
-  it('that is refused is refused again, though it could be done by then', async () => {
+  it('returns its original error to a retry, even if it would now succeed', async () => {
     const leader = await start(1);
     await register(leader);
     const keeping = put('a', '', { ignoreValue: true });
@@ -127,14 +127,14 @@ describe('a write of a session', () => {
     expect(await cluster.run(codeOf(send(leader, keeping, { sequence: 2 })))).toBeUndefined();
   });
 
-  it('under a number that another kind has used gets the answer of that one, and nobody stops', async () => {
+  it('returns the original response if a different command reuses its sequence number', async () => {
     const leader = await start(1);
     await register(leader);
     await write(leader, put('a', '1'), 1);
     for (const command of everyKind) expect((await write(leader, command, 1)).kind).toBe('put');
   });
 
-  it('is void once a void one has come before it, and told as it was if that came after', async () => {
+  it('is canceled by an earlier no-op with its sequence number, but not by a later one', async () => {
     const leader = await start(3);
     await register(leader);
     expect(await write(leader, VOID, 1)).toEqual({ kind: 'void' });
@@ -144,7 +144,7 @@ describe('a write of a session', () => {
     expect(content(await write(leader, VOID, 2))).toBe(content(told));
   });
 
-  it('is not proposed any more when it is given up while nobody leads', async () => {
+  it('is never applied if it is canceled while there is no leader', async () => {
     const leader = await start(3);
     await register(leader);
     await cluster.quiet();
@@ -161,7 +161,7 @@ describe('a write of a session', () => {
     expect(await value(leader, 'a')).toBeUndefined();
   });
 
-  it('takes effect in the order of its number, whatever members they are sent through while the leader dies', async () => {
+  it('is applied in sequence order when sent through different members during a leader crash', async () => {
     const leader = await start(3);
     await register(leader);
     const writes = 60;
@@ -183,7 +183,7 @@ describe('a write of a session', () => {
     expect(kvs[0]).toMatchObject({ version: writes, value: String(writes) });
   });
 
-  it('of a compaction can wait until the old revisions are gone', async () => {
+  it('of a physical compaction completes after the old revisions are deleted', async () => {
     const leader = await start(1);
     await register(leader);
     for (let i = 1; i <= 5; i += 1) await write(leader, put('a', String(i)), i);
@@ -193,7 +193,7 @@ describe('a write of a session', () => {
     expect((await leader.store.readRevisions([{ main: 3, sub: 0 }]))[0]).toBeUndefined();
   });
 
-  it('that granted a lease does not start its time anew when it is sent again', async () => {
+  it('of LeaseGrant does not restart the TTL when retried', async () => {
     const leader = await start(3);
     await register(leader);
     const granted = cluster.clock.now();
@@ -209,13 +209,13 @@ describe('a write of a session', () => {
 });
 
 describe('a session', () => {
-  it('has a name of so many bytes at most', async () => {
+  it('rejects a client name longer than 128 bytes', async () => {
     const leader = await start(1);
     expect(await cluster.run(codeOf(leader.sessions.register('é'.repeat(64))))).toBeUndefined();
     expect(await codeOf(leader.sessions.register('é'.repeat(65)))).toBe('INVALID_SESSION');
   });
 
-  it('is found on every member once it is registered, and what it has written', async () => {
+  it('is visible on every member, with its last applied sequence number', async () => {
     const leader = await start(3);
     const id = await register(leader);
     for (const member of cluster.running) {
@@ -228,7 +228,7 @@ describe('a session', () => {
     }
   });
 
-  it('expires when nobody has written for its time, on every member at the same entry, and not before', async () => {
+  it('expires on every member after one TTL without writes, and not earlier', async () => {
     const leader = await start(3);
     const id = await register(leader);
     await cluster.clock.advance(60_000);
@@ -242,7 +242,7 @@ describe('a session', () => {
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { sequence: 2 })))).toBe('SESSION_EXPIRED');
   });
 
-  it('lives on as long as it writes, and costs no entry once it is gone', async () => {
+  it('is kept alive by writes, and causes no log entries after it expires', async () => {
     const leader = await start(1);
     const id = await register(leader);
     for (let sequence = 1; sequence <= 4; sequence += 1) {
@@ -257,7 +257,7 @@ describe('a session', () => {
     expect(leader.node.status().lastIndex).toBe(lastIndex);
   });
 
-  it('does not grow older while nobody leads', async () => {
+  it('does not age while there is no leader', async () => {
     const leader = await start(3);
     const id = await register(leader);
     const [one, two] = cluster.followers();
@@ -270,8 +270,8 @@ describe('a session', () => {
   });
 });
 
-describe('frames of many connections', () => {
-  it('share an entry while the disk is busy, though each of them comes in a turn of its own', async () => {
+describe('session writes from many connections', () => {
+  it('are batched into one log entry while the disk is busy', async () => {
     cluster = new NodeCluster(1);
     const { node } = await cluster.start(1n);
     await cluster.untilLeader();
@@ -291,7 +291,7 @@ describe('frames of many connections', () => {
   });
 });
 
-describe('a read', () => {
+describe('read consistency', () => {
   /** Returns a follower that was isolated just after a linearizable read. */
   async function cutOff(): Promise<{ leader: RunningMember; follower: RunningMember }> {
     const leader = await start(3);
@@ -304,7 +304,7 @@ describe('a read', () => {
     return { leader, follower };
   }
 
-  it('for a revision that a client has seen waits for it, on any member', async () => {
+  it('a session read waits until the member has the revision that the client last saw', async () => {
     const { leader, follower } = await cutOff();
     const { header } = await cluster.run(leader.kv.put(put('a', '2')));
     const read = follower.sessions.read(get('a'), { kind: 'session', seenRevision: header.revision });
@@ -315,7 +315,7 @@ describe('a read', () => {
     expect((await cluster.run(read)).kvs[0]?.value).toBe('2');
   });
 
-  it('for a revision that does not come is given up at its deadline', async () => {
+  it("a session read times out if the member never reaches the client's revision", async () => {
     const { leader, follower } = await cutOff();
     const { header } = await cluster.run(leader.kv.put(put('a', '2')));
     const deadline = cluster.clock.now() + 700;
@@ -324,7 +324,7 @@ describe('a read', () => {
     expect(cluster.clock.now()).toBeLessThan(deadline + 20);
   });
 
-  it('that may be so old is served from here as long as it surely is no older, and then asks the cluster', async () => {
+  it('a maxStaleness read is served locally within the bound, and otherwise contacts the leader', async () => {
     const { leader, follower } = await cutOff();
     const confirmed = cluster.clock.now();
     await cluster.run(leader.kv.put(put('a', '2')));
@@ -341,7 +341,7 @@ describe('a read', () => {
     expect((await cluster.run(read(300))).kvs[0]?.value).toBe('2');
   });
 
-  it('of an age that nobody here knows asks the cluster first', async () => {
+  it("a maxStaleness read contacts the leader if the member's staleness is unknown", async () => {
     const leader = await start(3);
     await cluster.run(leader.kv.put(put('a', '1')));
     await cluster.quiet();
@@ -352,7 +352,7 @@ describe('a read', () => {
     expect(await cluster.run(codeOf(read))).toBe('TIMEOUT');
   });
 
-  it('that may be of any age is served while nobody leads, whatever the query itself says', async () => {
+  it("the consistency option overrides the query's flag: only serializable reads work without a leader", async () => {
     const { follower } = await cutOff();
     await cluster.until(() => follower.node.leader === 0n);
     const local = await cluster.run(follower.sessions.read(get('a'), { kind: 'serializable' }));
@@ -364,8 +364,8 @@ describe('a read', () => {
   });
 });
 
-describe('who leads', () => {
-  it('is told when it changes, with what the members say of themselves', async () => {
+describe('onLeadershipChange', () => {
+  it('reports changes of the leader and of client URLs until unsubscribed', async () => {
     const leader = await start(3);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error('no follower');

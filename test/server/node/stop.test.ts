@@ -25,8 +25,8 @@ function codeOf(work: Promise<unknown>): Promise<string | undefined> {
   );
 }
 
-describe('a leader that is asked to stop', () => {
-  it('hands its office on and refuses nothing that it had taken', async () => {
+describe('graceful shutdown of a leader', () => {
+  it('transfers leadership and completes all accepted requests', async () => {
     const leader = await three();
     const writes = Array.from({ length: 50 }, (_, i) => codeOf(leader.kv.put(put(`k${i}`, 'v'))));
     const reads = Array.from({ length: 10 }, () => codeOf(leader.kv.range(get('k1'))));
@@ -47,7 +47,7 @@ describe('a leader that is asked to stop', () => {
     expect(count).toBe(70);
   });
 
-  it('finds somebody to hand over to at any moment, also right after it counted who is there', async () => {
+  it('finds a transfer target even right after CheckQuorum has reset peer activity', async () => {
     for (let offset = 0; offset < 120; offset += 10) {
       const leader = await three();
       // The leader clears its peers' `recentActive` flags once per election timeout.
@@ -60,7 +60,7 @@ describe('a leader that is asked to stop', () => {
     }
   });
 
-  it('with nobody else there stops all the same, within two election timeouts', async () => {
+  it('finishes within two election timeouts if all followers are down', async () => {
     const leader = await three();
     for (const { node } of cluster.followers()) cluster.crash(node.id);
     const code = codeOf(leader.kv.put(put('k', 'v')));
@@ -69,7 +69,7 @@ describe('a leader that is asked to stop', () => {
     expect(await code).toBe('OUTCOME_UNKNOWN');
   });
 
-  it('alone needs nobody', async () => {
+  it('completes pending writes promptly in a single-member cluster', async () => {
     cluster = new NodeCluster(1);
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -79,8 +79,8 @@ describe('a leader that is asked to stop', () => {
   });
 });
 
-describe('a member that is asked to stop', () => {
-  it('twice stops once, and says so to both only when it has', async () => {
+describe('graceful shutdown of a member', () => {
+  it('resolves concurrent stop() calls only after the member has stopped', async () => {
     const leader = await three();
     const held = createDeferred<void>();
     cluster.probe(leader.node.id).beforeWrite = () => held.promise;
@@ -100,7 +100,7 @@ describe('a member that is asked to stop', () => {
     expect(['OUTCOME_UNKNOWN', undefined]).toContain(await cluster.run(write));
   });
 
-  it('before it has a leader answers what waits', async () => {
+  it('fails pending requests with STOPPED if there is no leader', async () => {
     cluster = new NodeCluster(3);
     const { kv, node } = await cluster.start(1n);
     const codes = [codeOf(kv.put(put('k', 'v'))), codeOf(kv.range(get('k')))];
@@ -109,7 +109,7 @@ describe('a member that is asked to stop', () => {
     expect(await Promise.all(codes)).toEqual(['STOPPED', 'STOPPED']);
   });
 
-  it('while it follows keeps its promises to the leader until the end', async () => {
+  it("completes a follower's pending write durably", async () => {
     const leader = await three();
     const [one, other] = cluster.followers();
     if (one === undefined || other === undefined) throw new Error('no followers');
@@ -126,7 +126,7 @@ describe('a member that is asked to stop', () => {
     expect(count).toBe(1);
   });
 
-  it('starts again on the same disk', async () => {
+  it('allows a restart with the same data', async () => {
     const leader = await three();
     await cluster.run(leader.kv.put(put('k', 'v')));
     await cluster.stop(leader.node.id);
@@ -144,7 +144,7 @@ const BREAKS: readonly (readonly [string, (member: RunningMember) => void])[] = 
 
 describe('a member whose disk fails', () => {
   for (const [what, breakDisk] of BREAKS) {
-    it(`a ${what}: as leader it stops, acknowledges nothing from then on, and the others go on`, async () => {
+    it(`stops as leader after a failed ${what} and acknowledges nothing more, and another member takes over`, async () => {
       expectedFatals = ['storage'];
       const leader = await three();
       await cluster.run(leader.kv.put(put('before', 'v')));
@@ -179,7 +179,7 @@ describe('a member whose disk fails', () => {
       expect(kvs).toHaveLength(1);
     });
 
-    it(`a ${what}: as follower it stops and the others do not notice`, async () => {
+    it(`stops as follower after a failed ${what} without causing an election`, async () => {
       expectedFatals = ['storage'];
       const leader = await three();
       const [follower] = cluster.followers();
@@ -198,7 +198,7 @@ describe('a member whose disk fails', () => {
 });
 
 describe('a leader whose disk is stuck', () => {
-  it('leaves its office after an election timeout, and what it had taken is answered honestly', async () => {
+  it('steps down after an election timeout, and its replicated writes still succeed', async () => {
     const leader = await three();
     const held = createDeferred<void>();
     cluster.probe(leader.node.id).beforeSync = () => held.promise;
@@ -217,7 +217,7 @@ describe('a leader whose disk is stuck', () => {
     await cluster.quiet();
   });
 
-  it('alone leads again when the disk takes its writes again', async () => {
+  it('is re-elected in a single-member cluster when the disk recovers', async () => {
     cluster = new NodeCluster(1);
     await cluster.startAll();
     const leader = await cluster.untilLeader();

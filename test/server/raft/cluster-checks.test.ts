@@ -37,8 +37,8 @@ function accepted(from: bigint, index: number, term: Term): Message {
   return { type: 'appendResponse', from, to: 9n, term, accepted: true, index, hintIndex: 0, hintTerm: 0 };
 }
 
-describe('leaders', () => {
-  test('two leaders in one term', () => {
+describe('Raft safety checker: leaders', () => {
+  test('detects two leaders in one term', () => {
     const checks = checksOn();
     checks.observe(logOf([]), undefined, statusWith({ id: 1n, role: 'leader', term: 3 }));
     checks.observe(logOf([]), undefined, statusWith({ id: 1n, role: 'leader', term: 3 }));
@@ -48,14 +48,17 @@ describe('leaders', () => {
     );
   });
 
-  test.each([{ terms: [1] }, { terms: [1, 3] }])('a leader without a committed entry ($terms)', ({ terms }) => {
-    const checks = checksOn(disk([1, 2]));
-    checks.assumeCommitted(disk([1, 2]), 2);
-    const leader = statusWith({ id: 2n, role: 'leader', term: 3, lastIndex: terms.length });
-    expect(() => checks.observe(logOf(terms), undefined, leader)).toThrow('a leader lacks a committed entry');
-  });
+  test.each([{ terms: [1] }, { terms: [1, 3] }])(
+    'detects a leader that lacks a committed entry (log terms $terms)',
+    ({ terms }) => {
+      const checks = checksOn(disk([1, 2]));
+      checks.assumeCommitted(disk([1, 2]), 2);
+      const leader = statusWith({ id: 2n, role: 'leader', term: 3, lastIndex: terms.length });
+      expect(() => checks.observe(logOf(terms), undefined, leader)).toThrow('a leader lacks a committed entry');
+    },
+  );
 
-  test('but an entry that a later term committed is none that an earlier leader could have', () => {
+  test('allows a leader to lack an entry that was committed in a later term', () => {
     const checks = checksOn(disk([1, 4]), disk([1, 4]));
     const committed = statusWith({ term: 4, commitIndex: 2, lastIndex: 2 });
     checks.observe(logOf([1, 4]), statusWith({ term: 4, lastIndex: 2 }), committed);
@@ -67,41 +70,41 @@ describe('leaders', () => {
   });
 });
 
-describe('commits', () => {
+describe('Raft safety checker: commits', () => {
   const before = statusWith({ commitIndex: 0, lastIndex: 2 });
   const after = statusWith({ commitIndex: 2, lastIndex: 2 });
 
-  test('with a quorum of disks behind it', () => {
+  test('accepts a commit that is durable on a quorum', () => {
     expect(() => checksOn(disk([1, 1]), disk([1, 1]), disk([])).observe(logOf([1, 1]), before, after)).not.toThrow();
   });
 
   test.each([
     { name: 'one disk of three', disks: [disk([1, 1]), disk([1]), disk([])] },
     { name: 'another entry at that index', disks: [disk([1, 1]), disk([1, 2]), disk([1, 2])] },
-    { name: 'a disk of somebody who does not vote', disks: [disk([1, 1]), disk([]), disk([]), disk([1, 1])] },
-  ])('without a durable quorum: $name', ({ disks }) => {
+    { name: 'a copy on a non-voter', disks: [disk([1, 1]), disk([]), disk([]), disk([1, 1])] },
+  ])('detects a commit without a durable quorum: $name', ({ disks }) => {
     expect(() => checksOn(...disks).observe(logOf([1, 1]), before, after)).toThrow(
       'committed without a durable quorum',
     );
   });
 
-  test('two entries at one index', () => {
+  test('detects two entries committed at one index', () => {
     const checks = checksOn(disk([1, 1]), disk([1, 1]));
     checks.observe(logOf([1, 1]), before, after);
     expect(() => checks.observe(logOf([1, 2]), before, after)).toThrow('two entries committed at one index');
   });
 });
 
-describe('promises', () => {
+describe('Raft safety checker: durability before sending', () => {
   test.each([
     { name: 'not saved', saved: disk([], 0) },
     { name: 'the vote of another term', saved: disk([], 1, 2n) },
-    { name: 'for somebody else', saved: disk([], 3, 1n) },
-  ])('a vote that is not durable: $name', ({ saved }) => {
+    { name: 'saved for another candidate', saved: disk([], 3, 1n) },
+  ])('detects a vote that is not durable: $name', ({ saved }) => {
     expect(() => checksOn(saved).sent(vote(1n, 2n, 3))).toThrow('a vote leaves before it is durable');
   });
 
-  test('two votes in one term, even when a crash lost the first', () => {
+  test('detects two votes in one term, even if a crash lost the first', () => {
     let image = disk([], 3, 2n);
     const checks = new ClusterChecks(() => image);
     checks.sent(vote(1n, 2n, 3));
@@ -110,7 +113,7 @@ describe('promises', () => {
     expect(() => checks.sent(vote(1n, 3n, 3))).toThrow('two votes in one term');
   });
 
-  test('an accepted append that is not durable, or in a term that is not', () => {
+  test('detects an append acknowledged before its entries or term are durable', () => {
     const checks = checksOn(disk([1, 1], 1));
     checks.sent(accepted(1n, 2, 1));
     expect(() => checks.sent(accepted(1n, 3, 1))).toThrow('before it is durable');
@@ -118,8 +121,8 @@ describe('promises', () => {
   });
 });
 
-describe('state machines', () => {
-  test('applying what is not committed, or not what is', () => {
+describe('Raft safety checker: logs and state machines', () => {
+  test('detects an applied entry that is not committed', () => {
     const checks = checksOn(disk([1, 1]));
     checks.assumeCommitted(disk([1]), 1);
     checks.applied(1n, entry(1, 1));
@@ -127,20 +130,20 @@ describe('state machines', () => {
     expect(() => checks.applied(1n, entry(2, 1))).toThrow('not committed');
   });
 
-  test('applying before it is durable here', () => {
+  test('detects an entry applied before it is durable locally', () => {
     const checks = checksOn(disk([1, 1]), disk([]));
     checks.assumeCommitted(disk([1]), 1);
     expect(() => checks.applied(2n, entry(1, 1))).toThrow('before it is durable');
   });
 
-  test('two entries under one id', () => {
+  test('detects different entries with the same term and index', () => {
     const checks = checksOn();
     checks.saved([entry(1, 1, 7)]);
     checks.saved([entry(1, 1, 7)]);
     expect(() => checks.saved([entry(1, 1, 8)])).toThrow('two entries under one id');
   });
 
-  test('a snapshot of what is not committed', () => {
+  test('detects a snapshot of uncommitted entries', () => {
     const checks = checksOn();
     checks.assumeCommitted(disk([1, 1]), 1);
     checks.installed(1n, { term: 1, index: 1, conf });
@@ -151,15 +154,15 @@ describe('state machines', () => {
     { one: [1, 1, 2], other: [1, 1, 2], isFine: true },
     { one: [1, 1, 2], other: [1, 3], isFine: true },
     { one: [1, 2, 3], other: [1, 1, 3], isFine: false },
-  ])('logs $one and $other match: $isFine', ({ one, other, isFine }) => {
+  ])('logs with terms $one and $other satisfy Log Matching: $isFine', ({ one, other, isFine }) => {
     const check = () => checksOn(disk(one), disk(other)).checkLogsMatch([1n, 2n]);
     if (isFine) expect(check).not.toThrow();
     else expect(check).toThrow('logs differ below an equal entry');
   });
 });
 
-describe('reads', () => {
-  test('an answer from before the question', () => {
+describe('Raft safety checker: reads', () => {
+  test('detects a stale read index', () => {
     const checks = checksOn(disk([1, 1]), disk([1, 1]));
     checks.assumeCommitted(disk([1, 1]), 2);
     checks.readRequested(1n, 5);
@@ -167,7 +170,7 @@ describe('reads', () => {
     checks.readAnswered(1n, { token: 5, index: 2 });
   });
 
-  test('a token that is used twice', () => {
+  test('detects a reused read token', () => {
     const checks = checksOn();
     checks.readRequested(1n, 5);
     checks.readRequested(2n, 5);

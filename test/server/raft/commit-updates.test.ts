@@ -11,27 +11,27 @@ function untold(): Scene {
 
 const commits = (scene: Scene): readonly number[] => scene.cluster.running.map((id) => scene.status(id).commitIndex);
 
-test('news of the commit index may wait for the next append, which brings it', () => {
+test('a deferred commit index update is piggybacked on the next append', () => {
   const scene = untold();
   expect([commits(scene), scene.cluster.raft(1n).hasCommitUpdates]).toEqual([[2, 1, 1], true]);
   scene.run('quiet propose 1 b\nquiet stabilize');
   expect(commits(scene)).toEqual([3, 2, 2]);
 });
 
-test('news that is not held back any more goes alone, and then there is none', () => {
+test('a commit index update is sent separately once it is no longer deferred', () => {
   const scene = untold();
   scene.cluster.deferCommitUpdates = false;
   scene.run('quiet stabilize');
   expect([commits(scene), scene.cluster.raft(1n).hasCommitUpdates]).toEqual([[2, 2, 2], false]);
 });
 
-test('a heartbeat brings the news to whoever still lacks it', () => {
+test('a heartbeat delivers a deferred commit index update', () => {
   const scene = untold();
   scene.run('tick 1\nquiet stabilize');
   expect(commits(scene)).toEqual([2, 2, 2]);
 });
 
-test('whoever awaits an entry is told as soon as it is committed, and nobody else', () => {
+test('awaitCommit sends the commit index immediately, and only to the waiting follower', () => {
   const scene = untold();
   scene.run('quiet propose 1 b');
   scene.cluster.raft(1n).awaitCommit(2n, 3);
@@ -39,7 +39,7 @@ test('whoever awaits an entry is told as soon as it is committed, and nobody els
   expect(commits(scene)).toEqual([3, 3, 2]);
 });
 
-test('whoever awaits several entries is told of the first as soon as that is committed', () => {
+test('awaitCommit for several entries notifies the follower as soon as the first commits', () => {
   const scene = untold();
   scene.cluster.raft(1n).awaitCommit(2n, 2);
   scene.cluster.raft(1n).awaitCommit(2n, 9);
@@ -47,7 +47,7 @@ test('whoever awaits several entries is told of the first as soon as that is com
   expect(commits(scene)).toEqual([2, 2, 1]);
 });
 
-test('a follower that reads is told what is committed with the answer', () => {
+test("a follower's ReadIndex request also brings its commit index up to date", () => {
   const scene = untold();
   scene.cluster.requestRead(3n);
   scene.run('quiet stabilize');

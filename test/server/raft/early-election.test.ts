@@ -10,7 +10,7 @@ const tick = (scene: Scene, id: bigint, times: number) => {
   scene.cluster.pumpAll();
 };
 
-describe('after the leader has exited', () => {
+describe("early election after the leader's process exits", () => {
   test('the voter with the lowest ID leads one tick later', () => {
     const scene = three('crash 1\nexited 2 1\nexited 3 1\nrun 1');
     expect(scene.roles()).toEqual(['leader/2', 'follower/2']);
@@ -23,7 +23,7 @@ describe('after the leader has exited', () => {
     expect(scene.roles()).toEqual(['follower/2', 'leader/2']);
   });
 
-  test('crossing pre-votes do not split the vote', () => {
+  test('simultaneous pre-votes do not split the vote', () => {
     const scene = three('crash 1\nexited 2 1\nexited 3 1');
     tick(scene, 3n, 3);
     tick(scene, 2n, 1);
@@ -45,8 +45,8 @@ describe('after the leader has exited', () => {
   });
 });
 
-describe('the leader stays', () => {
-  test('if one follower keeps reporting its exit', () => {
+describe('a healthy leader', () => {
+  test('stays leader if one follower keeps falsely reporting its exit', () => {
     const scene = three();
     for (let round = 0; round < 3 * electionTicks; round += 1) {
       scene.run('exited 2 1');
@@ -56,7 +56,7 @@ describe('the leader stays', () => {
     expect(scene.status(1n)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('and accepts proposals at once if the target of a transfer exits', () => {
+  test('accepts proposals again at once if the target of a leadership transfer exits', () => {
     const scene = three('crash 3\ntransfer 1 3\nexited 1 3\nexited 2 3');
     expect(scene.cluster.propose(1n, new Uint8Array(1)).ok).toBe(true);
     expect(scene.status(1n).peers.find(({ id }) => id === 3n)?.recentActive).toBe(false);

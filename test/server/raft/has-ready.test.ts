@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { settle } from './raft-cluster.js';
 import { Scene } from './scene.js';
 
-test('a member that says it has no news has nothing ready, whatever a tick did', () => {
+test('Raft.ready() returns nothing whenever hasReady is false', () => {
   const { cluster } = new Scene('cluster voters=(1 2 3) learners=(4)');
   let silent = 0;
   let spoken = 0;

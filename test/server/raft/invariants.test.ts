@@ -9,7 +9,7 @@ function peer(id: bigint, match: number): PeerStatus {
   return { id, mode: 'replicate', match, next: match + 1, recentActive: true, wasActive: true, answers: 0 };
 }
 
-describe('checkStep', () => {
+describe('checkStep (Raft invariants)', () => {
   const leader: Partial<RaftStatus> = { role: 'leader', leader: 1n, vote: 1n, lastIndex: 5, peers: [peer(2n, 3)] };
 
   test.each<{ wrong: string; before: Partial<RaftStatus>; after: Partial<RaftStatus> }>([
@@ -26,7 +26,7 @@ describe('checkStep', () => {
       before: leader,
       after: { ...leader, role: 'candidate', leader: 2n, peers: [] },
     },
-  ])('$wrong', ({ wrong, before, after }) => {
+  ])('throws on a violation of "$wrong"', ({ wrong, before, after }) => {
     expect(() => checkStep(statusWith(before), statusWith(after))).toThrow(wrong);
   });
 
@@ -35,23 +35,23 @@ describe('checkStep', () => {
     { name: 'a follower truncates', before: { lastIndex: 5 }, after: { lastIndex: 4 } },
     { name: 'a peer is removed', before: leader, after: { ...leader, peers: [] } },
     { name: 'a leader steps down', before: leader, after: { vote: 1n, lastIndex: 5 } },
-  ])('$name: allowed', ({ before, after }) => {
+  ])('allows a step in which $name', ({ before, after }) => {
     expect(() => checkStep(statusWith(before), statusWith(after))).not.toThrow();
   });
 });
 
-describe('checkState', () => {
-  test('returns the status of a member in order, whatever its role', () => {
+describe('checkState (Raft invariants)', () => {
+  test('returns the status of a valid member in any role', () => {
     const scene = new Scene('cluster voters=(1 2 3) learners=(4)\nelect 1\ncampaign 3');
     const roles = scene.cluster.ids.map((id) => checkState(scene.cluster.raft(id)).role);
     expect(roles).toEqual(['leader', 'follower', 'preCandidate', 'follower']);
   });
 
-  test('a configuration without voters is not in order', () => {
+  test('rejects a configuration without voters', () => {
     expect(() => new Scene('cluster voters=() learners=(1)')).toThrow('a configuration has voters');
   });
 
-  test('no member is both voter and learner', () => {
+  test('rejects a member that is both voter and learner', () => {
     expect(() => new Scene('cluster voters=(1 2) learners=(2)')).toThrow('no member is both voter and learner');
   });
 });

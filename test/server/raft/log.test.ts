@@ -25,7 +25,7 @@ function termsOf(log: RaftLog): readonly (number | undefined)[] {
   return Array.from({ length: log.lastIndex - log.startIndex }, (_, place) => log.termAt(log.startIndex + 1 + place));
 }
 
-describe('termAt', () => {
+describe('RaftLog.termAt', () => {
   test.each([
     [4, undefined],
     [5, 2],
@@ -33,12 +33,12 @@ describe('termAt', () => {
     [7, 3],
     [8, undefined],
     [-1, undefined],
-  ])('at %i of a log that starts at 2/5: %s', (index, term) => {
+  ])('for index %i of a log trimmed to index 5 returns %s', (index, term) => {
     expect(logOf([2, 3], { start: 5, startTerm: 2 }).termAt(index)).toBe(term);
   });
 });
 
-describe('isUpToDate', () => {
+describe('RaftLog.isUpToDate', () => {
   test.each([
     { last: { term: 3, index: 1 }, isUpToDate: true, why: 'a later term wins over any length' },
     { last: { term: 2, index: 3 }, isUpToDate: true, why: 'equal logs' },
@@ -46,18 +46,18 @@ describe('isUpToDate', () => {
     { last: { term: 2, index: 2 }, isUpToDate: false, why: 'same term, shorter' },
     { last: { term: 1, index: 9 }, isUpToDate: false, why: 'an older term loses at any length' },
     { last: { term: 0, index: 0 }, isUpToDate: false, why: 'an empty log against one with entries' },
-  ])('$why', ({ last, isUpToDate }) => {
+  ])('returns $isUpToDate: $why', ({ last, isUpToDate }) => {
     expect(logOf([1, 1, 2]).isUpToDate(last)).toBe(isUpToDate);
   });
 
-  test('a log of nothing but its start is as long as its start', () => {
+  test('compares against the snapshot position if the log is empty', () => {
     const log = logOf([], { start: 7, startTerm: 3 });
     expect(log.isUpToDate({ term: 3, index: 7 })).toBe(true);
     expect(log.isUpToDate({ term: 3, index: 6 })).toBe(false);
   });
 });
 
-describe('findTermAtMost', () => {
+describe('RaftLog.findTermAtMost', () => {
   //   index  1 2 3 4 5 6 7 8 9
   //   term   1 1 1 4 4 5 5 6 6
   const terms = [1, 1, 1, 4, 4, 5, 5, 6, 6];
@@ -71,7 +71,7 @@ describe('findTermAtMost', () => {
     { index: 2, term: 4, found: '1/2' },
     { index: 9, term: 0, found: '0/0' },
     { index: 0, term: 9, found: '0/0' },
-  ])('up to index $index with a term up to $term: $found', ({ index, term, found }) => {
+  ])('returns $found for index <= $index and term <= $term', ({ index, term, found }) => {
     const id = logOf(terms).findTermAtMost(index, term);
     expect(`${id.term}/${id.index}`).toBe(found);
   });
@@ -80,27 +80,24 @@ describe('findTermAtMost', () => {
     { index: 8, term: 1, found: '3/5' },
     { index: 5, term: 9, found: '3/5' },
     { index: 2, term: 9, found: '3/2' },
-  ])(
-    'nothing is known before the start: up to $index with a term up to $term gives $found',
-    ({ index, term, found }) => {
-      const id = logOf([4, 4, 4], { start: 5, startTerm: 3 }).findTermAtMost(index, term);
-      expect(`${id.term}/${id.index}`).toBe(found);
-    },
-  );
+  ])('returns $found for index <= $index and term <= $term in a trimmed log', ({ index, term, found }) => {
+    const id = logOf([4, 4, 4], { start: 5, startTerm: 3 }).findTermAtMost(index, term);
+    expect(`${id.term}/${id.index}`).toBe(found);
+  });
 });
 
-describe('findNew', () => {
+describe('RaftLog.findNew', () => {
   test.each([
-    { name: 'all there', entries: [entry(1, 2), entry(2, 3)], index: undefined },
-    { name: 'one more', entries: [entry(2, 3), entry(2, 4)], index: 4 },
+    { name: 'existing entries', entries: [entry(1, 2), entry(2, 3)], index: undefined },
+    { name: 'one new entry', entries: [entry(2, 3), entry(2, 4)], index: 4 },
     { name: 'a conflict', entries: [entry(1, 2), entry(3, 3), entry(3, 4)], index: 3 },
-    { name: 'nothing', entries: [], index: undefined },
-  ])('$name', ({ entries, index }) => {
+    { name: 'no entries', entries: [], index: undefined },
+  ])('returns index $index for $name', ({ entries, index }) => {
     expect(logOf([1, 1, 2]).findNew(entries)?.index).toBe(index);
   });
 });
 
-describe('slice', () => {
+describe('RaftLog.slice', () => {
   const log = new RaftLog({
     start: { index: 0, term: 0 },
     entries: [entry(1, 1, 10), entry(1, 2, 10), entry(1, 3, 500), entry(1, 4, 10)],
@@ -116,22 +113,22 @@ describe('slice', () => {
     { from: 3, bytesMax: 100, indexes: [3] },
     { from: 4, bytesMax: 100, indexes: [4] },
     { from: 5, bytesMax: 100, indexes: [] },
-  ])('from $from with $bytesMax bytes: $indexes', ({ from, bytesMax, indexes }) => {
+  ])('returns $indexes from index $from with a limit of $bytesMax bytes', ({ from, bytesMax, indexes }) => {
     expect(log.slice(from, bytesMax).map((each) => each.index)).toEqual(indexes);
   });
 
-  test('bounded by index and by count', () => {
+  test('honors the index and count limits', () => {
     expect(log.slice(1, Infinity, 3).map((each) => each.index)).toEqual([1, 2, 3]);
     expect(log.slice(2, Infinity, 4, 2).map((each) => each.index)).toEqual([2, 3]);
   });
 
-  test('what is trimmed away cannot be asked for', () => {
+  test('throws for trimmed entries', () => {
     expect(() => logOf([1], { start: 3, startTerm: 1 }).slice(3, 100)).toThrow(InvariantError);
   });
 });
 
-describe('append and truncate', () => {
-  test('entries follow each other, terms never fall', () => {
+describe('RaftLog append and truncate', () => {
+  test('append rejects an index gap and a decreasing term', () => {
     const log = logOf([1, 2]);
     expect(() => log.append(entry(2, 4))).toThrow('gap');
     expect(() => log.append(entry(2, 2))).toThrow('gap');
@@ -147,7 +144,7 @@ describe('append and truncate', () => {
     expect(termsOf(log)).toEqual([1, 1]);
   });
 
-  test('bytes follow every change and come back to zero', () => {
+  test('the byte count tracks appends, truncation and trimming', () => {
     const log = logOf([]);
     for (let index = 1; index <= 4; index += 1) log.append(entry(1, index, 100));
     expect(log.bytes).toBe(4 * (100 + ENTRY_OVERHEAD_BYTES));
@@ -164,8 +161,8 @@ describe('append and truncate', () => {
   });
 });
 
-describe('saves', () => {
-  test('what is handed out is stable once its save is done, in order', () => {
+describe('RaftLog.stableIndex', () => {
+  test('advances as each disk write completes', () => {
     const log = logOf([]);
     log.append(entry(1, 1));
     expect(log.handOut(1).map((each) => each.index)).toEqual([1]);
@@ -180,7 +177,7 @@ describe('saves', () => {
     expect(log.stableIndex).toBe(3);
   });
 
-  test('one report may cover several saves', () => {
+  test('advances over several disk writes that are acknowledged together', () => {
     const log = logOf([]);
     for (let index = 1; index <= 3; index += 1) {
       log.append(entry(1, index));
@@ -190,7 +187,7 @@ describe('saves', () => {
     expect(log.stableIndex).toBe(2);
   });
 
-  test('a save says nothing about what was truncated since, even if equal entries came back', () => {
+  test('ignores a completed write of entries that were since replaced', () => {
     const log = logOf([1]);
     log.append(entry(1, 2));
     log.append(entry(1, 3));
@@ -210,7 +207,7 @@ describe('saves', () => {
     expect(log.stableIndex).toBe(3);
   });
 
-  test('what was stable is not any more once it is truncated', () => {
+  test('decreases when stable entries are truncated', () => {
     const log = logOf([1, 1, 1]);
     expect(log.stableIndex).toBe(3);
     log.truncateAfter(2);
@@ -219,7 +216,7 @@ describe('saves', () => {
     expect(log.handOut(1).map((each) => `${each.term}/${each.index}`)).toEqual(['2/3']);
   });
 
-  test('saves from before a snapshot say nothing about the log after it', () => {
+  test('ignores writes that started before a snapshot was restored', () => {
     const log = logOf([1]);
     log.append(entry(1, 2));
     log.handOut(1);
@@ -233,8 +230,8 @@ describe('saves', () => {
   });
 });
 
-describe('commit and apply', () => {
-  test('commit only rises and stays within the log', () => {
+describe('RaftLog commit and apply', () => {
+  test('the commit index never decreases or exceeds the last index', () => {
     const log = logOf([1, 1, 1], { commit: 2 });
     expect(log.commitTo(1)).toBe(false);
     expect(log.commitTo(2)).toBe(false);
@@ -242,7 +239,7 @@ describe('commit and apply', () => {
     expect(() => log.commitTo(4)).toThrow('commit beyond the log');
   });
 
-  test('only what is committed and stable is applied', () => {
+  test('only committed and persisted entries are applied', () => {
     const log = logOf([1]);
     log.append(entry(1, 2));
     log.handOut(1);
@@ -253,7 +250,7 @@ describe('commit and apply', () => {
     expect(log.nextToApply(1000, 10).map((each) => each.index)).toEqual([1, 2]);
   });
 
-  test('pages follow each other without a gap', () => {
+  test('nextToApply returns consecutive batches without gaps', () => {
     const log = logOf([1, 1, 1, 1, 1], { commit: 5 });
     const seen: number[] = [];
     for (let page = log.nextToApply(1, 2); page.length > 0; page = log.nextToApply(1, 2)) {
@@ -263,7 +260,7 @@ describe('commit and apply', () => {
     expect(seen).toEqual([1, 2, 3, 4, 5]);
   });
 
-  test('applied does not go back, except where a snapshot stands for it', () => {
+  test('a lower applied index throws, but is ignored if a snapshot covers it', () => {
     const log = logOf([1, 1, 1], { commit: 3, applied: 2 });
     expect(() => log.appliedTo(1)).toThrow('applied goes back');
     log.restore({ index: 9, term: 2, conf: { voters: [1n], learners: [] } });
@@ -272,8 +269,8 @@ describe('commit and apply', () => {
   });
 });
 
-describe('trim and restore', () => {
-  test('a trimmed log remembers the id before its first entry', () => {
+describe('RaftLog trim and restore', () => {
+  test('a trimmed log keeps the term and index of the last trimmed entry', () => {
     const log = logOf([1, 2, 2, 3], { commit: 4, applied: 4 });
     expect(log.trimTo(2)).toEqual({ index: 2, term: 2 });
     expect(log.startIndex).toBe(2);
@@ -282,7 +279,7 @@ describe('trim and restore', () => {
     expect(termsOf(log)).toEqual([2, 3]);
   });
 
-  test('to its very end, and again to where it starts', () => {
+  test('trimming the whole log is idempotent', () => {
     const log = logOf([1, 2], { commit: 2, applied: 2 });
     log.trimTo(2);
     log.trimTo(2);
@@ -290,8 +287,8 @@ describe('trim and restore', () => {
   });
 
   test.each([
-    { to: 3, why: 'what is not applied' },
-    { to: 0, why: 'what is trimmed already' },
+    { to: 3, why: 'unapplied entries' },
+    { to: 0, why: 'entries before the log start' },
   ])('$why cannot be trimmed', ({ to }) => {
     const log = logOf([1, 1, 1], { start: 1, startTerm: 1, commit: 4, applied: 2 });
     expect(() => log.trimTo(to)).toThrow(InvariantError);
@@ -308,7 +305,7 @@ describe('trim and restore', () => {
   test.each([
     { commit: 3, applied: 0, wrong: 'commit <= last' },
     { commit: 0, applied: 1, wrong: 'applied <= commit' },
-  ])('pointers out of order are refused at the start: $wrong', ({ commit, applied, wrong }) => {
+  ])('the constructor rejects indexes that violate $wrong', ({ commit, applied, wrong }) => {
     expect(() => logOf([1, 1], { commit, applied })).toThrow(wrong);
   });
 });

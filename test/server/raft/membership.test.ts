@@ -19,72 +19,80 @@ function normalEntry(index: number): Entry {
   return { kind: 'normal', term: 1, index, data: new Uint8Array(0) };
 }
 
-describe('changeConf', () => {
+describe('changeConf (Raft membership)', () => {
   test.each<{ name: string; change: ConfChange; result: ConfState | undefined }>([
     {
-      name: 'a new voter, sorted by number and not by text',
+      name: 'adds a voter in numeric ID order',
       change: { kind: 'addVoter', id: 5n },
       result: { voters: [1n, 5n, 20n, 300n], learners: [4n] },
     },
     {
-      name: 'a new learner',
+      name: 'adds a learner',
       change: { kind: 'addLearner', id: 3n },
       result: { voters: [1n, 20n, 300n], learners: [3n, 4n] },
     },
     {
-      name: 'a learner becomes voter',
+      name: 'promotes a learner',
       change: { kind: 'promote', id: 4n },
       result: { voters: [1n, 4n, 20n, 300n], learners: [] },
     },
-    { name: 'a voter goes', change: { kind: 'remove', id: 20n }, result: { voters: [1n, 300n], learners: [4n] } },
-    { name: 'a learner goes', change: { kind: 'remove', id: 4n }, result: { voters: [1n, 20n, 300n], learners: [] } },
+    { name: 'removes a voter', change: { kind: 'remove', id: 20n }, result: { voters: [1n, 300n], learners: [4n] } },
     {
-      name: 'a new learner in the place of a voter',
+      name: 'removes a learner',
+      change: { kind: 'remove', id: 4n },
+      result: { voters: [1n, 20n, 300n], learners: [] },
+    },
+    {
+      name: 'replaces a voter with a new learner',
       change: { kind: 'replace', id: 9n, replaces: 20n },
       result: { voters: [1n, 300n], learners: [4n, 9n] },
     },
     {
-      name: 'a new learner in the place of a learner',
+      name: 'replaces a learner with a new learner',
       change: { kind: 'replace', id: 9n, replaces: 4n },
       result: { voters: [1n, 20n, 300n], learners: [9n] },
     },
-    { name: 'a member in the place of another', change: { kind: 'replace', id: 1n, replaces: 4n }, result: undefined },
-    { name: 'in the place of a stranger', change: { kind: 'replace', id: 9n, replaces: 8n }, result: undefined },
-    { name: 'a voter again', change: { kind: 'addVoter', id: 1n }, result: undefined },
-    { name: 'a learner as voter, past its promotion', change: { kind: 'addVoter', id: 4n }, result: undefined },
-    { name: 'a voter as learner', change: { kind: 'addLearner', id: 1n }, result: undefined },
-    { name: 'a learner again', change: { kind: 'addLearner', id: 4n }, result: undefined },
-    { name: 'promoting a voter', change: { kind: 'promote', id: 1n }, result: undefined },
-    { name: 'promoting a stranger', change: { kind: 'promote', id: 9n }, result: undefined },
-    { name: 'removing a stranger', change: { kind: 'remove', id: 9n }, result: undefined },
-    { name: 'adding nobody', change: { kind: 'addVoter', id: 0n }, result: undefined },
-    { name: 'adding a negative id', change: { kind: 'addLearner', id: -1n }, result: undefined },
+    { name: 'rejects a member as a replacement', change: { kind: 'replace', id: 1n, replaces: 4n }, result: undefined },
+    {
+      name: 'rejects replacing an unknown member',
+      change: { kind: 'replace', id: 9n, replaces: 8n },
+      result: undefined,
+    },
+    { name: 'rejects adding a voter twice', change: { kind: 'addVoter', id: 1n }, result: undefined },
+    { name: 'rejects adding a learner as a voter', change: { kind: 'addVoter', id: 4n }, result: undefined },
+    { name: 'rejects adding a voter as a learner', change: { kind: 'addLearner', id: 1n }, result: undefined },
+    { name: 'rejects adding a learner twice', change: { kind: 'addLearner', id: 4n }, result: undefined },
+    { name: 'rejects promoting a voter', change: { kind: 'promote', id: 1n }, result: undefined },
+    { name: 'rejects promoting an unknown member', change: { kind: 'promote', id: 9n }, result: undefined },
+    { name: 'rejects removing an unknown member', change: { kind: 'remove', id: 9n }, result: undefined },
+    { name: 'rejects ID 0', change: { kind: 'addVoter', id: 0n }, result: undefined },
+    { name: 'rejects a negative ID', change: { kind: 'addLearner', id: -1n }, result: undefined },
   ])('$name', ({ change, result }) => {
     expect(changeConf(conf, change)).toEqual(result);
   });
 
-  test('the last voter stays, learners or not', () => {
+  test('rejects removing or replacing the last voter', () => {
     expect(changeConf({ voters: [1n], learners: [] }, { kind: 'remove', id: 1n })).toBeUndefined();
     expect(changeConf({ voters: [1n], learners: [] }, { kind: 'replace', id: 2n, replaces: 1n })).toBeUndefined();
     expect(changeConf({ voters: [1n], learners: [2n] }, { kind: 'remove', id: 1n })).toBeUndefined();
   });
 
-  test('the old configuration is left as it was', () => {
+  test('does not mutate its input', () => {
     changeConf(conf, { kind: 'addVoter', id: 5n });
     changeConf(conf, { kind: 'remove', id: 4n });
     expect(conf).toEqual({ voters: [1n, 20n, 300n], learners: [4n] });
   });
 });
 
-describe('who is what', () => {
-  test('voters and learners are told apart, and listed in order of their ids', () => {
+describe('isVoter, isLearner and membersOf', () => {
+  test('distinguish voters from learners, and list members in ID order', () => {
     expect([isVoter(conf, 20n), isVoter(conf, 4n), isVoter(conf, 9n)]).toEqual([true, false, false]);
     expect([isLearner(conf, 20n), isLearner(conf, 4n), isLearner(conf, 9n)]).toEqual([false, true, false]);
     expect(membersOf(conf)).toEqual([1n, 4n, 20n, 300n]);
   });
 });
 
-describe('history', () => {
+describe('Raft configuration history', () => {
   /**
    *     index   5      6   7      8   9
    *     conf    1 2 3  .   1 2    .   1 2 4
@@ -104,16 +112,16 @@ describe('history', () => {
     [8, [1n, 2n]],
     [9, [1n, 2n, 4n]],
     [99, [1n, 2n, 4n]],
-  ])('at %i it was %s', (index, voters) => {
+  ])('at index %i has the voters %s', (index, voters) => {
     expect(history().at(index).voters).toEqual(voters);
   });
 
-  test('the last one appended is in force', () => {
+  test('uses the last appended configuration as the current one', () => {
     expect(history().current.voters).toEqual([1n, 2n, 4n]);
     expect(history().currentIndex).toBe(9);
   });
 
-  test('before the base nothing is known', () => {
+  test('throws for an index before the log start', () => {
     expect(() => history().at(4)).toThrow('before the base');
   });
 
@@ -123,28 +131,28 @@ describe('history', () => {
     [7, [1n, 2n], 7],
     [6, [1n, 2n, 3n], 5],
     [5, [1n, 2n, 3n], 5],
-  ])('truncation after %i goes back to %s', (index, voters, currentIndex) => {
+  ])('truncated after index %i reverts to the voters %s', (index, voters, currentIndex) => {
     const membership = history();
     membership.truncateAfter(index);
     expect(membership.current.voters).toEqual(voters);
     expect(membership.currentIndex).toBe(currentIndex);
   });
 
-  test.each([5, 6, 7, 8, 9, 12])('trimming to %i keeps what holds from there on', (index) => {
+  test.each([5, 6, 7, 8, 9, 12])('trimmed to index %i keeps the configurations from that index on', (index) => {
     const trimmed = history();
     trimmed.trimTo(index);
     for (let later = index; later <= 12; later += 1) expect(trimmed.at(later)).toEqual(history().at(later));
     if (index > 5) expect(() => trimmed.at(index - 1)).toThrow('before the base');
   });
 
-  test('what was trimmed into the base is not truncated any more', () => {
+  test('keeps the configuration of trimmed entries after a truncation', () => {
     const membership = history();
     membership.trimTo(8);
     membership.truncateAfter(8);
     expect(membership.current.voters).toEqual([1n, 2n]);
   });
 
-  test('a snapshot starts a new history', () => {
+  test('is reset by a snapshot', () => {
     const membership = history();
     membership.reset({ index: 20, conf: { voters: [7n], learners: [] } });
     expect(membership.current.voters).toEqual([7n]);
@@ -152,7 +160,7 @@ describe('history', () => {
     expect(() => membership.at(19)).toThrow('before the base');
   });
 
-  test('entries come in order', () => {
+  test('rejects an out-of-order entry', () => {
     expect(() => history().append(confEntry(9, [1n]))).toThrow('out of order');
   });
 });

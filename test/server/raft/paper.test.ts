@@ -12,39 +12,39 @@ import { Scene } from './scene.js';
 
 const THREE = 'cluster voters=(1 2 3)';
 
-describe('§5.1 terms', () => {
+describe('Raft paper §5.1 terms', () => {
   test.each([
     { role: 'follower', setUp: 'tick 1' },
     { role: 'preCandidate', setUp: 'campaign 1' },
     { role: 'candidate', setUp: 'campaign 1\ndeliver from=1\ndeliver to=1' },
     { role: 'leader', setUp: 'elect 1' },
-  ])('§5.1 a $role that sees a higher term becomes follower in it', ({ role, setUp }) => {
+  ])('a $role that sees a higher term becomes follower in it', ({ role, setUp }) => {
     const scene = new Scene(`${THREE}\n${setUp}`);
     expect(scene.status(1n).role).toBe(role);
     scene.run('inject heartbeat from=2 to=1 term=7');
     expect(scene.status(1n)).toMatchObject({ role: 'follower', term: 7, vote: 0n, leader: 2n });
   });
 
-  test('§5.1 an append of an older term is refused, and its sender learns the current one', () => {
+  test('an append of an older term is refused, and its sender learns the current one', () => {
     const scene = new Scene(`${THREE}\ninject heartbeat from=3 to=2 term=5\ndrop`);
     scene.run('inject appendRequest from=1 to=2 term=4 prev=0/0 entries=(4/1)');
     expect(scene.terms(2n)).toEqual([]);
     expect(scene.cluster.network).toMatchObject([{ from: 2n, to: 1n, term: 5 }]);
   });
 
-  test('§5.1 a vote request of an older term is not granted', () => {
+  test('a vote request of an older term is not granted', () => {
     const scene = new Scene(`${THREE}\ninject heartbeat from=3 to=2 term=5\ndrop`);
     scene.run('inject voteRequest from=1 to=2 term=4 last=9/9');
     expect(scene.status(2n)).toMatchObject({ term: 5, vote: 0n });
     expect(scene.cluster.network).toEqual([]);
   });
 
-  test('§5.1 the current term survives a restart', () => {
+  test('the current term survives a restart', () => {
     const scene = new Scene(`${THREE}\ninject heartbeat from=3 to=2 term=5\ncrash 2\nrestart 2`);
     expect(scene.status(2n)).toMatchObject({ role: 'follower', term: 5, leader: 0n });
   });
 
-  test('§5.1 messages for somebody else, or from oneself, are nobody’s business', () => {
+  test('a member ignores messages addressed to another member or sent under its own ID', () => {
     const scene = new Scene(THREE);
     const raft = scene.cluster.raft(1n);
     const beat: Message = { type: 'heartbeat', from: 2n, to: 3n, term: 9, commit: 0, readToken: 0 };
@@ -55,24 +55,24 @@ describe('§5.1 terms', () => {
   });
 });
 
-describe('§5.2 leader election', () => {
-  test('§5.2 members start as followers', () => {
+describe('Raft paper §5.2 leader election', () => {
+  test('members start as followers', () => {
     expect(new Scene(THREE).roles()).toEqual(['follower/0', 'follower/0', 'follower/0']);
   });
 
-  test('§5.2 a follower that hears its leader stays follower', () => {
+  test('a follower that receives heartbeats stays a follower', () => {
     const scene = new Scene(`${THREE}\nelect 1\nrun 200`);
     expect(scene.roles()).toEqual(['leader/1', 'follower/1', 'follower/1']);
   });
 
-  test('§5.2 a follower that hears nobody for an election timeout starts an election', () => {
+  test('a follower starts an election after an election timeout without messages', () => {
     const scene = new Scene(`${THREE}\ntick 1 10`);
     expect(scene.status(1n).role).toBe('follower');
     scene.run('tick 1');
     expect(scene.status(1n).role).toBe('preCandidate');
   });
 
-  test('§5.2 a candidate raises its term, votes for itself and asks all others', () => {
+  test('a candidate increments its term, votes for itself and requests votes from all peers', () => {
     const scene = new Scene(`${THREE}\ncampaign 1\nquiet deliver from=1\nquiet deliver to=1`);
     expect(scene.status(1n)).toMatchObject({ role: 'candidate', term: 1, vote: 1n });
     expect(scene.inFlight('voteRequest').map(({ to, term, pre }) => ({ to, term, pre }))).toEqual([
@@ -81,7 +81,7 @@ describe('§5.2 leader election', () => {
     ]);
   });
 
-  test('§5.2 a member votes for at most one candidate in a term, first come first served', () => {
+  test('a member votes for at most one candidate in a term, first come first served', () => {
     const scene = new Scene(`${THREE}
       inject voteRequest from=2 to=1 term=1 last=0/0
       inject voteRequest from=3 to=1 term=1 last=0/0`);
@@ -104,33 +104,33 @@ describe('§5.2 leader election', () => {
     { members: 5, down: 3, wins: false },
     { members: 7, down: 3, wins: true },
     { members: 7, down: 4, wins: false },
-  ])('§5.2 a majority elects: $members members, $down of them down, wins: $wins', ({ members, down, wins }) => {
+  ])('an election needs a majority: $members members, $down down, succeeds: $wins', ({ members, down, wins }) => {
     const ids = Array.from({ length: members }, (_, place) => place + 1);
     const crashes = ids.slice(members - down).map((id) => `crash ${id}`);
     const scene = new Scene(`cluster voters=(${ids.join(' ')})\n${crashes.join('\n')}\nrun 30`);
     expect(scene.status(1n).role === 'leader').toBe(wins);
   });
 
-  test('§5.2 a new leader tells everybody at once', () => {
+  test('a new leader immediately sends AppendEntries to all peers', () => {
     const scene = new Scene(`${THREE}\ncampaign 1`);
     for (let round = 0; round < 2; round += 1) scene.run('quiet deliver from=1\nquiet deliver to=1');
     expect(scene.status(1n).role).toBe('leader');
     expect(scene.inFlight('appendRequest').map(({ to }) => to)).toEqual([2n, 3n]);
   });
 
-  test('§5.2 a candidate that hears a leader of its own term follows it', () => {
+  test('a candidate becomes a follower on AppendEntries of its own term', () => {
     const scene = new Scene(`${THREE}\ncampaign 1\nquiet deliver from=1\nquiet deliver to=1`);
     scene.run('inject appendRequest from=2 to=1 term=1 prev=0/0');
     expect(scene.status(1n)).toMatchObject({ role: 'follower', term: 1, vote: 1n, leader: 2n });
   });
 
-  test('§5.2 a candidate ignores a leader of an older term', () => {
+  test('a candidate ignores a leader of an older term', () => {
     const scene = new Scene(`${THREE}\ncampaign 1\nquiet deliver from=1\nquiet deliver to=1`);
     scene.run('inject appendRequest from=2 to=1 term=0 prev=0/0');
     expect(scene.status(1n)).toMatchObject({ role: 'candidate', term: 1, leader: 0n });
   });
 
-  test('§5.2 after a split vote a later round elects', () => {
+  test('a later round elects a leader after a split vote', () => {
     const scene = new Scene(`cluster voters=(1 2 3 4)
       campaign 1
       campaign 2
@@ -144,7 +144,7 @@ describe('§5.2 leader election', () => {
     expect(scene.roles().filter((role) => role.startsWith('leader'))).toHaveLength(1);
   });
 
-  test('§5.2 election timeouts are drawn anew for every round, from a fixed range above the timeout itself', () => {
+  test('the election timeout is randomized for every round within a fixed range', () => {
     const draws: number[] = [];
     const random = seededRandom(7);
     const recording = {
@@ -174,7 +174,7 @@ describe('§5.2 leader election', () => {
     expect(new Set(rounds)).toEqual(new Set([11, 12, 13, 14, 15]));
   });
 
-  test('§5.2 a leader speaks at every heartbeat, whether there is news or not', () => {
+  test('an idle leader sends heartbeats at every interval', () => {
     const scene = new Scene('cluster voters=(1 2 3) heartbeatTicks=3\nelect 1');
     const spoken: number[] = [];
     for (let tick = 1; tick <= 9; tick += 1) {
@@ -186,8 +186,8 @@ describe('§5.2 leader election', () => {
   });
 });
 
-describe('§5.3 log replication', () => {
-  test('§5.3 the leader appends a command and replicates it to everybody', () => {
+describe('Raft paper §5.3 log replication', () => {
+  test('the leader appends a command and replicates it to all followers', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a`);
     expect(scene.terms(1n)).toEqual([1, 1]);
     expect(scene.inFlight('appendRequest').map(({ to, entries }) => [to, entries.length])).toEqual([
@@ -196,13 +196,13 @@ describe('§5.3 log replication', () => {
     ]);
   });
 
-  test('§5.3 only the leader takes commands', () => {
+  test('only the leader accepts proposals', () => {
     const scene = new Scene(`${THREE}\nelect 1`);
     expect(scene.cluster.propose(2n, new Uint8Array(1))).toEqual({ ok: false, reason: 'notLeader' });
     expect(scene.terms(2n)).toEqual([1]);
   });
 
-  test('§5.3 an entry is committed once a majority has it, and then applied', () => {
+  test('an entry is committed once a majority has it, and then applied', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a`);
     expect(scene.status(1n).commitIndex).toBe(1);
     scene.run('quiet deliver to=2\nquiet deliver from=2');
@@ -210,20 +210,20 @@ describe('§5.3 log replication', () => {
     expect(scene.applied(1n)).toEqual(['1/1', '1/2']);
   });
 
-  test('§5.3 committing an entry commits everything before it', () => {
+  test('committing an entry commits everything before it', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\nquiet propose 1 b\nquiet propose 1 c`);
     scene.run('quiet deliver to=2\ndrop from=2 n=2\nquiet deliver from=2');
     expect(scene.applied(1n)).toEqual(['1/1', '1/2', '1/3', '1/4']);
   });
 
-  test('§5.3 a follower applies an entry when it learns that it is committed, in log order', () => {
+  test('a follower applies an entry when it learns that it is committed, in log order', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\nquiet propose 1 b\nquiet deliver to=2`);
     expect(scene.applied(2n)).toEqual(['1/1']);
     scene.run('quiet stabilize');
     expect(scene.applied(2n)).toEqual(['1/1', '1/2', '1/3']);
   });
 
-  test('§5.3 the leader goes on trying until all followers have all entries, after it answered', () => {
+  test('the leader retries a committed entry until every follower has it', () => {
     const scene = new Scene(`${THREE}\nelect 1\nisolate 3\nquiet propose 1 a\nquiet stabilize\nrun 50`);
     expect(scene.applied(1n)).toEqual(['1/1', '1/2']);
     expect(scene.terms(3n)).toEqual([1]);
@@ -231,7 +231,7 @@ describe('§5.3 log replication', () => {
     expect(scene.cluster.running.map((id) => scene.terms(id).length)).toEqual(Array(3).fill(scene.terms(1n).length));
   });
 
-  test('§5.3 an append is refused when the entry before it is missing or of another term', () => {
+  test('an append is refused when the entry before it is missing or of another term', () => {
     const scene = new Scene(`${THREE}\nprior 2 terms=(1 1)`);
     scene.run('inject appendRequest from=1 to=2 term=3 prev=1/3 entries=(3/4)');
     scene.run('inject appendRequest from=1 to=2 term=3 prev=2/2 entries=(3/3)');
@@ -239,7 +239,7 @@ describe('§5.3 log replication', () => {
     expect(scene.terms(2n)).toEqual([1, 1]);
   });
 
-  test('§5.3 an empty append is a consistency check like any other', () => {
+  test('an empty append is a consistency check like any other', () => {
     const scene = new Scene(`${THREE}\nprior 2 terms=(1 1)`);
     scene.run('inject appendRequest from=1 to=2 term=3 prev=1/2');
     scene.run('inject appendRequest from=1 to=2 term=3 prev=1/5');
@@ -257,7 +257,7 @@ describe('§5.3 log replication', () => {
     { follower: 'd', terms: '1 1 1 4 4 5 5 6 6 6 7 7' },
     { follower: 'e', terms: '1 1 1 4 4 4 4' },
     { follower: 'f', terms: '1 1 1 2 2 2 3 3 3 3 3' },
-  ])('§5.3 figure 7: follower ($follower) ends with the log of the leader', ({ terms }) => {
+  ])('figure 7: follower ($follower) ends with the log of the leader', ({ terms }) => {
     const scene = new Scene(`${THREE}
       prior 1 terms=(${leaderTerms}) term=7
       prior 2 terms=(${terms}) term=7
@@ -271,7 +271,7 @@ describe('§5.3 log replication', () => {
     expect(scene.status(2n).appliedIndex).toBe(11);
   });
 
-  test('§5.3 a follower with conflicts costs one refusal for each conflicting term, not for each entry', () => {
+  test('a follower with conflicts costs one refusal for each conflicting term, not for each entry', () => {
     const mine = Array.from({ length: 40 }, (_, place) => 1 + Math.floor(place / 10) * 2);
     const theirs = Array.from({ length: 40 }, (_, place) => (place < 5 ? 1 : 2 + Math.floor(place / 10) * 2));
     const scene = new Scene(`cluster voters=(1 2 3) appendBytesMax=100000
@@ -291,13 +291,13 @@ describe('§5.3 log replication', () => {
     expect(refusals).toBeLessThanOrEqual(4);
   });
 
-  test('§5.3 a leader never overwrites or deletes entries of its own log', () => {
+  test('a leader never overwrites or deletes entries of its own log', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\nquiet propose 1 b`);
     expect(() => scene.run('inject appendRequest from=2 to=1 term=1 prev=0/0 entries=(1/1)')).toThrow('two leaders');
     expect(scene.terms(1n)).toEqual([1, 1, 1]);
   });
 
-  test('§5.3 entries with one index and term are one entry, on every member', () => {
+  test('entries with the same index and term are identical on every member', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a times=5\nquiet stabilize`);
     const logs = scene.cluster.ids.map((id) => scene.cluster.disk(id).durable.entries);
     expect(logs[1]).toEqual(logs[0]);
@@ -306,16 +306,16 @@ describe('§5.3 log replication', () => {
   });
 });
 
-describe('§5.4 safety', () => {
+describe('Raft paper §5.4 safety', () => {
   test.each([
     { voter: '1 1 2', candidate: '1/9', granted: false, why: 'older last term, though longer' },
     { voter: '1 1 2', candidate: '2/2', granted: false, why: 'same last term, shorter' },
     { voter: '1 1 2', candidate: '2/3', granted: true, why: 'equal' },
     { voter: '1 1 2', candidate: '2/4', granted: true, why: 'same last term, longer' },
     { voter: '1 1 2', candidate: '3/1', granted: true, why: 'later last term, though shorter' },
-    { voter: '', candidate: '0/0', granted: true, why: 'nothing against nothing' },
+    { voter: '', candidate: '0/0', granted: true, why: 'both logs empty' },
   ])(
-    '§5.4.1 a voter with ($voter) answers a candidate with $candidate: $granted ($why)',
+    '§5.4.1 a voter with log terms ($voter) votes for last entry $candidate: $granted ($why)',
     ({ voter, candidate, granted }) => {
       const scene = new Scene(`${THREE}\nprior 2 terms=(${voter}) term=4`);
       scene.run(`inject voteRequest from=1 to=2 term=5 last=${candidate}`);
@@ -323,7 +323,7 @@ describe('§5.4 safety', () => {
     },
   );
 
-  test('§5.4.2 a leader does not commit an entry of an older term by counting', () => {
+  test('§5.4.2 a leader does not commit an entry of an older term by counting replicas', () => {
     const scene = new Scene(`cluster voters=(1 2 3 4 5) appendBytesMax=1
       prior 1 terms=(1 2) term=3
       prior 2 terms=(1 2) term=3
@@ -348,13 +348,13 @@ describe('§5.4 safety', () => {
     expect(scene.status(1n)).toMatchObject({ role: 'leader', term: 4, commitIndex: 0, lastIndex: 3 });
   });
 
-  test('§5.4.2 an entry of its own term on a majority commits the older ones with it', () => {
+  test('§5.4.2 committing an entry of the current term also commits older entries', () => {
     const scene = new Scene(`${THREE}\nprior 1 terms=(1 2) term=3\nprior 2 terms=(1 2) term=3\nisolate 3\nelect 1`);
     expect(scene.status(1n)).toMatchObject({ commitIndex: 3, lastTerm: 4 });
     expect(scene.applied(1n)).toEqual(['1/1', '2/2', '4/3']);
   });
 
-  test('§5.4.3 whoever is elected holds every committed entry', () => {
+  test('§5.4.3 an elected leader has every committed entry', () => {
     const scene = new Scene(`${THREE}\nelect 1\nisolate 3\nquiet propose 1 a\nquiet stabilize\ncrash 1\nheal`);
     scene.run('quiet tick 2 10\nquiet tick 3 40\nquiet stabilize');
     expect(scene.status(3n).role).not.toBe('leader');
@@ -364,19 +364,19 @@ describe('§5.4 safety', () => {
   });
 });
 
-describe('§5.5 crashes of followers and candidates', () => {
-  test('§5.5 appends to a crashed follower are repeated until it is back', () => {
+describe('Raft paper §5.5 crashes of followers and candidates', () => {
+  test('appends to a crashed follower are repeated until it is back', () => {
     const scene = new Scene(`${THREE}\nelect 1\ncrash 3\nquiet propose 1 a\nquiet stabilize\nrun 5\nrestart 3\nrun 3`);
     expect(scene.terms(3n)).toEqual([1, 1]);
   });
 
-  test('§5.5 an append that comes twice changes nothing the second time', () => {
+  test('a duplicate append is idempotent', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a\nduplicate to=2\nquiet deliver to=2`);
     expect(scene.terms(2n)).toEqual([1, 1]);
     expect(scene.inFlight('appendResponse').map(({ index }) => index)).toEqual([2, 2]);
   });
 
-  test('§5.5 a crash after the save and before the answer: the repeated append is accepted', () => {
+  test('a follower that crashed between persisting and responding accepts the retried append', () => {
     const scene = new Scene(`${THREE}\nelect 1\nholdSaves 2\nquiet propose 1 a\nquiet deliver to=2\ncrash 2 saves=1`);
     expect(scene.cluster.network.filter(({ from }) => from === 2n)).toEqual([]);
     scene.run('restart 2\nreleaseSaves 2\nrun 3');
@@ -384,13 +384,13 @@ describe('§5.5 crashes of followers and candidates', () => {
   });
 });
 
-describe('§5.6 timing', () => {
-  test('§5.6 a heartbeat fits into the election timeout at least twice, or the configuration is refused', () => {
+describe('Raft paper §5.6 timing', () => {
+  test('an election timeout shorter than two heartbeats is rejected', () => {
     expect(() => new Scene('cluster voters=(1) electionTicks=10 heartbeatTicks=6')).toThrow('electionTicks');
     expect(() => new Scene('cluster voters=(1) electionTicks=10 heartbeatTicks=5')).not.toThrow();
   });
 
-  test('§5.6 leaders are elected as long as a majority is there, one crash after the other', () => {
+  test('a leader is elected after each crash as long as a majority is up', () => {
     const scene = new Scene('cluster voters=(1 2 3 4 5)\nrun 30\ncrash 1\nrun 40\ncrash 2\nrun 40');
     expect(scene.roles().filter((role) => role.startsWith('leader'))).toHaveLength(1);
     scene.run('crash 3\nrun 40');
@@ -398,14 +398,14 @@ describe('§5.6 timing', () => {
   });
 });
 
-describe('§7 log compaction', () => {
+describe('Raft paper §7 log compaction', () => {
   const lagging = `${THREE}
     elect 1
     isolate 3
     quiet propose 1 a times=5
     quiet stabilize`;
 
-  test('§7 a trimmed log keeps the id of the entry before its first for the consistency check', () => {
+  test('a trimmed log keeps the id of the entry before its first for the consistency check', () => {
     const scene = new Scene(
       `${THREE}\nelect 1\nquiet propose 1 a times=3\nquiet stabilize\ntrim 1 4\nquiet propose 1 b\nquiet stabilize`,
     );
@@ -413,31 +413,31 @@ describe('§7 log compaction', () => {
     expect(scene.status(2n).commitIndex).toBe(5);
   });
 
-  test('§7 a follower that needs entries which are gone gets a snapshot', () => {
+  test('a follower that needs entries which are gone gets a snapshot', () => {
     const scene = new Scene(`${lagging}\ntrim 1 5\nheal\nrun 3`);
     expect(scene.status(3n)).toMatchObject({ startIndex: 6, appliedIndex: 6 });
     expect(scene.applied(3n)).toEqual(['1/1']);
   });
 
-  test('§7 a snapshot that is ahead of the log replaces it', () => {
+  test('a snapshot that is ahead of the log replaces it', () => {
     const scene = new Scene(`${lagging}\nquiet inject appendRequest from=2 to=3 term=1 prev=1/1`);
     expect(scene.status(3n).lastIndex).toBe(1);
     scene.run('trim 1 6\nheal\nrun 3');
     expect(scene.status(3n)).toMatchObject({ startIndex: 6, lastIndex: 6, stableIndex: 6 });
   });
 
-  test('§7 a snapshot of a prefix leaves the entries that follow', () => {
+  test('a snapshot of a prefix leaves the entries that follow', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet propose 1 a times=4\nquiet deliver to=3`);
     scene.run('quiet inject installSnapshot from=1 to=3 term=1 at=1/1 voters=(1 2 3)');
     expect(scene.terms(3n)).toEqual([1, 1, 1, 1, 1]);
   });
 
-  test('§7 a snapshot carries the latest configuration at its index', () => {
+  test('a snapshot carries the latest configuration at its index', () => {
     const scene = new Scene(`${lagging}\nquiet conf 1 addLearner 9\nquiet stabilize\ntrim 1 7\nheal\nrun 3`);
     expect(scene.status(3n).conf).toEqual({ voters: [1n, 2n, 3n], learners: [9n] });
   });
 
-  test('§7 the configuration at the start of a trimmed log survives a restart', () => {
+  test('the configuration at the start of a trimmed log survives a restart', () => {
     const scene = new Scene(
       `${THREE}\nelect 1\nquiet conf 1 addLearner 9\nquiet stabilize\ntrim 1 2\nquiet propose 1 a\nquiet stabilize`,
     );
@@ -446,14 +446,14 @@ describe('§7 log compaction', () => {
   });
 });
 
-describe('§8 client interaction', () => {
-  test('§8 a leader begins its term with an entry of its own', () => {
+describe('Raft paper §8 client interaction', () => {
+  test('a leader begins its term with a no-op entry', () => {
     const scene = new Scene(`${THREE}\nprior 1 terms=(1 1)\nprior 2 terms=(1 1)\nprior 3 terms=(1 1)\nelect 1`);
     expect(scene.terms(1n)).toEqual([1, 1, 2]);
     expect(scene.cluster.disk(1n).durable.entries.at(-1)?.kind).toBe('noop');
   });
 
-  test('§8 a leader confirms that it still leads before it answers a read', () => {
+  test('a leader confirms that it still leads before it answers a read', () => {
     const scene = new Scene(`${THREE}\nelect 1\nquiet read 1`);
     expect(scene.cluster.answeredReads(1n)).toEqual([]);
     scene.run('quiet deliver to=2\nquiet deliver from=2');
@@ -461,8 +461,8 @@ describe('§8 client interaction', () => {
   });
 });
 
-describe('state machine safety', () => {
-  test('§5.4.3 all members apply the same entries in the same order, whoever leads', () => {
+describe('Raft paper state machine safety', () => {
+  test('§5.4.3 all members apply the same entries in the same order across leader changes', () => {
     const cluster = new RaftCluster({ random: (id, boot) => seededRandom(Number(id) * 10 + boot) });
     const start = { term: 0, index: 0, conf: { voters: [1n, 2n, 3n], learners: [] } };
     const empty = { hardState: { term: 0, vote: 0n, commit: 0 }, start, entries: [], appliedIndex: 0 };

@@ -21,7 +21,7 @@ function shape(progress: Progress): string {
   return `${mode} match=${match} next=${next}${isPaused ? ' paused' : ''} inflight=${inflightCount}/${inflightBytes}`;
 }
 
-describe('probe', () => {
+describe('follower Progress in probe mode', () => {
   test('sends one append and waits', () => {
     const progress = probing(5);
     expect(shape(progress)).toBe('probe match=0 next=5 inflight=0/0');
@@ -30,10 +30,10 @@ describe('probe', () => {
   });
 
   test.each([
-    { name: 'steps back at least one', next: 5, rejected: 4, hint: 9, result: 'next=4' },
-    { name: 'steps back to the hint', next: 9, rejected: 8, hint: 3, result: 'next=4' },
-    { name: 'steps back to the beginning', next: 9, rejected: 8, hint: 0, result: 'next=1' },
-  ])('$name', ({ next, rejected, hint, result }) => {
+    { name: 'lowers the next index by at least one', next: 5, rejected: 4, hint: 9, result: 'next=4' },
+    { name: 'lowers the next index to the hint', next: 9, rejected: 8, hint: 3, result: 'next=4' },
+    { name: 'lowers the next index to the log start', next: 9, rejected: 8, hint: 0, result: 'next=1' },
+  ])('on a rejection, $name', ({ next, rejected, hint, result }) => {
     const progress = probing(next);
     progress.sent(next, 1);
     expect(progress.rejected(rejected, hint)).toBe(true);
@@ -41,10 +41,10 @@ describe('probe', () => {
   });
 
   test.each([
-    { name: 'a refusal of another append than the one under way', rejected: 6, hint: 2 },
-    { name: 'a refusal of a later append', rejected: 8, hint: 2 },
-    { name: 'a refusal of what is confirmed', rejected: 3, hint: 0 },
-    { name: 'a refusal that would step back below what is confirmed', rejected: 7, hint: 2 },
+    { name: 'a rejection of an earlier append', rejected: 6, hint: 2 },
+    { name: 'a rejection of a later append', rejected: 8, hint: 2 },
+    { name: 'a rejection of an acknowledged index', rejected: 3, hint: 0 },
+    { name: 'a rejection hint below the match index', rejected: 7, hint: 2 },
   ])('ignores $name', ({ rejected, hint }) => {
     const progress = probing(8);
     progress.acknowledged(3);
@@ -54,7 +54,7 @@ describe('probe', () => {
     expect(shape(progress)).toBe(before);
   });
 
-  test('ignores a refusal at the confirmed index, which would move nothing', () => {
+  test('ignores a rejection at the match index', () => {
     const progress = probing(4);
     progress.acknowledged(3);
     progress.sent(4, 1);
@@ -62,14 +62,14 @@ describe('probe', () => {
     expect(shape(progress)).toBe('probe match=3 next=4 paused inflight=0/0');
   });
 
-  test('an answer that confirms something ends the probe', () => {
+  test('switches to replicate mode when the match index advances', () => {
     const progress = probing(5);
     progress.sent(5, 10);
     progress.probeAnswered(progress.acknowledged(5));
     expect(shape(progress)).toBe('replicate match=5 next=6 inflight=0/0');
   });
 
-  test('an answer that confirms nothing new earns one append, not a window', () => {
+  test('allows only one more append after a response that does not advance the match index', () => {
     const progress = probing(8);
     progress.acknowledged(7);
     progress.sent(8, 10);
@@ -79,7 +79,7 @@ describe('probe', () => {
     expect(shape(progress)).toBe('probe match=7 next=8 paused inflight=0/0');
   });
 
-  test('steps back to what is confirmed, when only that agrees', () => {
+  test('resumes after the match index if a rejection hints at it', () => {
     const progress = probing(9);
     progress.acknowledged(5);
     progress.sent(9, 1);
@@ -88,8 +88,8 @@ describe('probe', () => {
   });
 });
 
-describe('replicate', () => {
-  test('moves on with every append until the window is full in messages', () => {
+describe('follower Progress in replicate mode', () => {
+  test('pipelines appends up to the in-flight message limit', () => {
     const progress = replicating(3);
     progress.sent(4, 10);
     expect(shape(progress)).toBe('replicate match=3 next=5 inflight=1/10');
@@ -98,19 +98,19 @@ describe('replicate', () => {
     expect(() => progress.sent(7, 1)).toThrow(InvariantError);
   });
 
-  test('or in bytes; the append that reaches the limit still goes', () => {
+  test('pauses after the append that reaches the in-flight byte limit', () => {
     const progress = replicating(3);
     progress.sent(4, 100);
     expect(shape(progress)).toBe('replicate match=3 next=5 paused inflight=1/100');
   });
 
-  test('an empty append takes no place in the window', () => {
+  test('does not count an empty append as in flight', () => {
     const progress = replicating(3);
     progress.sent(3, 0);
     expect(shape(progress)).toBe('replicate match=3 next=4 inflight=0/0');
   });
 
-  test('an answer frees every append that it confirms, and no other', () => {
+  test('frees exactly the in-flight appends that a response acknowledges', () => {
     const progress = replicating(3);
     progress.sent(5, 10);
     progress.sent(8, 20);
@@ -122,27 +122,27 @@ describe('replicate', () => {
     expect(shape(progress)).toBe('replicate match=9 next=10 inflight=0/0');
   });
 
-  test.each([4, 3, 1, 0])('a late answer for %i is no news', (index) => {
+  test.each([4, 3, 1, 0])('ignores a stale acknowledgment of index %i', (index) => {
     const progress = replicating(4);
     expect(progress.acknowledged(index)).toBe(false);
     expect(shape(progress)).toBe('replicate match=4 next=5 inflight=0/0');
   });
 
-  test('a refusal goes back to probing from what is confirmed', () => {
+  test('returns to probe mode at the match index after a rejection', () => {
     const progress = replicating(3);
     progress.sent(5, 10);
     expect(progress.rejected(5, 3)).toBe(true);
     expect(shape(progress)).toBe('probe match=3 next=4 inflight=0/0');
   });
 
-  test('a refusal that names less than is confirmed was overtaken: nothing is sent anew', () => {
+  test('ignores a stale rejection with a hint below the match index', () => {
     const progress = replicating(3);
     progress.sent(5, 10);
     expect(progress.rejected(5, 2)).toBe(false);
     expect(shape(progress)).toBe('replicate match=3 next=6 inflight=1/10');
   });
 
-  test.each([0, 2, 3])('a refusal at %i, which is confirmed, is late', (rejected) => {
+  test.each([0, 2, 3])('ignores a stale rejection of the acknowledged index %i', (rejected) => {
     const progress = replicating(3);
     progress.sent(5, 10);
     expect(progress.rejected(rejected, 0)).toBe(false);
@@ -150,8 +150,8 @@ describe('replicate', () => {
   });
 });
 
-describe('snapshot', () => {
-  test('sends nothing, and refusals mean nothing', () => {
+describe('follower Progress in snapshot mode', () => {
+  test('pauses appends and ignores rejections', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     expect(progress.isPaused).toBe(true);
@@ -159,14 +159,14 @@ describe('snapshot', () => {
     expect(progress.mode).toBe('snapshot');
   });
 
-  test('ended well, it probes behind what was installed', () => {
+  test('probes after the snapshot index once the transfer succeeds', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     progress.snapshotEnded(20);
     expect(shape(progress)).toBe('probe match=3 next=21 inflight=0/0');
   });
 
-  test('ended well but older than what is confirmed meanwhile, it probes behind that', () => {
+  test('probes after the match index if that has passed the snapshot index', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     progress.acknowledged(30);
@@ -174,14 +174,14 @@ describe('snapshot', () => {
     expect(shape(progress)).toBe('probe match=30 next=31 inflight=0/0');
   });
 
-  test('failed, it waits for a sign of life', () => {
+  test('switches to a paused probe if the transfer fails', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     progress.snapshotEnded(undefined);
     expect(shape(progress)).toBe('probe match=3 next=4 paused inflight=0/0');
   });
 
-  test('an end that comes when all is over changes nothing', () => {
+  test('ignores a transfer result after it has left the mode', () => {
     const progress = replicating(3);
     progress.sent(4, 10);
     const before = shape(progress);

@@ -43,15 +43,15 @@ describe('quorumSize', () => {
     [5, 3],
     [6, 4],
     [7, 4],
-  ])('of %i members %i are a quorum', (members, quorum) => {
+  ])('of %i members is %i', (members, quorum) => {
     expect(quorumSize(members)).toBe(quorum);
   });
 });
 
-describe.each(ids(MEMBERS_MAX).map(Number))('of %i members', (count) => {
+describe.each(ids(MEMBERS_MAX).map(Number))('quorums of %i members', (count) => {
   const voters = ids(count);
 
-  test('quorumIndex is what the definition says, for every match vector with values 0 to 5', () => {
+  test('quorumIndex matches a naive implementation for all match indexes from 0 to 5', () => {
     const values = [0, 1, 2, 3, 4, 5];
     let wrong: unknown;
     for (const matches of assignments(count, values)) {
@@ -61,7 +61,7 @@ describe.each(ids(MEMBERS_MAX).map(Number))('of %i members', (count) => {
     expect(wrong).toBeUndefined();
   });
 
-  test('voteResult is what the definition says, for every set of answers', () => {
+  test('voteResult matches a naive implementation for every combination of votes', () => {
     for (const answers of assignments(count, [true, false, undefined])) {
       const votes = new Map<NodeId, boolean>();
       for (const [place, answer] of answers.entries()) if (answer !== undefined) votes.set(BigInt(place + 1), answer);
@@ -80,8 +80,8 @@ describe.each(ids(MEMBERS_MAX).map(Number))('of %i members', (count) => {
   });
 });
 
-describe('who counts', () => {
-  test('votes of members that are no voters do not count', () => {
+describe('quorum calculation', () => {
+  test('ignores votes of non-voters', () => {
     const votes = new Map([
       [1n, true],
       [8n, true],
@@ -90,18 +90,18 @@ describe('who counts', () => {
     expect(voteResult([1n, 2n, 3n], votes)).toBe('pending');
   });
 
-  test('a voter that nothing is known of counts as having nothing', () => {
+  test('does not commit an index that only one of three voters has', () => {
     const matches = new Map([[1n, 9]]);
     expect(quorumIndex([1n, 2n, 3n], (id) => matches.get(id) ?? 0)).toBe(0);
   });
 
-  test('without voters nothing is committed, won or confirmed', () => {
+  test('finds no quorum without voters', () => {
     expect(quorumIndex([], () => 9)).toBe(0);
     expect(voteResult([], new Map([[1n, true]]))).toBe('lost');
     expect(isQuorum([], () => true)).toBe(false);
   });
 
-  test('the order of the voters changes nothing, nor does an index of many digits', () => {
+  test('sorts match indexes numerically, in any voter order', () => {
     const matches = new Map([
       [1n, 9],
       [2n, 100],

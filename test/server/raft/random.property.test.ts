@@ -29,17 +29,17 @@ function exploreOrExplain(seed: number): ExplorationResult {
   }
 }
 
-describe('random exploration', () => {
+describe('Raft under random faults', () => {
   for (let first = FIRST_SEED; first < FIRST_SEED + SEEDS; first += BATCH) {
     const count = Math.min(BATCH, FIRST_SEED + SEEDS - first);
-    test(`seeds ${first} to ${first + count - 1} keep every promise and recover`, { timeout: 120_000 }, () => {
+    test(`stays safe and recovers for seeds ${first} to ${first + count - 1}`, { timeout: 120_000 }, () => {
       const results: ExplorationResult[] = [];
       for (let seed = first; seed < first + count; seed += 1) results.push(exploreOrExplain(seed));
       if (count >= SAMPLE_MIN) expectRich(results);
     });
   }
 
-  test('a seed decides everything', () => {
+  test('produces the same trace for the same seed', () => {
     const traces = [1, 2].map(() => {
       const lines: string[] = [];
       explore(FIRST_SEED, (line) => lines.push(line));

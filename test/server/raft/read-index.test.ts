@@ -8,8 +8,8 @@ function confirmed(rounds: ReadRounds, voters: readonly bigint[] = VOTERS): read
   return rounds.takeConfirmed(voters, SELF).map(({ from, token, index }) => `${from}/${token}@${index}`);
 }
 
-describe('rounds', () => {
-  test('a round is confirmed by a quorum with the leader itself, once', () => {
+describe('ReadIndex rounds', () => {
+  test('a round is confirmed once, by a quorum that includes the leader', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 7 }, 10);
     expect(confirmed(rounds)).toEqual([]);
@@ -21,14 +21,14 @@ describe('rounds', () => {
     expect(rounds.newest).toBe(0);
   });
 
-  test('one member that answers often is one member', () => {
+  test('repeated responses from one member count once', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 7 }, 10);
     for (let time = 0; time < 5; time += 1) rounds.answered(2n, 1);
     expect(confirmed(rounds)).toEqual([]);
   });
 
-  test('an answer to a later round confirms the earlier ones too, each at its own index', () => {
+  test('a response to a later round also confirms earlier rounds, each at its own index', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     rounds.start({ from: 2n, token: 1 }, 12);
@@ -39,7 +39,7 @@ describe('rounds', () => {
     expect(rounds.waiting).toBe(1);
   });
 
-  test('an answer to an earlier round confirms no later one, and does not undo a later answer', () => {
+  test('a response to an earlier round does not affect a later round', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     const first = rounds.newest;
@@ -53,7 +53,7 @@ describe('rounds', () => {
     expect(confirmed(rounds)).toEqual(['1/2@11']);
   });
 
-  test('only voters of the configuration that is in force now count', () => {
+  test('only voters of the current configuration count', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     for (const id of [4n, 5n, 6n, 7n]) rounds.answered(id, 1);
@@ -62,7 +62,7 @@ describe('rounds', () => {
     expect(confirmed(rounds, [1n, 2n, 3n])).toEqual(['1/1@10']);
   });
 
-  test('a leader that is no voter does not count itself', () => {
+  test('a leader that is not a voter does not count itself', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     rounds.answered(2n, 1);
@@ -72,8 +72,8 @@ describe('rounds', () => {
   });
 });
 
-describe('reads held back', () => {
-  test('wait without a round, then share one', () => {
+describe('postponed ReadIndex requests', () => {
+  test('are deduplicated and share one heartbeat round when started', () => {
     const rounds = new ReadRounds();
     rounds.hold({ from: SELF, token: 1 });
     rounds.hold({ from: 2n, token: 1 });
@@ -86,8 +86,8 @@ describe('reads held back', () => {
   });
 });
 
-describe('drop', () => {
-  test('returns the tokens of this member, held or in a round, and forgets all', () => {
+describe('ReadRounds.drop', () => {
+  test('discards all pending reads and returns the tokens of the local ones', () => {
     const rounds = new ReadRounds();
     rounds.hold({ from: SELF, token: 1 });
     rounds.start({ from: SELF, token: 2 }, 10);
@@ -97,7 +97,7 @@ describe('drop', () => {
     expect(rounds.drop(SELF)).toEqual([]);
   });
 
-  test('round numbers go on rising: answers from before never count again', () => {
+  test('does not reuse round numbers, so stale responses confirm nothing', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     const before = rounds.newest;

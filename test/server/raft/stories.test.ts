@@ -21,12 +21,12 @@ function runBlock(story: Story, name: string, block: StoryBlock): readonly strin
   }
 }
 
-describe('stories', () => {
-  test('there are stories to run', () => {
+describe('Raft golden files', () => {
+  test('include at least 40 scenarios', () => {
     expect(names.length).toBeGreaterThanOrEqual(40);
   });
 
-  test.each(names)('%s', (name) => {
+  test.each(names)('%s produces its recorded output', (name) => {
     const path = new URL(name, FOLDER);
     const text = readFileSync(path, 'utf8');
     const file = parseStory(text);

@@ -28,7 +28,7 @@ function storeWith(...commands: readonly Command[]): MachineOnDisk {
 const contents = (store: MachineOnDisk): string[] =>
   store.range(range('\0', '\0'), 100).kvs.map(({ key, value }) => `${key}=${value}`);
 
-describe('add', () => {
+describe('the Txn operation add (atomic counter)', () => {
   it('counts a missing key as 0, and stores decimal text', () => {
     const store = storeWith(txn([add('n', 5)]));
     expect(store.apply(txn([add('n', -7)])).outcome).toMatchObject({
@@ -50,13 +50,13 @@ describe('add', () => {
     ['1', add('', 1), 'EMPTY_KEY'],
     ['1', add('other', 1), 'DUPLICATE_KEY'],
     ['1', add('new', 1, { lease: 9n }), 'LEASE_NOT_FOUND'],
-  ] as const)('on %j, case %#, fails the whole transaction', (value, op, code) => {
+  ] as const)('fails the whole transaction for an invalid addition to %j (case %#)', (value, op, code) => {
     const store = storeWith(put('n', value));
     expect(store.apply(txn([put('other'), op])).outcome).toMatchObject({ ok: false, code });
     expect(contents(store)).toEqual([`n=${value}`]);
   });
 
-  it('reaches a bound, and reports the next addition without a new revision', () => {
+  it('with reportBounds skips an addition beyond the maximum and creates no revision', () => {
     const op = add('n', 1, { max: 1, reportBounds: true });
     const applied = storeWith(txn([op])).apply(txn([op]));
     expect(applied).toMatchObject({ revision: 2, outcome: { result: { results: [{ value: 1, applied: false }] } } });
@@ -77,7 +77,7 @@ describe('add', () => {
   });
 });
 
-describe('append', () => {
+describe('the Txn operation append (sequential keys)', () => {
   it('numbers keys by revision and position', () => {
     const store = storeWith(txn([append('p/', 'a'), append('p/', 'b')]), txn([append('p/', 'c')]));
     expect(contents(store)).toEqual([
@@ -100,7 +100,7 @@ describe('append', () => {
   });
 });
 
-describe('a count comparison', () => {
+describe('a Txn compare on the key count', () => {
   it('counts the keys that exist', () => {
     const store = storeWith(put('p/1'), put('p/2'), put('p/3'), del('p/1'), put('q'));
     const holds = (compare: Compare): unknown => store.machine.readTxn(txn([], [], [compare])).outcome;
@@ -115,14 +115,14 @@ describe('a count comparison', () => {
   });
 });
 
-describe('the new operations', () => {
+describe('Txn add, append and count compares', () => {
   const all = txn(
     [add('n', -MAX, { min: -MAX, max: 0 }), txn([append('p/', '\xff')])],
     [add('m', 0, { lease: -1n })],
     [count('less', 3)],
   );
 
-  it('survive the log codec', () => {
+  it('round-trip through the log codec', () => {
     expect(decodeCommand(encodeCommand({ member: 1n, boot: 1, seq: 1 }, all)).command).toEqual(all);
   });
 
@@ -149,7 +149,7 @@ describe('the new operations', () => {
     expect(store.apply(txn([op])).outcome).toMatchObject({ code: 'NO_SPACE' });
   });
 
-  it('share a log entry only as single additions, and not with puts of a lower level', () => {
+  it('are batched into one log entry only as single additions, and never with plain puts', () => {
     const commands = [txn([add('n', 1)]), txn([add('n', 1)]), put('k'), put('k'), all, all];
     const batched = commands.map((command) => ({
       data: Buffer.alloc(1),

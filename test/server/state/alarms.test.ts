@@ -24,7 +24,7 @@ function machineWith(...alarms: readonly Alarm[]): StateMachine {
   return machine;
 }
 
-describe('an alarm about space', () => {
+describe('a NOSPACE alarm', () => {
   it.each<[string, Command, string]>([
     ['a put', put('b'), 'NO_SPACE'],
     ['a put that keeps the value', put('a', '', { ignoreValue: true }), 'NO_SPACE'],
@@ -35,24 +35,24 @@ describe('an alarm about space', () => {
     ['a transaction under a fence', txn([{ kind: 'fence', key: 'f', token: 1 }, del('a')]), 'ok'],
     ['a compaction', compact(2), 'ok'],
     ['a new lease', grant(9n), 'ok'],
-    ['the end of a lease', revoke(7n), 'ok'],
+    ['a lease revocation', revoke(7n), 'ok'],
     ['a new session', sessionOpen(), 'ok'],
     ['a lock', acquire('a', 7n), 'ok'],
     ['a new user', { kind: 'changeAuth', change: { kind: 'addUser', name: 'u', password: '' } }, 'ok'],
-  ])('answers %s', (_, command, code) => {
+  ])('gives the result $2 for %s', (_, command, code) => {
     expect(codeOf(machineWith(FULL).apply(command))).toBe(code);
   });
 
-  it('lets keys of ended leases go', () => {
+  it('does not block lease expiry', () => {
     expect(codeOf(machineWith(FULL).apply(expire(3, 7n), 3))).toBe('ok');
   });
 
-  it('says whose it is', () => {
+  it('names the full member in the error', () => {
     const { outcome } = machineWith(FULL).apply(put('b'));
     expect(outcome).toMatchObject({ detail: 'member 1 has no space: delete keys and compact' });
   });
 
-  it('leaves the number of a session write taken, and its answer kept', () => {
+  it('still fails the retry of a rejected session write after it is cleared', () => {
     const machine = machineWith(FULL);
     const write = (sequence: number, command: Command): string =>
       codeOf(machine.apply(command, 0, 0, { session: 1, sequence, settled: 0 }));
@@ -62,7 +62,7 @@ describe('an alarm about space', () => {
   });
 });
 
-describe('an alarm about damaged data', () => {
+describe('a CORRUPT alarm', () => {
   it.each<[string, Command, string]>([
     ['a put', put('b'), 'CORRUPT'],
     ['a deletion', del('a'), 'CORRUPT'],
@@ -70,9 +70,9 @@ describe('an alarm about damaged data', () => {
     ['a transaction that reads', txn([range('a')]), 'ok'],
     ['a compaction', compact(2), 'CORRUPT'],
     ['a new lease', grant(9n), 'CORRUPT'],
-    ['the end of a lease', revoke(7n), 'CORRUPT'],
+    ['a lease revocation', revoke(7n), 'CORRUPT'],
     ['a session', sessionOpen(), 'ok'],
-  ])('answers %s', (_, command, code) => {
+  ])('gives the result $2 for %s', (_, command, code) => {
     expect(codeOf(machineWith(FULL, CORRUPT).apply(command))).toBe(code);
   });
 });
@@ -81,7 +81,7 @@ describe('alarms', () => {
   const listed = (machine: StateMachine): string[] =>
     machine.alarms.all().map(({ member, type, isOwn }) => `${member} ${type}${isOwn ? ' own' : ''}`);
 
-  it('are told when they are raised and cleared, and nothing else is', () => {
+  it('are returned only by the command that raises or clears them', () => {
     const machine = machineWith(FULL);
     const outcomeOf = (command: Command): unknown => machine.apply(command).outcome;
     const answer = (...alarms: readonly Alarm[]): unknown => ({ ok: true, result: { kind: 'changeAlarm', alarms } });
@@ -91,7 +91,7 @@ describe('alarms', () => {
     expect(listed(machine)).toEqual([]);
   });
 
-  it('of an operator are not cleared by the member', () => {
+  it('raised by an operator are not cleared automatically', () => {
     const byHand = { ...FULL, isOwn: false };
     const machine = machineWith(FULL, byHand, FULL);
     expect(listed(machine)).toEqual(['1 noSpace']);
@@ -101,14 +101,14 @@ describe('alarms', () => {
     expect(listed(machine)).toEqual([]);
   });
 
-  it('go with their member', () => {
+  it('are removed with their member', () => {
     const machine = machineWith(CORRUPT, FULL, { ...FULL, type: 'corrupt' });
     expect(listed(machine)).toEqual(['1 noSpace own', '1 corrupt own', '2 corrupt']);
     machine.apply({ kind: 'changeMember', change: 'remove', id: 1n, peerUrls: [] });
     expect(listed(machine)).toEqual(['2 corrupt']);
   });
 
-  it('are there after a restart', () => {
+  it('survive a restart', () => {
     const disk = new MachineOnDisk();
     for (const command of [raise(CORRUPT), raise(FULL), raise({ ...FULL, member: 3n }), clear(CORRUPT)]) {
       disk.apply(command);
@@ -118,7 +118,7 @@ describe('alarms', () => {
     expect(codeOf(disk.apply(put('a')))).toBe('NO_SPACE');
   });
 
-  it('are limited', () => {
+  it('fail with TOO_MANY_ALARMS beyond 1,000', () => {
     const machine = machineWith();
     for (let member = 0n; member < ALARMS_MAX; member += 1n) machine.apply(raise({ ...CORRUPT, member }));
     const { outcome } = machine.apply(raise(FULL));
@@ -126,7 +126,7 @@ describe('alarms', () => {
     expect(codeOf(machine.apply(raise({ ...CORRUPT, member: 0n })))).toBe('ok');
   });
 
-  it('are changed by members and root alone', () => {
+  it('can be raised by a member but not anonymously when authentication is enabled', () => {
     const machine = machineWith();
     const change = (kind: 'addUser' | 'enable'): Command =>
       ({

@@ -16,14 +16,14 @@ const times = <T>(count: number, draw: (index: number) => T): T[] => Array.from(
 const ranges = (count: number): TxnOp[] => times(count, () => range('a'));
 const nested = (depth: number, inner: TxnOp): TxnOp => (depth === 0 ? inner : txn([nested(depth - 1, inner)]));
 
-describe('requests that are wrong by themselves', () => {
+describe('KV request validation', () => {
   it.each([
     ['put without a key', checkPut(put('')), 'EMPTY_KEY'],
     ['put with ignoreValue and a value', checkPut(put('a', 'v', { ignoreValue: true })), 'VALUE_PROVIDED'],
     ['put with ignoreLease and a lease', checkPut(put('a', 'v', { ignoreLease: true, lease: 1n })), 'LEASE_PROVIDED'],
-    ['put, the key before the value', checkPut(put('', 'v', { ignoreValue: true })), 'EMPTY_KEY'],
+    ['put with both an empty key and an unexpected value', checkPut(put('', 'v', { ignoreValue: true })), 'EMPTY_KEY'],
     [
-      'put, the value before the lease',
+      'put with both an unexpected value and an unexpected lease',
       checkPut(put('a', 'v', { ignoreValue: true, ignoreLease: true, lease: 1n })),
       'VALUE_PROVIDED',
     ],
@@ -32,8 +32,8 @@ describe('requests that are wrong by themselves', () => {
     ['deleteRange without a key', checkDeleteRange(del('', 'z')), 'EMPTY_KEY'],
     ['deleteRange', checkDeleteRange(del('a', 'z')), undefined],
     ['range without a key', checkRange(range('', '\0')), 'EMPTY_KEY'],
-    ['range at half a revision', checkRange(range('a', '', { revision: 1.5 })), 'INVALID_REVISION'],
-    ['range at no number', checkRange(range('a', '', { revision: Number.NaN })), 'INVALID_REVISION'],
+    ['range at a fractional revision', checkRange(range('a', '', { revision: 1.5 })), 'INVALID_REVISION'],
+    ['range at revision NaN', checkRange(range('a', '', { revision: Number.NaN })), 'INVALID_REVISION'],
     ['range at a negative revision', checkRange(range('a', '', { revision: -1 })), undefined],
     [
       'range in an unknown order',
@@ -45,9 +45,9 @@ describe('requests that are wrong by themselves', () => {
       checkRange({ ...range('a'), ...unknownCommand({ sortTarget: 'mood' }), kind: 'range' }),
       'INVALID_SORT_OPTION',
     ],
-    ['compact at no number', checkCompact(compact(Number.POSITIVE_INFINITY)), 'INVALID_REVISION'],
+    ['compact at revision Infinity', checkCompact(compact(Number.POSITIVE_INFINITY)), 'INVALID_REVISION'],
     ['compact', checkCompact(compact(-3)), undefined],
-  ])('%s', (_, refusal, code) => {
+  ])('%s gives error code $2', (_, refusal, code) => {
     expect(refusal?.code).toBe(code);
   });
 });
@@ -55,16 +55,16 @@ describe('requests that are wrong by themselves', () => {
 /** The default of --max-txn-ops. */
 const OPS_MAX = 128;
 
-describe('malformed transactions', () => {
+describe('Txn validation', () => {
   const half = OPS_MAX / 2;
   it.each<[string, TxnCommand, string | undefined]>([
-    ['an empty one', txn([]), undefined],
+    ['an empty transaction', txn([]), undefined],
     ['a key missing in a compare', txn([], [], [{ ...compare, key: '' }]), 'EMPTY_KEY'],
     ['a key missing in an op', txn([range('')]), 'EMPTY_KEY'],
     ['a key missing in the other branch', txn([], [del('')]), 'EMPTY_KEY'],
-    ['a key missing far down', txn([nested(5, put(''))]), 'EMPTY_KEY'],
-    ['a value too many', txn([put('a', 'v', { ignoreValue: true })]), 'VALUE_PROVIDED'],
-    ['a lease too many', txn([put('a', '', { ignoreLease: true, lease: 1n })]), 'LEASE_PROVIDED'],
+    ['a key missing in a deeply nested op', txn([nested(5, put(''))]), 'EMPTY_KEY'],
+    ['ignoreValue with a value', txn([put('a', 'v', { ignoreValue: true })]), 'VALUE_PROVIDED'],
+    ['ignoreLease with a lease', txn([put('a', '', { ignoreLease: true, lease: 1n })]), 'LEASE_PROVIDED'],
     ['an unknown op', txn([unknownCommand({ kind: 'dance' })]), 'UNKNOWN_COMMAND'],
     [
       'a compare by an unknown target',
@@ -76,7 +76,7 @@ describe('malformed transactions', () => {
       txn([], [], [{ ...compare, ...unknownCommand({ result: 'odd' }) }]),
       'INVALID_COMPARE',
     ],
-    ['as many ops as may be', txn(ranges(OPS_MAX), ranges(OPS_MAX)), undefined],
+    ['the maximum number of ops', txn(ranges(OPS_MAX), ranges(OPS_MAX)), undefined],
     ['one op too many', txn(ranges(OPS_MAX + 1)), 'TOO_MANY_OPS'],
     ['one op too many in the other branch', txn([], ranges(OPS_MAX + 1)), 'TOO_MANY_OPS'],
     [
@@ -89,11 +89,15 @@ describe('malformed transactions', () => {
       'TOO_MANY_OPS',
     ],
     ['too many ops before an empty key', txn([put(''), ...ranges(OPS_MAX)]), 'TOO_MANY_OPS'],
-    ['a nested one with what its parent leaves', txn([txn(ranges(OPS_MAX - 1))]), undefined],
-    ['a nested one with one op more than that', txn([txn(ranges(OPS_MAX))]), 'TOO_MANY_OPS'],
-    ['the longest list of the parent counts', txn([txn(ranges(half + 1))], ranges(half)), 'TOO_MANY_OPS'],
+    ['nested ops that reach the limit', txn([txn(ranges(OPS_MAX - 1))]), undefined],
+    ['nested ops one above the limit', txn([txn(ranges(OPS_MAX))]), 'TOO_MANY_OPS'],
     [
-      'the compares of the parent count',
+      "nested ops plus the parent's longer branch above the limit",
+      txn([txn(ranges(half + 1))], ranges(half)),
+      'TOO_MANY_OPS',
+    ],
+    [
+      "nested ops plus the parent's compares above the limit",
       txn(
         [txn(ranges(half + 1))],
         [],
@@ -101,21 +105,21 @@ describe('malformed transactions', () => {
       ),
       'TOO_MANY_OPS',
     ],
-    ['siblings do not share what is left', txn([txn(ranges(half)), txn(ranges(half))]), undefined],
-    ['as deep as may be', txn([nested(TXN_DEPTH_MAX - 1, range('a'))]), undefined],
+    ['sibling transactions that are each within the limit', txn([txn(ranges(half)), txn(ranges(half))]), undefined],
+    ['the maximum nesting depth', txn([nested(TXN_DEPTH_MAX - 1, range('a'))]), undefined],
     ['one level too deep', txn([nested(TXN_DEPTH_MAX, range('a'))]), 'TXN_TOO_DEEP'],
     ['5,000 levels', txn([nested(5_000, range('a'))]), 'TXN_TOO_DEEP'],
-  ])('%s', (_, command, code) => {
+  ])('%s gives error code $2', (_, command, code) => {
     expect(checkTxn(command, OPS_MAX)?.code).toBe(code);
   });
 
-  it('may be as long as apply takes when nobody asks for less', () => {
+  it('allows up to TXN_OPS_MAX operations if no lower limit is given', () => {
     expect(checkTxn(txn(times(TXN_OPS_MAX, (at) => put(`k${at}`))))).toBeUndefined();
     expect(checkTxn(txn(ranges(TXN_OPS_MAX + 1)))?.code).toBe('TOO_MANY_OPS');
   });
 });
 
-describe('keys written twice in one branch', () => {
+describe('the duplicate key check of Txn', () => {
   it.each<[string, readonly TxnOp[], boolean]>([
     ['two puts of a key', [put('a'), put('a')], true],
     ['puts of different keys', [put('a'), put('a\0')], false],
@@ -130,10 +134,10 @@ describe('keys written twice in one branch', () => {
     ['a put in the second of two touching ranges', [del('a', 'c'), del('c', 'e'), put('d')], true],
     ['a put in the first of many ranges', [del('a', 'c'), del('e', 'g'), del('x', 'z'), put('b')], true],
     ['deletes that overlap', [del('a', 'c'), del('b', 'd'), del('a')], false],
-    ['a put in a range that is upside down', [del('z', 'a'), put('b')], false],
-    ['a put after a delete from a key on', [del('a', '\0'), put('b')], false],
-    ['a put before a delete from a key on', [put('b'), del('a', '\0')], false],
-    ['a read between', [range('a'), put('a'), range('a')], false],
+    ['a put in an inverted range', [del('z', 'a'), put('b')], false],
+    ['a put after an open-ended delete', [del('a', '\0'), put('b')], false],
+    ['a put before an open-ended delete', [put('b'), del('a', '\0')], false],
+    ['a put between reads', [range('a'), put('a'), range('a')], false],
     ['a put in a nested txn and outside', [txn([put('a')]), put('a')], true],
     ['a put outside and in a nested txn', [put('a'), txn([], [put('a')])], true],
     ['a nested put under a delete', [txn([put('a')]), del('a')], true],
@@ -145,19 +149,19 @@ describe('keys written twice in one branch', () => {
     ['a nested put, then a nested delete', [txn([put('a')]), txn([del('a')])], false],
     ['a nested delete, then a nested put', [txn([del('a')]), txn([put('a')])], true],
     ['a nested delete in the other branch, then a nested put', [txn([], [del('a', 'c')]), txn([put('b')])], true],
-    ['far down', [nested(8, put('a')), nested(3, put('a'))], true],
-    ['far down, different keys', [nested(8, put('a')), nested(3, put('b'))], false],
-  ])('%s', (_, ops, isDuplicate) => {
+    ['deeply nested puts of one key', [nested(8, put('a')), nested(3, put('a'))], true],
+    ['deeply nested puts of different keys', [nested(8, put('a')), nested(3, put('b'))], false],
+  ])('rejects %s: $2', (_, ops, isDuplicate) => {
     const code = isDuplicate ? 'DUPLICATE_KEY' : undefined;
     expect(checkTxn(txn(ops))?.code).toBe(code);
     expect(checkTxn(txn([], ops))?.code).toBe(code);
   });
 
-  it('may repeat in the other branch', () => {
+  it('allows the same key in both branches', () => {
     expect(checkTxn(txn([put('a')], [put('a')]))).toBeUndefined();
   });
 
-  it('is told after everything else that is wrong', () => {
+  it('runs after the other validations', () => {
     expect(checkTxn(txn([put('a'), put('a')], [put('')]))?.code).toBe('EMPTY_KEY');
   });
 });

@@ -157,18 +157,18 @@ const ROWS: readonly Row[] = [
   ['once', 'once', 'version', 0, 'E'],
 ];
 
-describe('compares', () => {
+describe('Txn compares', () => {
   const machine = StateMachine.create({ members: [] });
   for (const command of HISTORY) machine.apply(command);
 
   const cases = ROWS.flatMap((row) => RESULTS.map(([letter, result]) => ({ row, letter, result })));
-  it('covers at least 300 cases', () => expect(cases.length).toBeGreaterThanOrEqual(300));
+  it('are tested with at least 300 cases', () => expect(cases.length).toBeGreaterThanOrEqual(300));
 
-  it.each(cases)('$row $result', ({ row, letter, result }) => {
+  it.each(cases)('evaluate $result as listed in $row', ({ row, letter, result }) => {
     expect(holds(machine, compareOf(row, result))).toBe(row[4].includes(letter));
   });
 
-  it('all have to hold, and none holds', () => {
+  it('are combined with AND, and an empty list succeeds', () => {
     const yes = compareOf(['once', '', 'version', 1, ''], 'equal');
     const no = compareOf(['once', '', 'version', 1, ''], 'less');
     expect([holds(machine), holds(machine, yes, yes), holds(machine, yes, no), holds(machine, no, yes)]).toEqual([

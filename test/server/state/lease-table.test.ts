@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { LeaseTable } from '../../../server/state/lease/lease-table.js';
 
-it('asks of each key once, however often it came and went since the last time', () => {
+it('LeaseTable.everyKey rechecks only keys attached since the last call, once each', () => {
   const table = new LeaseTable();
   table.set({ id: 1n, ttlMs: 5_000, remainingMs: 0, grantedIndex: 1 });
   for (const key of ['a', 'b']) table.move(key, 0n, 1n);

@@ -24,7 +24,7 @@ function deletedKeys({ events }: Applied): string[] {
 }
 
 describe('a lease', () => {
-  it('takes its keys along when it is revoked, in byte order, in one revision', () => {
+  it('deletes its keys on revocation, in byte order and in one revision', () => {
     const machine = machineWith(1n);
     for (const key of ['b', 'a', '\xff', 'c']) machine.apply(put(key, '', { lease: 1n }), TERM);
     machine.apply(put('c'), TERM);
@@ -36,7 +36,7 @@ describe('a lease', () => {
     expect(codeOf(machine.apply(put('d', '', { lease: 1n }), TERM))).toBe('LEASE_NOT_FOUND');
   });
 
-  it('without keys comes and goes without a revision', () => {
+  it('without keys is granted, revoked and expired without a new revision', () => {
     const machine = machineWith(1n, 2n);
     expect(machine.apply(revoke(1n), TERM)).toMatchObject({ revision: 1, events: [] });
     expect(machine.apply(expire(TERM, 2n), TERM)).toMatchObject({ revision: 1, events: [] });
@@ -46,17 +46,17 @@ describe('a lease', () => {
   it.each([
     ['an id in use', grant(1n), 'LEASE_EXISTS'],
     ['the largest ttl', grant(2n, LEASE_TTL_MS_MAX), 'ok'],
-    ['a ttl beyond', grant(2n, LEASE_TTL_MS_MAX + 1), 'LEASE_TTL_TOO_LARGE'],
-    ['no id', grant(0n), 'INVALID_LEASE'],
-    ['no time', grant(2n, 0), 'INVALID_LEASE'],
-    ['a negative time', grant(2n, -1), 'INVALID_LEASE'],
-    ['no number', grant(2n, Number.NaN), 'INVALID_LEASE'],
+    ['a TTL above the maximum', grant(2n, LEASE_TTL_MS_MAX + 1), 'LEASE_TTL_TOO_LARGE'],
+    ['ID 0', grant(0n), 'INVALID_LEASE'],
+    ['TTL 0', grant(2n, 0), 'INVALID_LEASE'],
+    ['a negative TTL', grant(2n, -1), 'INVALID_LEASE'],
+    ['TTL NaN', grant(2n, Number.NaN), 'INVALID_LEASE'],
     ['a negative id', grant(-(2n ** 63n)), 'ok'],
-  ])('granted with %s: %s', (_, command, code) => {
+  ])('granted with %s returns $2', (_, command, code) => {
     expect(codeOf(machineWith(1n).apply(command, TERM))).toBe(code);
   });
 
-  it('loses a key to a put without it, to another lease and to a delete', () => {
+  it('detaches a key that is deleted, or overwritten with no lease or another lease', () => {
     const machine = machineWith(1n, 2n);
     for (const key of ['a', 'b', 'c', 'd']) machine.apply(put(key, '', { lease: 1n }), TERM);
     machine.apply(put('a'), TERM);
@@ -67,7 +67,7 @@ describe('a lease', () => {
     expect(machine.leases.keysOf(2n)).toEqual(['b']);
   });
 
-  it('is known to the txn that puts with it, and the causes of deletes tell it from others', () => {
+  it('can be attached in a Txn, and its expiry events have the cause leaseExpired', () => {
     const machine = machineWith(1n);
     const both = machine.apply(txn([put('a', '', { lease: 1n }), txn([put('b', '', { lease: 1n })])]), TERM);
     expect(codeOf(both)).toBe('ok');
@@ -78,8 +78,8 @@ describe('a lease', () => {
   });
 });
 
-describe('what a leader says about time', () => {
-  it.each([TERM - 1, TERM + 1, 0])('counts in an entry of its own term only, not in one of %i', (entryTerm) => {
+describe('lease expiry and checkpoint commands', () => {
+  it.each([TERM - 1, TERM + 1, 0])('are ignored in a log entry of a different term (%i)', (entryTerm) => {
     const machine = machineWith(1n);
     machine.apply(put('a', '', { lease: 1n }), TERM);
     expect(machine.apply(expire(TERM, 1n), entryTerm)).toMatchObject({
@@ -91,7 +91,7 @@ describe('what a leader says about time', () => {
     expect(machine.leases.get(1n)).toEqual({ id: 1n, ttlMs: 5000, remainingMs: 0, grantedIndex: 0 });
   });
 
-  it('is about the lease that it means, not about another one that came under its id meanwhile', () => {
+  it('do not affect a newer lease that reuses the ID', () => {
     const machine = StateMachine.create({ members: [] });
     machine.apply(grant(1n, 5000), TERM, 3);
     const ending = { kind: 'leaseExpire', term: TERM, leases: [{ id: 1n, grantedIndex: 3 }] } as const;
@@ -114,7 +114,7 @@ describe('what a leader says about time', () => {
     expect(deletedKeys(ended)).toEqual(['a@3.0 leaseExpired']);
   });
 
-  it('ends several leases, each in a revision of its own, and passes over those that are gone', () => {
+  it('expire each lease in its own revision and skip unknown leases', () => {
     const machine = machineWith(1n, 2n, 3n);
     for (const [key, lease] of [
       ['b', 1n],
@@ -127,7 +127,7 @@ describe('what a leader says about time', () => {
     expect(deletedKeys(applied)).toEqual(['c@5.0 leaseExpired', 'a@6.0 leaseExpired', 'b@6.1 leaseExpired']);
   });
 
-  it('leaves leases with many keys for the next command, but always takes the first', () => {
+  it('defer leases beyond the key budget, but always expire the first', () => {
     const machine = machineWith(1n, 2n, 3n);
     for (let i = 0; i <= EXPIRE_KEYS_TARGET; i += 1) machine.apply(put(`k${i}`, '', { lease: 1n }), TERM);
     machine.apply(put('z', '', { lease: 2n }), TERM);
@@ -143,7 +143,7 @@ describe('what a leader says about time', () => {
     [9000, 0],
     [0, 0],
     [-5, 0],
-  ])('notes %i ms of 5000 as %i', (remainingMs, noted) => {
+  ])('store a remaining TTL of %i ms out of 5000 as %i', (remainingMs, noted) => {
     const machine = machineWith(1n);
     machine.apply(checkpoint(TERM, { id: 1n, remainingMs: 3000 }), TERM);
     const { writes } = machine.apply(checkpoint(TERM, { id: 1n, remainingMs }, { id: 2n, remainingMs: 1 }), TERM);
@@ -152,8 +152,8 @@ describe('what a leader says about time', () => {
   });
 });
 
-describe('the room on a lease', () => {
-  it(`ends at ${LEASE_KEYS_MAX} keys, however they come`, () => {
+describe('the size limit of a lease', () => {
+  it(`rejects a Put or Txn beyond ${LEASE_KEYS_MAX} attached keys`, () => {
     const machine = machineWith(1n);
     for (let i = 0; i < LEASE_KEYS_MAX - 1; i += 1) machine.apply(put(`k${i}`, '', { lease: 1n }), TERM);
     expect(codeOf(machine.apply(txn([put('x', '', { lease: 1n }), put('y', '', { lease: 1n })]), TERM))).toBe(
@@ -168,7 +168,7 @@ describe('the room on a lease', () => {
     expect(machine.leases.size).toBe(0);
   });
 
-  it(`ends at ${LEASE_KEY_BYTES_MAX} bytes of keys`, () => {
+  it(`rejects a Put beyond ${LEASE_KEY_BYTES_MAX} bytes of attached keys`, () => {
     const machine = machineWith(1n);
     const large = 'x'.repeat(1024 * 1024);
     const keys = LEASE_KEY_BYTES_MAX / (large.length + 8);
@@ -181,7 +181,7 @@ describe('the room on a lease', () => {
   });
 });
 
-it('a rebuild refuses a key on a lease that the disk does not have', () => {
+it('StateRebuild rejects a key whose lease is not stored', () => {
   const rebuild = new StateRebuild({ level: 0, revision: 2, compactedRevision: -1, members: [] });
   const kv = { key: 'a', value: '', createRevision: 2, modRevision: 2, version: 1, lease: 7n };
   rebuild.add([{ revision: { main: 2, sub: 0 }, tombstone: false, kv }]);

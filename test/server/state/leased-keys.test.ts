@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.js';
 import { LeasedKeys } from '../../../server/state/lease/leased-keys.js';
 
-it('lets a lease have as many keys as its end may delete, and no more', () => {
+it('LeasedKeys attaches at most LEASE_KEYS_MAX keys to a lease', () => {
   const keys = new LeasedKeys();
   let hung = 0;
   for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.attach(`k${number}`, 5n)) hung += 1;

@@ -8,7 +8,7 @@ const VERSIONS = 30_000_000;
 const TIMEOUT_MS = 600_000;
 
 it.runIf(needsExplore())(
-  'rebuilds, extends, reads and compacts 30 million versions of one key',
+  'the state machine rebuilds, extends, reads and compacts 30 million versions of one key',
   async () => {
     const node = ['--max-old-space-size=4096', '--conditions=quorate-source', '--import', 'tsx'];
     const args = [...node, 'test/server/state/long-history-child.ts', String(VERSIONS)];

@@ -8,8 +8,8 @@ const member = (id: bigint): MemberInfo => ({ id, name: '', peerUrls: [`http://p
 const publish = (id: bigint, name: string) =>
   ({ kind: 'publishMember', id, name, clientUrls: [`http://${name}`] }) as const;
 
-describe('members', () => {
-  it('stand in the order of their ids, as unsigned 64-bit numbers', () => {
+describe('cluster members in the state machine', () => {
+  it('are sorted by ID as unsigned 64-bit integers', () => {
     const table = new MemberTable([member(0xffff_ffff_ffff_ffffn), member(10n), member(9n)]);
     expect(table.all().map(({ id }) => id)).toEqual([9n, 10n, 0xffff_ffff_ffff_ffffn]);
   });
@@ -33,7 +33,7 @@ describe('members', () => {
     expect(before).toEqual([member(1n), member(2n)]);
   });
 
-  it('are refused when nobody knows them, and nothing changes', () => {
+  it('cannot publish their name and URLs under an unknown ID', () => {
     const machine = StateMachine.create({ members: [member(1n)] });
     const applied = machine.apply(publish(7n, 'seven'));
     expect(applied.outcome).toMatchObject({ ok: false, code: 'MEMBER_NOT_FOUND' });

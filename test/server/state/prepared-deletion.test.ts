@@ -39,37 +39,40 @@ const write: fc.Arbitrary<Command> = fc.oneof(
   fc.integer({ min: 1, max: 30 }).map(compact),
 );
 
-it.each(Object.entries(commands))('a prepared %s has the same outcome, events, writes and state', (_, arbitrary) => {
-  const runs = fc.record({
-    before: fc.array(write, { minLength: 10, maxLength: 40 }),
-    command: arbitrary,
-    stamp: fc.constantFrom(undefined, { session: 1, sequence: 1, settled: 0 }),
-    slices: fc.oneof(fc.nat(3), fc.constant(100)),
-    keys: fc.integer({ min: 1, max: 4 }),
-    between: fc.array(write, { maxLength: 1 }),
-    isRestarted: fc.boolean(),
-  });
-  fc.assert(
-    fc.property(runs, ({ before, command, slices, keys, between, isRestarted, stamp }) => {
-      const [plain, prepared] = [0, slices].map((count) => {
-        const disk = new MachineOnDisk();
-        for (const one of [sessionOpen(), ...LEASES.map((id) => grant(id)), ...before]) disk.apply(one);
-        if (isRestarted) disk.restart();
-        const { machine } = disk;
-        for (let slice = 0; slice < count && machine.prepareDeletion(command, keys); slice += 1);
-        disk.save(machine.compactionStep(100).writes);
-        const applied = [...between, command, ...LEASES.map(revoke), del('\0', '\0')].map((one) =>
-          disk.apply(one, 0, one === command ? stamp : undefined),
-        );
-        return { applied, bytes: [machine.bytes, machine.liveBytes] };
-      });
-      expect(prepared).toEqual(plain);
-    }),
-    { numRuns: 300, seed: 1 },
-  );
-});
+it.each(Object.entries(commands))(
+  'prepareDeletion does not change the result, events or writes of any %s',
+  (_, arbitrary) => {
+    const runs = fc.record({
+      before: fc.array(write, { minLength: 10, maxLength: 40 }),
+      command: arbitrary,
+      stamp: fc.constantFrom(undefined, { session: 1, sequence: 1, settled: 0 }),
+      slices: fc.oneof(fc.nat(3), fc.constant(100)),
+      keys: fc.integer({ min: 1, max: 4 }),
+      between: fc.array(write, { maxLength: 1 }),
+      isRestarted: fc.boolean(),
+    });
+    fc.assert(
+      fc.property(runs, ({ before, command, slices, keys, between, isRestarted, stamp }) => {
+        const [plain, prepared] = [0, slices].map((count) => {
+          const disk = new MachineOnDisk();
+          for (const one of [sessionOpen(), ...LEASES.map((id) => grant(id)), ...before]) disk.apply(one);
+          if (isRestarted) disk.restart();
+          const { machine } = disk;
+          for (let slice = 0; slice < count && machine.prepareDeletion(command, keys); slice += 1);
+          disk.save(machine.compactionStep(100).writes);
+          const applied = [...between, command, ...LEASES.map(revoke), del('\0', '\0')].map((one) =>
+            disk.apply(one, 0, one === command ? stamp : undefined),
+          );
+          return { applied, bytes: [machine.bytes, machine.liveBytes] };
+        });
+        expect(prepared).toEqual(plain);
+      }),
+      { numRuns: 300, seed: 1 },
+    );
+  },
+);
 
-it('merges the keys that a transaction creates into its prepared, overlapping ranges', () => {
+it('a Txn after prepareDeletion also deletes the keys that it creates in overlapping ranges', () => {
   const machine = StateMachine.create({ members: [] });
   for (const one of 'bdfh') machine.apply(put(one));
   const command = txn([del('f', '\0'), put('c'), put('h'), put('a'), txn([del('b', '\0')])]);
@@ -81,7 +84,7 @@ it('merges the keys that a transaction creates into its prepared, overlapping ra
   expect(events.map(({ revision }) => revision.sub)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
 });
 
-it('takes a step for each slice, and changes nothing before it is applied', () => {
+it('prepareDeletion works in bounded steps and does not change the state', () => {
   const machine = StateMachine.create({ members: [] });
   for (let number = 0; number < 10; number += 1) machine.apply(put(`k${number}`, 'v'));
   const { revision, liveBytes } = machine;

@@ -27,8 +27,8 @@ const ack = (store: MachineOnDisk, consumer: string, rest: Partial<ClaimOp> = {}
   return claim(consumer, { token, isDone: true, ...rest });
 };
 
-describe('the queue operations', () => {
-  it('give a slot the oldest job, and mark it free when none is left', () => {
+describe('the job queue operations enqueue and claim', () => {
+  it('assign the oldest job to a consumer, and mark the consumer idle when none is left', () => {
     const store = storeWith(enqueue('1', { id: 'x' }), enqueue('2'), claim('a'));
     expect(contents(store)).toEqual(['active/a/0000=1', 'depth=2', 'ids/x=', 'ready/#=2']);
     store.apply(txn([ack(store, 'a', { id: 'x' })]));
@@ -79,7 +79,7 @@ describe('the queue operations', () => {
     expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1']);
   });
 
-  it('overwrite and lose nothing when keys were written by hand', () => {
+  it("lose no job when unrelated keys were written under the queue's prefix", () => {
     const foreign = [
       put('q/ready/!', 'x'.repeat(JOB_BYTES_MAX + 1)),
       put('q/depth', 'many'),
@@ -111,7 +111,7 @@ describe('the queue operations', () => {
     expect(tokenOf()?.value).toBe('again');
   });
 
-  it('need feature level 5, and survive the log codec', () => {
+  it('need feature level 5, and round-trip through the log codec', () => {
     const commands: Command[] = [
       txn([enqueue('\xff', { id: 'x' }), del('a')]),
       txn([claim('a', { slot: 7, token: 9, isDone: true, id: 'x' })]),

@@ -13,7 +13,7 @@ it.each([
   ['a put', txn([local, put('a')]), false, false],
   ['a delete in the other branch', txn([], [del('a')]), false, false],
   ['a nested txn, even if it only reads', txn([txn([local])]), false, false],
-])('%s', (_, command, isReadOnly, isSerializable) => {
+])('a Txn with %s is read-only: $2, serializable: $3', (_, command, isReadOnly, isSerializable) => {
   expect(isReadOnlyTxn(command)).toBe(isReadOnly);
   expect(isSerializableTxn(command)).toBe(isSerializable);
 });

@@ -28,8 +28,8 @@ function acceptedBytes(store: MachineOnDisk, reserve: ReserveUse, keyOf: (n: num
   }
 }
 
-describe('the reserve', () => {
-  it('lets data grow the keys by half of its size, records by all of it, and a delete frees it', () => {
+describe('the space reserved for writes during a NOSPACE alarm', () => {
+  it('is half available to user data, fully available to bookkeeping records, and freed by deletes', () => {
     const store = fullStore();
     expect(acceptedBytes(store, 'data', (n) => `data ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
     expect(acceptedBytes(store, 'records', (n) => `record ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
@@ -44,7 +44,7 @@ describe('the reserve', () => {
     expect(acceptedBytes(store, 'data', () => 'job')).toBe(RESERVE_WRITTEN_BYTES / 2);
   });
 
-  it('is whole again at the next alarm, and unused without one', () => {
+  it('is not used without an alarm, and is reset for the next alarm', () => {
     const store = fullStore();
     acceptedBytes(store, 'records', (n) => `first ${n}`);
     store.apply(alarm('clear'));

@@ -184,8 +184,8 @@ class Run {
   }
 }
 
-describe(`sessions and their model agree (QUORATE_SEED=${FIRST_SEED}, ${RUNS} runs)`, () => {
-  it('on what is applied, told again, refused and forgotten', { timeout: 0 }, () => {
+describe(`sessions under random commands (QUORATE_SEED=${FIRST_SEED}, ${RUNS} runs)`, () => {
+  it('apply, deduplicate, reject and expire like the reference model', { timeout: 0 }, () => {
     const counts: Record<string, number> = {};
     for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed += 1) {
       const run = new Run(seed);

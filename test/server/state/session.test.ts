@@ -48,18 +48,18 @@ function pass(disk: MachineOnDisk, ms: number): readonly number[] {
   return expired;
 }
 
-describe('a session', () => {
+describe('an exactly-once session', () => {
   it.each([
-    ['the longest name and time', 'x'.repeat(CLIENT_NAME_LENGTH_MAX), SESSION_TTL_MS_MAX, 'ok'],
-    ['a longer name', 'x'.repeat(CLIENT_NAME_LENGTH_MAX + 1), 1, 'INVALID_SESSION'],
-    ['a longer time', '', SESSION_TTL_MS_MAX + 1, 'INVALID_SESSION'],
-    ['no time', '', 0, 'INVALID_SESSION'],
-    ['half a millisecond', '', 0.5, 'INVALID_SESSION'],
-  ])('with %s', (_, name, ttlMs, code) => {
+    ['the maximum name length and TTL', 'x'.repeat(CLIENT_NAME_LENGTH_MAX), SESSION_TTL_MS_MAX, 'ok'],
+    ['an overlong name', 'x'.repeat(CLIENT_NAME_LENGTH_MAX + 1), 1, 'INVALID_SESSION'],
+    ['a TTL above the maximum', '', SESSION_TTL_MS_MAX + 1, 'INVALID_SESSION'],
+    ['TTL 0', '', 0, 'INVALID_SESSION'],
+    ['a fractional TTL', '', 0.5, 'INVALID_SESSION'],
+  ])('opened with %s returns $3', (_, name, ttlMs, code) => {
     expect(summary(new MachineOnDisk().apply(sessionOpen(name, ttlMs)))).toMatch(new RegExp(`^${code}`));
   });
 
-  it(`is one of ${SESSIONS_MAX} at most, and its id is never used again`, () => {
+  it(`is rejected beyond ${SESSIONS_MAX} sessions, and never reuses an ID`, () => {
     const disk = withSession(1);
     for (let count = 1; count < SESSIONS_MAX; count += 1) disk.apply(sessionOpen(''), TERM);
     expect(summary(disk.apply(sessionOpen(''), TERM))).toBe(`TOO_MANY_SESSIONS there are ${SESSIONS_MAX} already`);
@@ -68,7 +68,7 @@ describe('a session', () => {
     expect(disk.apply(sessionOpen(''), TERM).outcome).toMatchObject({ result: { id: SESSIONS_MAX + 1 } });
   });
 
-  it('writes only what is a write, and what is none takes its number too', () => {
+  it('rejects a non-write command and consumes its sequence number', () => {
     const disk = withSession();
     const kinds = [
       clusterTime(TERM, 5),
@@ -85,11 +85,11 @@ describe('a session', () => {
     expect(summary(write(disk, put('a'), kinds.length + 1))).toBe('ok');
   });
 
-  it('alone may write nothing', () => {
+  it('is required for a no-op write', () => {
     expect(summary(new MachineOnDisk().apply(VOID))).toBe('UNKNOWN_COMMAND a void write of no session');
   });
 
-  it('is told the lease that was granted first, whatever it asks for again', () => {
+  it('returns the original response to a retried LeaseGrant or LeaseRevoke', () => {
     const disk = withSession();
     write(disk, grant(7n, 5000), 1);
     const again = write(disk, grant(8n, 9000), 1);
@@ -100,7 +100,7 @@ describe('a session', () => {
     expect(summary(write(disk, revoke(7n), 3))).toMatch(/^LEASE_NOT_FOUND/);
   });
 
-  it('that settles ahead of its writes gives up those between', () => {
+  it('skips unused sequence numbers that the client has acknowledged', () => {
     const disk = withSession();
     write(disk, put('a'), 1);
     expect(summary(write(disk, put('b'), 9, { settled: 8 }))).toBe('ok');
@@ -112,7 +112,7 @@ describe('a session', () => {
   });
 });
 
-describe('records that are missing', () => {
+describe('restoring sessions from disk', () => {
   const rebuilt = (records: readonly SessionRecord[]): void => {
     const rebuild = new StateRebuild({ level: 0, revision: 4, compactedRevision: -1, members: [] });
     rebuild.addSessions(records);
@@ -124,15 +124,15 @@ describe('records that are missing', () => {
     return disk.sessionRecords();
   };
 
-  it('of a session, or of a reply before its last one, keep a member from going on', () => {
+  it('throws if a session record or an intermediate reply is missing', () => {
     expect(() => rebuilt(records())).not.toThrow();
     expect(() => rebuilt(records().filter(({ kind }) => kind !== 'putSession'))).toThrow('unknown session');
     expect(() => rebuilt(records().filter((_, place) => place !== 3))).toThrow('replies of a session are missing');
   });
 });
 
-describe('the window', () => {
-  it(`holds ${WINDOW_REPLIES} replies, void ones too`, () => {
+describe('the reply cache of a session', () => {
+  it(`holds at most ${WINDOW_REPLIES} unacknowledged replies, including no-ops`, () => {
     const disk = withSession();
     for (let sequence = 1; sequence <= WINDOW_REPLIES; sequence += 1) {
       expect(summary(write(disk, sequence % 2 === 0 ? VOID : put('a'), sequence))).toBe('ok');
@@ -149,7 +149,7 @@ describe('the window', () => {
     }
   });
 
-  it('keeps the right replies in its slots however far a client is behind, over restarts', () => {
+  it('keeps all unacknowledged replies across wraparound and restarts', () => {
     const disk = withSession();
     for (let sequence = 1; sequence <= 5_000; sequence += 1) {
       const settled = Math.max(0, sequence - 1 - ((sequence * 7) % WINDOW_REPLIES));
@@ -183,7 +183,7 @@ describe('the window', () => {
     expect(again).toMatchObject({ isReplay: true, revision: whole.revision });
   });
 
-  it(`shares ${REPLIES_BYTES_MAX} bytes with all others`, () => {
+  it(`shares a limit of ${REPLIES_BYTES_MAX} bytes with all other sessions`, () => {
     const disk = new MachineOnDisk();
     const big = put('a', 'x'.repeat(REPLY_BYTES_MAX - 1000), { prevKv: true });
     disk.apply(big);
@@ -211,15 +211,15 @@ describe('the window', () => {
   });
 });
 
-describe("the cluster's time", () => {
-  it.each([TERM - 1, TERM + 1, 0])('moves in an entry of its own term only, not in one of %i', (entryTerm) => {
+describe('the command that advances the replicated clock', () => {
+  it.each([TERM - 1, TERM + 1, 0])('is ignored in a log entry of a different term (%i)', (entryTerm) => {
     const disk = withSession(1);
     const applied = disk.apply(clusterTime(TERM, 9_000), entryTerm);
     expect(applied).toMatchObject({ outcome: { result: { expired: [] } }, writes: [] });
     expect(disk.machine.sessions.timeMs).toBe(0);
   });
 
-  it('ends a session when its time and a period have passed since its last write, not before', () => {
+  it('expires a session one TTL plus one clock period after its last write, and not earlier', () => {
     const disk = withSession(60_000);
     pass(disk, 40_000);
     write(disk, put('a'), 1);
@@ -231,7 +231,7 @@ describe("the cluster's time", () => {
     expect(disk.sessionRecords().map(({ kind }) => kind)).toEqual(['sessionClock']);
   });
 
-  it('ends as many in one entry as one may delete, by id, and says that more are due', () => {
+  it('expires sessions in bounded batches, in ID order', () => {
     const disk = new MachineOnDisk();
     const heavy = 12;
     for (let session = 1; session <= heavy; session += 1) {
@@ -251,8 +251,8 @@ describe("the cluster's time", () => {
   });
 });
 
-describe('a reply that reads', () => {
-  it('between two writes of a revision can be told until that revision is compacted', () => {
+describe('the retry of a session Txn with a Range', () => {
+  it('between two writes fails with REPLY_TOO_OLD once compaction reaches its revision', () => {
     const disk = withSession();
     const between = txn([put('a', '1'), range('a'), put('b', '2')]);
     write(disk, between, 1);
@@ -262,7 +262,7 @@ describe('a reply that reads', () => {
     expect(summary(write(disk, between, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 2');
   });
 
-  it('at the end of a revision can be told as long as that one can be read', () => {
+  it('and no writes fails with REPLY_TOO_OLD only once compaction passes its revision', () => {
     const disk = withSession();
     disk.apply(put('a', '1'));
     write(disk, txn([range('a'), txn([range('a')])]), 1);

@@ -188,8 +188,8 @@ class Run {
   }
 }
 
-describe(`the state machine and the model agree (QUORATE_SEED=${FIRST_SEED}, ${RUNS} runs)`, () => {
-  it('on every answer, event, write, old read, hash and on what stays on disk', { timeout: 0 }, () => {
+describe(`StateMachine under random commands (QUORATE_SEED=${FIRST_SEED}, ${RUNS} runs)`, () => {
+  it('matches the reference model in responses, events, historical reads and stored records', { timeout: 0 }, () => {
     let writes = 0;
     let compactions = 0;
     let expired = 0;

@@ -21,8 +21,8 @@ function resultsOf({ outcome }: Applied): readonly TxnOpResult[] {
   return outcome.result.results;
 }
 
-describe('put', () => {
-  it('makes revision 2 in an empty store', () => {
+describe('StateMachine Put', () => {
+  it('creates revision 2 in an empty store', () => {
     const machine = StateMachine.create({ members: [] });
     expect([machine.revision, machine.compactedRevision]).toEqual([1, -1]);
     const revision = { main: 2, sub: 0 };
@@ -34,7 +34,7 @@ describe('put', () => {
     });
   });
 
-  it('tells the previous value only when asked, the watchers always', () => {
+  it('returns prevKv only on request, but always includes it in the watch event', () => {
     const real = machineAfter(put('a', '1'));
     const silent = real.apply(put('a', '2'));
     expect(silent.outcome).toEqual({ ok: true, result: { kind: 'put', prevKv: undefined } });
@@ -43,12 +43,12 @@ describe('put', () => {
     expect(asked.outcome).toEqual({ ok: true, result: { kind: 'put', prevKv: kv('a', '2', 2, 3, 2) } });
   });
 
-  it('starts a key anew after its delete', () => {
+  it('resets the version and create revision of a deleted key', () => {
     const real = machineAfter(put('a', '1'), put('a', '2'), del('a'), put('a', '3'));
     expect(real.range(range('a')).kvs).toEqual([kv('a', '3', 5, 5, 1)]);
   });
 
-  it('keeps value or lease when told to, and counts as a write', () => {
+  it('creates a new revision with ignoreValue or ignoreLease', () => {
     const real = machineAfter(put('a', '1'), put('a', '', { ignoreValue: true }));
     expect(real.range(range('a')).kvs).toEqual([kv('a', '1', 2, 3, 2)]);
     real.apply(put('a', '2', { ignoreLease: true }));
@@ -57,12 +57,12 @@ describe('put', () => {
 
   it.each([
     ['without a key', put(''), 'EMPTY_KEY'],
-    ['keeping the value of no key', put('b', '', { ignoreValue: true }), 'KEY_NOT_FOUND'],
-    ['keeping the lease of no key', put('b', '', { ignoreLease: true }), 'KEY_NOT_FOUND'],
-    ['keeping the value of a deleted key', put('gone', '', { ignoreValue: true }), 'KEY_NOT_FOUND'],
-    ['with a lease nobody granted', put('a', '', { lease: 7n }), 'LEASE_NOT_FOUND'],
-    ['with both wrong', put('b', '', { ignoreValue: true, lease: 7n }), 'LEASE_NOT_FOUND'],
-  ])('is refused %s, and nothing changes', (_, command, code) => {
+    ['with ignoreValue on a missing key', put('b', '', { ignoreValue: true }), 'KEY_NOT_FOUND'],
+    ['with ignoreLease on a missing key', put('b', '', { ignoreLease: true }), 'KEY_NOT_FOUND'],
+    ['with ignoreValue on a deleted key', put('gone', '', { ignoreValue: true }), 'KEY_NOT_FOUND'],
+    ['with an unknown lease', put('a', '', { lease: 7n }), 'LEASE_NOT_FOUND'],
+    ['with both a missing key and an unknown lease', put('b', '', { ignoreValue: true, lease: 7n }), 'LEASE_NOT_FOUND'],
+  ])('fails %s and changes nothing', (_, command, code) => {
     const real = machineAfter(put('a', '1'), put('gone'), del('gone'));
     const applied = real.apply(command);
     expect(codeOf(applied)).toBe(code);
@@ -71,8 +71,8 @@ describe('put', () => {
   });
 });
 
-describe('deleteRange', () => {
-  it('of nothing takes no revision', () => {
+describe('StateMachine DeleteRange', () => {
+  it('creates no revision if no key matches', () => {
     const real = machineAfter(put('a', '1'));
     for (const command of [del('b'), del('b', '\0'), del('z', 'a'), del('a', 'a')]) {
       expect(real.apply(command)).toEqual({
@@ -106,14 +106,14 @@ describe('deleteRange', () => {
     ['a', 'b', ['a', 'a\0']],
     ['\xff', '\0', ['\xff', '\xff\xff']],
     ['\0', '\0', ['\0', 'a', 'a\0', 'b', '\xff', '\xff\xff']],
-  ])('from %j to %j takes %j', (key, rangeEnd, taken) => {
+  ])('from %j to %j deletes %j', (key, rangeEnd, taken) => {
     const real = machineAfter(...['\0', 'a', 'a\0', 'b', '\xff', '\xff\xff'].map((one) => put(one)));
     expect(real.apply(del(key, rangeEnd)).events.map((event) => event.kv.key)).toEqual(taken);
   });
 });
 
-describe('txn', () => {
-  it('shows each op the revision at which it stood', () => {
+describe('StateMachine Txn', () => {
+  it('gives each operation the revision and data left by the preceding operations', () => {
     const real = machineAfter(put('a', '1'));
     const applied = real.apply(
       txn([del('nope'), range('a'), put('b', '1'), range('b'), range('b', '', { revision: 2 }), txn([range('b')])]),
@@ -129,7 +129,7 @@ describe('txn', () => {
     expect(applied.revision).toBe(3);
   });
 
-  it('numbers its writes inside one revision', () => {
+  it('assigns consecutive sub-revisions to its writes', () => {
     const real = machineAfter(put('a'), put('b'));
     const applied = real.apply(txn([put('c'), del('a', 'c'), txn([put('d')])]));
     expect(applied.events.map(({ kv: { key }, revision: { main, sub } }) => [key, main, sub])).toEqual([
@@ -140,7 +140,7 @@ describe('txn', () => {
     ]);
   });
 
-  it('compares against the state before, in nested ones too', () => {
+  it('evaluates nested compares against the state before the transaction', () => {
     const hasA = { key: 'a', rangeEnd: '', result: 'greater', target: 'version', operand: 0 } as const;
     const real = machineAfter();
     const applied = real.apply(txn([put('a'), txn([put('yes')], [put('no')], [hasA])]));
@@ -148,7 +148,7 @@ describe('txn', () => {
     expect(resultsOf(applied)[1]).toMatchObject({ kind: 'txn', succeeded: false });
   });
 
-  it('clears from a key on and puts, in one revision', () => {
+  it('applies an open-ended delete and a put in one revision', () => {
     const real = machineAfter(put('a', '1'), put('b', '1'));
     const applied = real.apply(txn([del('a', '\0'), put('b', '2', { prevKv: true }), range('a', '\0')]));
     expect(resultsOf(applied)).toMatchObject([{ deleted: 2 }, { prevKv: undefined }, { kind: 'range' }]);
@@ -157,30 +157,42 @@ describe('txn', () => {
   });
 
   it.each<[string, Command, string]>([
-    ['a key missing before a lease', txn([put('b', '', { ignoreValue: true, lease: 7n })]), 'KEY_NOT_FOUND'],
-    ['a put before any range', txn([range('a', '', { revision: 99 }), put('b', '', { lease: 7n })]), 'LEASE_NOT_FOUND'],
     [
-      'the first put that is wrong',
+      'a missing key, reported before an unknown lease',
+      txn([put('b', '', { ignoreValue: true, lease: 7n })]),
+      'KEY_NOT_FOUND',
+    ],
+    [
+      'an invalid put, reported before an invalid range',
+      txn([range('a', '', { revision: 99 }), put('b', '', { lease: 7n })]),
+      'LEASE_NOT_FOUND',
+    ],
+    [
+      'the first of two invalid puts',
       txn([txn([put('b', '', { lease: 7n })]), put('c', '', { ignoreValue: true })]),
       'LEASE_NOT_FOUND',
     ],
-    ['a range of the future', txn([put('b'), range('a', '', { revision: 4 })]), 'FUTURE_REVISION'],
+    ['a range at a future revision', txn([put('b'), range('a', '', { revision: 4 })]), 'FUTURE_REVISION'],
     ['a range of its own revision', txn([put('b'), range('b', '', { revision: 5 })]), 'FUTURE_REVISION'],
     ['a range before the compacted revision', txn([put('b'), range('a', '', { revision: 2 })]), 'COMPACTED'],
     ['a nested range of a negative revision', txn([put('b'), txn([range('a', '', { revision: -1 })])]), 'COMPACTED'],
-    ['a key deleted just before', txn([del('a', '\0'), put('a', '', { ignoreValue: true })]), 'KEY_NOT_FOUND'],
     [
-      'one deleted by the lower of two deletes',
+      'ignoreValue on a key that it has deleted',
+      txn([del('a', '\0'), put('a', '', { ignoreValue: true })]),
+      'KEY_NOT_FOUND',
+    ],
+    [
+      'ignoreLease on a key that its first delete covers',
       txn([del('a', '\0'), del('x', '\0'), put('m', '', { ignoreLease: true })]),
       'KEY_NOT_FOUND',
     ],
     [
-      'one deleted by the lower that comes second',
+      'ignoreLease on a key that its second delete covers',
       txn([del('x', '\0'), del('a', '\0'), put('m', '', { ignoreLease: true })]),
       'KEY_NOT_FOUND',
     ],
     ['a key written twice', txn([put('b'), put('b')]), 'DUPLICATE_KEY'],
-  ])('is refused as a whole for %s', (_, command, code) => {
+  ])('fails atomically for %s', (_, command, code) => {
     const real = machineAfter(put('a', '1'), put('m', '2'), compact(3));
     const before = real.hash();
     const applied = real.apply(command);
@@ -192,17 +204,17 @@ describe('txn', () => {
   it.each<[string, Command]>([
     ['a range at the compacted revision', txn([range('a', '', { revision: 3 })])],
     [
-      'what only the other branch would refuse',
+      'failing operations in the branch that is not taken',
       txn([put('b')], [put('c', '', { lease: 7n }), range('a', '', { revision: 99 })]),
     ],
-    ['a kept value before its delete', txn([put('a', '', { ignoreValue: true }), del('a', '\0')])],
-    ['a kept value below what is deleted', txn([del('b', '\0'), put('a', '', { ignoreValue: true })])],
+    ['ignoreValue on a key that it deletes later', txn([put('a', '', { ignoreValue: true }), del('a', '\0')])],
+    ['ignoreValue on a key outside the deleted range', txn([del('b', '\0'), put('a', '', { ignoreValue: true })])],
   ])('allows %s', (_, command) => {
     const real = machineAfter(put('a', '1'), put('m', '2'), compact(3));
     expect(codeOf(real.apply(command))).toBe('ok');
   });
 
-  it('reads the current revision by a negative one as long as nothing was compacted', () => {
+  it('accepts a Range at revision -1 only before the first compaction', () => {
     const real = machineAfter(put('a'));
     expect(codeOf(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('ok');
     expect(codeOf(real.apply(txn([range('a', '', { revision: -2 })])))).toBe('COMPACTED');
@@ -210,7 +222,7 @@ describe('txn', () => {
     expect(codeOf(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('COMPACTED');
   });
 
-  it('that only reads is answered without the log, with the same checks', () => {
+  it('serves a read-only transaction outside the Raft log, with the same validation', () => {
     const real = machineAfter(put('a'));
     const before = real.machine.revision;
     const query = range('a');
@@ -233,7 +245,7 @@ describe('txn', () => {
   });
 });
 
-describe('compact', () => {
+describe('StateMachine Compact', () => {
   it.each([
     [[], -1, 'COMPACTED'],
     [[], -2, 'COMPACTED'],
@@ -244,7 +256,7 @@ describe('compact', () => {
     [[2], 2, 'COMPACTED'],
     [[2], 1, 'COMPACTED'],
     [[2], 3, 'ok'],
-  ])('after %j, to %i: %s', (earlier, revision, code) => {
+  ])('returns $2 for revision $1 of 3 after compactions at $0', (earlier, revision, code) => {
     const real = machineAfter(put('a'), put('a'), ...earlier.map(compact));
     const applied = real.apply(compact(revision));
     expect([codeOf(applied), applied.revision]).toEqual([code, 3]);
@@ -252,7 +264,7 @@ describe('compact', () => {
     expect(real.machine.compactedRevision).toBe(code === 'ok' ? revision : (earlier[0] ?? -1));
   });
 
-  it('counts for reads at once', () => {
+  it('makes reads of older revisions fail immediately', () => {
     const real = machineAfter(put('a', '1'), put('a', '2'), put('a', '3'), compact(3));
     const codeAt = (revision: number) => {
       const answer = real.machine.openRange(range('a', '', { revision }));
@@ -270,17 +282,17 @@ describe('compact', () => {
   });
 });
 
-describe('whatever stands in the log', () => {
+describe('StateMachine.apply', () => {
   it.each<[string, Command, string]>([
     ['an unknown kind', unknownCommand({ kind: 'dance' }), 'UNKNOWN_COMMAND'],
     ['an unknown op inside a txn', txn([unknownCommand({ kind: 'compact', revision: 1 })]), 'UNKNOWN_COMMAND'],
     ['a deleteRange without a key', del('', '\0'), 'EMPTY_KEY'],
-    ['a compaction to no number', compact(Number.NaN), 'INVALID_REVISION'],
-    ['a range at no number', txn([range('a', '', { revision: Number.NaN })]), 'INVALID_REVISION'],
+    ['a compaction at revision NaN', compact(Number.NaN), 'INVALID_REVISION'],
+    ['a range at revision NaN', txn([range('a', '', { revision: Number.NaN })]), 'INVALID_REVISION'],
     ['a negative limit', txn([range('a', '', { limit: -7 })]), 'ok'],
     ['10,000 ops', txn(Array.from({ length: 10_000 }, (_, at) => put(`k${at}`))), 'ok'],
     ['a hundred thousand ops', txn(Array.from({ length: 100_000 }, (_, at) => put(`k${at}`))), 'TOO_MANY_OPS'],
-  ])('%s has an outcome', (_, command, code) => {
+  ])('returns a deterministic result and does not throw for %s', (_, command, code) => {
     const real = machineAfter(put('a'));
     const twin = machineAfter(put('a'));
     const applied = real.apply(command);

@@ -10,13 +10,13 @@ const record = (main: number, sub = 0): RevisionRecord => ({
   kv: kv('a', '', 2, main, main - 1),
 });
 
-describe('a rebuild', () => {
-  it('of nothing is an empty store', () => {
+describe('StateRebuild (loading the state from disk)', () => {
+  it('creates an empty store from no records', () => {
     const machine = new StateRebuild({ level: 0, revision: 1, compactedRevision: -1, members: [] }).finish();
     expect([machine.revision, machine.compactedRevision, machine.members()]).toEqual([1, -1, []]);
   });
 
-  it('gives every answer and the hash back, however the records are sliced', () => {
+  it('restores all historical reads and the hash, for any batch size', () => {
     const real = new MachineOnDisk();
     for (let at = 0; at < 40; at += 1) real.apply(at % 7 === 6 ? del(`k${at % 5}`) : put(`k${at % 5}`, `v${at}`));
     real.apply(compact(20));
@@ -34,7 +34,7 @@ describe('a rebuild', () => {
     expect(answers()).toEqual(before);
   });
 
-  it('takes nothing but the key and the revision from a tombstone', () => {
+  it('uses only the key and revision of a tombstone', () => {
     const rebuild = new StateRebuild({ level: 0, revision: 3, compactedRevision: -1, members: [] });
     rebuild.add([record(2), { ...record(3), tombstone: true }]);
     const machine = rebuild.finish();
@@ -43,7 +43,7 @@ describe('a rebuild', () => {
     expect(machine.apply(put('a')).events[0]?.kv).toEqual(kv('a', '', 4, 4, 1));
   });
 
-  it('goes on counting where it was, also when nothing of the last revision is left', () => {
+  it('continues the revision sequence after a compaction', () => {
     const real = new MachineOnDisk();
     real.apply(put('a'));
     real.apply(del('a'));
@@ -54,7 +54,7 @@ describe('a rebuild', () => {
     expect(real.apply(put('a')).events[0]?.kv).toEqual(kv('a', '', 5, 5, 1));
   });
 
-  it('does not take records out of order, twice, or beyond the revision', () => {
+  it('rejects out-of-order, duplicate and future records', () => {
     const rebuild = new StateRebuild({ level: 0, revision: 4, compactedRevision: -1, members: [] });
     rebuild.add([record(2), record(3), record(3, 1)]);
     expect(() => rebuild.add([record(3, 1)])).toThrow(/order/);
@@ -65,7 +65,7 @@ describe('a rebuild', () => {
   it.each([
     [0, -1, /starts at revision 1/],
     [3, 4, /compacted beyond/],
-  ])('does not believe in revision %i compacted at %i', (revision, compactedRevision, message) => {
+  ])('rejects revision %i with compacted revision %i', (revision, compactedRevision, message) => {
     expect(() => new StateRebuild({ level: 0, revision, compactedRevision, members: [] })).toThrow(message);
   });
 });

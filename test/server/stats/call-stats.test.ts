@@ -3,7 +3,7 @@ import { CallStats } from '../../../server/stats/call-stats.js';
 
 const origin = { address: (): string => '127.0.0.1:4' };
 
-it('counts calls by their status, and how long they took unless they waited by design', () => {
+it('CallStats counts calls by gRPC status, and excludes blocking calls from latency', () => {
   const calls = new CallStats();
   const put = calls.method('/etcdserverpb.KV/Put', 'unary');
   put.end(0, 3, false, 0, origin);
@@ -14,7 +14,7 @@ it('counts calls by their status, and how long they took unless they waited by d
   expect(calls.method('/etcdserverpb.KV/Put', 'unary')).toBe(put);
 });
 
-it('sums up what each kind took, and how often the cluster was at fault', () => {
+it('CallStats.totals reports calls, server errors and total duration per method', () => {
   const calls = new CallStats();
   const put = calls.method('/etcdserverpb.KV/Put', 'unary');
   calls.method('/etcdserverpb.KV/Range', 'unary');
@@ -32,7 +32,7 @@ it('sums up what each kind took, and how often the cluster was at fault', () => 
   ]);
 });
 
-it('tells of calls that took long, to each listener from where it wants to know', () => {
+it('CallStats.onSlow notifies each listener of calls that reach its threshold', () => {
   const calls = new CallStats();
   const heard: string[] = [];
   calls.onSlow(100, (call) => heard.push(`${call.name} ${call.ms} ${call.origin.address()}`));

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Histogram } from '../../../server/stats/histogram.js';
 
-it('tells several as one, in fewer classes', () => {
+it('Histogram.merge combines histograms into coarser buckets', () => {
   const [one, two] = [new Histogram([1, 2, 4, 8]), new Histogram([2, 8, 9])];
   for (const value of [1, 2, 3, 7, 100]) one.add(value);
   for (const value of [2, 8.5, 10]) two.add(value);

@@ -7,8 +7,8 @@ function started(): { readonly clock: VirtualClock; readonly folders: HotPrefixe
   return { clock, folders: new HotPrefixes(clock) };
 }
 
-describe('BusyFolders', () => {
-  it('counts a key for its folder, the busiest first', () => {
+describe('HotPrefixes', () => {
+  it('counts reads and writes per key prefix, busiest first', () => {
     const { folders } = started();
     for (const key of ['/app/a', '/app/b', '/app/', '/jobs/today/1', 'alone']) folders.add(key, false);
     folders.add('/app/a', true);
@@ -20,7 +20,7 @@ describe('BusyFolders', () => {
     ]);
   });
 
-  it('forgets what is older than a minute', async () => {
+  it('drops counts older than a minute', async () => {
     const { clock, folders } = started();
     folders.add('/old/a', true);
     await clock.advance(50_000);
@@ -32,7 +32,7 @@ describe('BusyFolders', () => {
     expect(folders.busiest()).toEqual([]);
   });
 
-  it('counts rare folders for the one above them, and loses none', () => {
+  it('merges rare prefixes into their parent prefix', () => {
     const { folders } = started();
     for (let user = 0; user < 20_000; user += 1) {
       folders.add(`/users/${user}/name`, false);
@@ -46,7 +46,7 @@ describe('BusyFolders', () => {
     expect(first?.reads).toBeGreaterThan(19_000);
   });
 
-  it('still knows the shares when it cannot count all, whatever the pattern', () => {
+  it('estimates counts accurately when it samples a periodic workload', () => {
     const { folders } = started();
     for (let turn = 0; turn < 100_000; turn += 1) {
       for (const key of ['/a/1', '/b/1', '/a/2', '/a/3']) folders.add(key, key === '/b/1');
@@ -57,7 +57,7 @@ describe('BusyFolders', () => {
     expect((b?.writes ?? 0) / 100_000).toBeCloseTo(1, 1);
   });
 
-  it('takes keys of any length and with any number of slashes', () => {
+  it('limits prefixes of long or deeply nested keys to 256 bytes', () => {
     const { folders } = started();
     for (let place = 0; place < 5_000; place += 1) {
       folders.add(`${'/'.repeat(place)}x`, false);

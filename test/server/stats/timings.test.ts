@@ -4,27 +4,27 @@ import { LoopDelays } from '../../../server/stats/loop-delays.js';
 import { Timings } from '../../../server/stats/timings.js';
 import { VirtualClock } from '../node/virtual-clock.js';
 
-describe('Distribution', () => {
-  it('counts a value in the first class that holds it', () => {
+describe('Histogram', () => {
+  it('counts a value in the first bucket that covers it', () => {
     const distribution = new Histogram([1, 2, 4]);
     for (const value of [0, 1, 1.5, 4, 5]) distribution.add(value);
     expect(distribution.counts).toEqual([2, 1, 1, 1]);
     expect([distribution.count, distribution.sum]).toEqual([5, 11.5]);
   });
 
-  it('tells how many values were higher than a bound', () => {
+  it('returns the number of values above a bound', () => {
     const distribution = new Histogram([1, 2, 4]);
     for (const value of [1, 2, 3, 9]) distribution.add(value);
     expect(distribution.above(2)).toBe(2);
   });
 
-  it('has bounds as they are printed', () => {
+  it('has exponential bounds without floating-point noise', () => {
     expect(exponentialBounds(0.0001, 2, 6)).toEqual([0.0001, 0.0002, 0.0004, 0.0008, 0.0016, 0.0032]);
   });
 });
 
 describe('Timings', () => {
-  it('says of the last minute how long most took, and the longest', () => {
+  it('reports p50, p99 and the maximum of the last minute', () => {
     const clock = new VirtualClock();
     const timings = new Timings(clock, [1]);
     expect(timings.lastMinute()).toEqual({ count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 });
@@ -38,7 +38,7 @@ describe('Timings', () => {
     expect(p99Ms / 100).toBeLessThan(1.101);
   });
 
-  it('forgets what is older than a minute, and keeps it in the classes', async () => {
+  it('drops samples older than a minute, but keeps them in the lifetime histogram', async () => {
     const clock = new VirtualClock();
     const timings = new Timings(clock, [1]);
     timings.add(8_000);
@@ -54,7 +54,7 @@ describe('Timings', () => {
 });
 
 describe('LoopDelays', () => {
-  it('measures how much later than asked for a timer fires, until it is stopped', () => {
+  it('measures event loop delay until it is stopped', () => {
     let now = 0;
     let timer: (() => void) | undefined;
     const delays = new LoopDelays({

@@ -25,64 +25,70 @@ function host({ files = PREBUILT, ...options }: HostOptions = {}): EngineHost {
   };
 }
 
-describe('whether RocksDB can load', () => {
-  test.each(['20.15.0', '20.15.1', '20.18.3', '20.20.2'])('the prebuilt binding loads on Node %s', (nodeVersion) => {
-    expect(rocksdbRefusal(host({ nodeVersion }))).toBeUndefined();
-  });
+describe('the RocksDB support check', () => {
+  test.each(['20.15.0', '20.15.1', '20.18.3', '20.20.2'])(
+    'accepts the prebuilt binding on Node.js %s',
+    (nodeVersion) => {
+      expect(rocksdbRefusal(host({ nodeVersion }))).toBeUndefined();
+    },
+  );
 
   test.each(['20.12.2', '20.14.0', '21.7.3', '22.23.3', '23.11.1', '24.21.0', '26.10.0', '19.9.0', '120.15.0', 'x'])(
-    'it would abort the process on Node %s',
+    'rejects the prebuilt binding on Node.js %s',
     (nodeVersion) => {
       expect(rocksdbRefusal(host({ nodeVersion }))).toContain(nodeVersion);
     },
   );
 
-  test.each(['20.20.2', '22.23.3', '24.21.0', '26.10.0'])('a binding built here loads on Node %s', (nodeVersion) => {
-    expect(rocksdbRefusal(host({ nodeVersion, files: SELF_BUILT }))).toBeUndefined();
-    expect(rocksdbRefusal(host({ nodeVersion, arch: 'arm64', isMusl: true, files: SELF_BUILT }))).toBeUndefined();
-  });
+  test.each(['20.20.2', '22.23.3', '24.21.0', '26.10.0'])(
+    'accepts a locally built binding on Node.js %s',
+    (nodeVersion) => {
+      expect(rocksdbRefusal(host({ nodeVersion, files: SELF_BUILT }))).toBeUndefined();
+      expect(rocksdbRefusal(host({ nodeVersion, arch: 'arm64', isMusl: true, files: SELF_BUILT }))).toBeUndefined();
+    },
+  );
 
-  test('a build folder without a binding in it counts for nothing', () => {
+  test('ignores a build directory without a binding', () => {
     const files = { ...PREBUILT, [join(PACKAGE, 'build', 'Release')]: ['obj.target'] };
     expect(rocksdbRefusal(host({ nodeVersion: '22.0.0', files }))).toContain('22.0.0');
   });
 
-  test('other platforms have no prebuilt binding that was tried', () => {
+  test('rejects the prebuilt binding on arm64, macOS and musl', () => {
     expect(rocksdbRefusal(host({ arch: 'arm64' }))).toContain('linux-arm64');
     expect(rocksdbRefusal(host({ platform: 'darwin' }))).toContain('darwin-x64');
     expect(rocksdbRefusal(host({ isMusl: true }))).toContain('musl');
   });
 
-  test('without the package, or without its files, it cannot load', () => {
+  test('reports a missing package or binding', () => {
     expect(rocksdbRefusal(host({ rocksdbFolder: undefined }))).toContain('not installed');
     expect(rocksdbRefusal(host({ files: {} }))).toContain('no binding');
   });
 });
 
-describe('the choice', () => {
+describe('chooseEngine', () => {
   const node22 = host({ nodeVersion: '22.23.3' });
 
-  test('auto takes RocksDB where it loads, and classic-level elsewhere', () => {
+  test('auto selects RocksDB if it can load, and otherwise classic-level', () => {
     expect(chooseEngine('auto', undefined, host())).toEqual({ engine: 'rocksdb', reason: 'the default' });
     const elsewhere = chooseEngine('auto', undefined, node22);
     expect(elsewhere.engine).toBe('classic-level');
     expect(elsewhere.reason).toContain('22.23.3');
   });
 
-  test('auto stays with the engine that made the directory', () => {
+  test('auto keeps the engine that created the data directory', () => {
     expect(chooseEngine('auto', 'classic-level', host()).engine).toBe('classic-level');
     expect(chooseEngine('auto', 'classic-level', node22).engine).toBe('classic-level');
     expect(chooseEngine('auto', 'rocksdb', host()).engine).toBe('rocksdb');
   });
 
-  test('what was asked for is taken where it loads', () => {
+  test('selects an explicitly requested engine that can load', () => {
     expect(chooseEngine('rocksdb', undefined, host()).engine).toBe('rocksdb');
     expect(chooseEngine('rocksdb', 'rocksdb', host()).engine).toBe('rocksdb');
     expect(chooseEngine('classic-level', undefined, host()).engine).toBe('classic-level');
     expect(chooseEngine('classic-level', 'classic-level', node22).engine).toBe('classic-level');
   });
 
-  test('RocksDB where it cannot load is refused with what to do', () => {
+  test('rejects RocksDB where it cannot load, and suggests a fix', () => {
     expect(() => chooseEngine('rocksdb', undefined, node22)).toThrowError(
       expect.objectContaining({
         code: 'UNSUPPORTED',
@@ -94,13 +100,13 @@ describe('the choice', () => {
     );
   });
 
-  test('the data of RocksDB without the package is refused with how to install it', () => {
+  test('suggests the install command for RocksDB data if the package is missing', () => {
     expect(() => chooseEngine('auto', 'rocksdb', host({ rocksdbFolder: undefined }))).toThrowError(
       expect.objectContaining({ code: 'UNSUPPORTED', message: expect.stringContaining('npm install rocksdb@5.2.1') }),
     );
   });
 
-  test('another engine than the one that made the directory is refused with what to do', () => {
+  test('rejects an engine other than that of the data directory, and suggests the right flag', () => {
     expect(() => chooseEngine('rocksdb', 'classic-level', host())).toThrowError(
       expect.objectContaining({
         code: 'WRONG_ENGINE',
@@ -114,7 +120,7 @@ describe('the choice', () => {
   });
 });
 
-test('this host is described by what it is', () => {
+test('thisHost reports the current Node.js version, platform and RocksDB package', () => {
   const here = thisHost();
   expect(here.nodeVersion).toBe(process.versions.node);
   expect(here.platform).toBe(process.platform);
@@ -122,7 +128,7 @@ test('this host is described by what it is', () => {
   expect(here.listFiles('/no/such/folder')).toEqual([]);
 });
 
-test('an engine is made by its name, and not opened', () => {
+test('createEngine creates the named engine without opening it', () => {
   expect(createEngine('rocksdb', '/nowhere/rocksdb').name).toBe('rocksdb');
   expect(createEngine('classic-level', '/nowhere/classic-level').name).toBe('classic-level');
 });

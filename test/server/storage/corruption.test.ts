@@ -73,19 +73,19 @@ function remove(key: Buffer): EngineOp {
   return { type: 'del', key };
 }
 
-describe('the log', () => {
-  test.each([4, 5, 7, 8])('entry %i missing before the end is a hole, named by its index', async (index) => {
+describe('Raft log verification at startup', () => {
+  test.each([4, 5, 7, 8])('reports the missing entry %i by its index', async (index) => {
     const failure = await damaged(remove(logKey(1, index)));
     expect(failure.index).toBe(index);
     expect(failure.message).toContain(`log entry ${index} is missing`);
   });
 
-  test('a hole of several entries is named by its first one', async () => {
+  test('reports the first index of a gap of several entries', async () => {
     const failure = await damaged(...[5, 6, 7].map((index) => remove(logKey(1, index))));
     expect(failure.index).toBe(5);
   });
 
-  test('a log that ends before what is committed or applied is refused', async () => {
+  test('rejects a log that ends before the commit or applied index', async () => {
     const failure = await damaged(...[6, 7, 8, 9].map((index) => remove(logKey(1, index))));
     expect(failure.message).toMatch(/the log ends at 5/);
     const committed = await damaged(hardStateOp(hard(2, 10)));
@@ -93,7 +93,7 @@ describe('the log', () => {
     expect(committed.index).toBe(10);
   });
 
-  test('an entry with a damaged record is named by its index', async () => {
+  test('reports the index of a corrupt entry', async () => {
     for (const index of [4, 6, 9]) {
       const record = Buffer.from(disk.table.get(byteStringFrom(logKey(1, index))) ?? Buffer.alloc(0));
       record.writeUInt8(record.readUInt8(7) ^ 0x40, 7);
@@ -103,23 +103,23 @@ describe('the log', () => {
     }
   });
 
-  test('an entry under the key of another one is refused, also with a right checksum', async () => {
+  test('rejects an entry stored under another index, even with a valid checksum', async () => {
     const other = disk.table.get(byteStringFrom(logKey(1, 6))) ?? Buffer.alloc(0);
     expect((await damaged({ type: 'put', key: logKey(1, 7), value: other })).index).toBe(7);
     const forged = metaPut(logKey(1, 7), Buffer.from(other.subarray(4)));
     expect((await damaged(forged)).message).toContain('it holds entry 6');
   });
 
-  test('a term that falls is refused', async () => {
+  test('rejects a decreasing term', async () => {
     expect((await damaged(entryOp(1, entry(8, 1)))).message).toContain('log entry 8 has term 1');
     expect((await damaged(metaPut(logKey(1, 9), Buffer.from([0xff, 0xff])))).index).toBe(9);
   });
 
-  test('a log newer than the hard state is refused: a vote may have been lost', async () => {
+  test('rejects a log with a newer term than the hard state, because a vote may be lost', async () => {
     expect((await damaged(hardStateOp(hard(1, 6)))).message).toContain('the log ends in term 2');
   });
 
-  test('an applied point off the log is refused', async () => {
+  test('rejects an applied index or term that does not match the log', async () => {
     const at = (index: number, term: number): EngineOp =>
       statePut(1, appliedSubkey, encodeApplied(applied(index, term, 7)));
     expect((await damaged(at(2, 1))).message).toContain('the log begins after 3');
@@ -129,15 +129,15 @@ describe('the log', () => {
   });
 });
 
-describe('the replicated state', () => {
+describe('verification of the stored state', () => {
   const revision = (main: number, sub = 0): Buffer => stateKey(1, revisionSubkey({ main, sub }));
 
-  test.each([4, 5, 6, 7])('revision %i missing after the compacted one is a hole, named', async (main) => {
+  test.each([4, 5, 6, 7])('reports the missing uncompacted revision %i', async (main) => {
     const failure = await damaged(remove(revision(main)));
     expect(failure.message).toContain(`revision ${main} is missing`);
   });
 
-  test('revisions up to the compacted one may be missing', async () => {
+  test('allows missing revisions up to the compacted revision', async () => {
     disk.table.apply([remove(revision(2)), remove(revision(3))]);
     expect((await find(disk)).state.revisions.map((stored) => stored.revision.main)).toEqual([4, 5, 6, 7]);
     disk.table.apply([
@@ -147,7 +147,7 @@ describe('the replicated state', () => {
     expect((await find(disk)).state.revisions).toEqual([]);
   });
 
-  test('a sub-revision missing, out of place or beyond the applied revision is refused', async () => {
+  test('rejects a gap in sub-revisions, and revisions beyond the applied one', async () => {
     const put = (main: number, sub: number): EngineOp => stateOp(1, putRevision(main, sub));
     expect((await damaged(put(5, 2))).message).toContain('revision 6 is missing');
     expect((await damaged(remove(revision(5)), put(5, 1))).message).toContain('revision 5 is missing');
@@ -155,16 +155,16 @@ describe('the replicated state', () => {
     expect((await damaged(stateOp(1, { kind: 'compacted', revision: 8 }))).message).toContain('compacted at 8');
   });
 
-  test('the applied point missing is refused', async () => {
+  test('rejects a missing applied index record', async () => {
     expect((await damaged(remove(stateKey(1, appliedSubkey)))).message).toContain('the applied point is missing');
   });
 
-  test('a lost compacted revision shows as soon as a compaction has deleted anything', async () => {
+  test('detects a lost compaction record once a revision has been deleted', async () => {
     const failure = await damaged(remove(stateKey(1, compactedSubkey)), remove(revision(2)));
     expect(failure.message).toContain('revision 2 is missing');
   });
 
-  test('a record under an unknown key, or under another revision, is refused', async () => {
+  test('rejects a record under an unknown key or the wrong revision', async () => {
     const strange = Buffer.from([3, 1]);
     expect((await damaged(statePut(1, strange, Buffer.from([0xff])))).message).toContain('corrupt');
     expect((await damaged(statePut(1, Buffer.from([4, 1]), Buffer.alloc(0)))).message).toContain('unknown key');
@@ -174,7 +174,7 @@ describe('the replicated state', () => {
     );
   });
 
-  test('a session or a reply that stands in the place of another is refused', async () => {
+  test('rejects a session or reply stored under the wrong key', async () => {
     const placed = (subkey: Buffer, from: Buffer): EngineOp => {
       const record = disk.table.get(byteStringFrom(stateKey(1, from))) ?? Buffer.alloc(0);
       return statePut(1, subkey, record.subarray(4));
@@ -186,7 +186,7 @@ describe('the replicated state', () => {
     expect((await damaged(statePut(1, sessionClockSubkey, Buffer.from([0xff])))).message).toContain('corrupt');
   });
 
-  test('readRevisions refuses a damaged record', async () => {
+  test('readRevisions rejects a corrupt record and calls onCorruption', async () => {
     const found: Error[] = [];
     const onCorruption = (damage: Error): unknown => found.push(damage);
     const store = await openStore(new MemoryEngine(disk), { identityFile, onCorruption });
@@ -197,7 +197,7 @@ describe('the replicated state', () => {
   });
 });
 
-test('any flipped bit or cut of any record is found', async () => {
+test('startup detects a bit flip or truncation in any stored record', async () => {
   const records = disk.table.entries('\0', '\xff');
   const damage = fc.record({ which: fc.nat(), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
   await fc.assert(
@@ -213,7 +213,7 @@ test('any flipped bit or cut of any record is found', async () => {
   );
 });
 
-test('any missing record is found, but for what a crash before it would not have written', async () => {
+test('startup detects any missing record, unless the remaining data is a valid state', async () => {
   const unnoticed: string[] = [];
   for (const [key] of disk.table.entries('\0', '\xff')) {
     const copy = new MemoryDisk({}, disk.table.clone());

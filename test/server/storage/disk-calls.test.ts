@@ -16,7 +16,7 @@ const idle: EngineBinding = {
   checkFiles: async () => undefined,
 };
 
-it('tells the age of the oldest write that an engine has not finished, whether it fails then or not', async () => {
+it('DiskCalls reports the age of the oldest pending write until it succeeds or fails', async () => {
   let now = 5;
   const calls = new DiskCalls({ now: () => now });
   const writes = [createDeferred<void>(), createDeferred<void>()];
@@ -42,7 +42,7 @@ it('tells the age of the oldest write that an engine has not finished, whether i
   expect(calls.longestMs).toBe(0);
 });
 
-it('tells of a read that does not end: commands may wait for what it reads', async () => {
+it('DiskCalls reports the age of a pending read', async () => {
   let now = 5;
   const calls = new DiskCalls({ now: () => now });
   const answer = createDeferred<readonly undefined[]>();
@@ -56,7 +56,7 @@ it('tells of a read that does not end: commands may wait for what it reads', asy
   expect(calls.longestMs).toBe(0);
 });
 
-it('tells how long each write took that ended well, and whether it was synced', async () => {
+it('DiskCalls reports the duration and sync flag of each successful write', async () => {
   let now = 0;
   const heard: string[] = [];
   const calls = new DiskCalls({ now: () => now }, (ms, isSynced) => heard.push(`${ms} ${isSynced}`));

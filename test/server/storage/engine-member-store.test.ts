@@ -52,7 +52,7 @@ async function crash(keepUnsynced = 0): Promise<void> {
   await start();
 }
 
-describe('the first boot', () => {
+describe('MemberStore bootstrap', () => {
   test('begins with the bootstrap configuration at revision 1 and an empty log', async () => {
     expect(loaded).toEqual({
       clusterId: CLUSTER,
@@ -74,7 +74,7 @@ describe('the first boot', () => {
     });
   });
 
-  test('of a cluster that counts on leaves a log and a state as if all before had been trimmed and compacted', async () => {
+  test('with a high initial revision treats all earlier revisions as compacted', async () => {
     const first = 2 ** 50;
     store = await openStore(new MemoryEngine(), { firstNumber: first });
     const { hardState, logStart, applied: point } = await store.load();
@@ -87,7 +87,7 @@ describe('the first boot', () => {
     expect(machine.grants.clock).toEqual({ lastPlace: first, lastToken: first, changes: first });
   });
 
-  test('every start counts as a boot of its own, after a crash too', async () => {
+  test('starts a boot counter that increases on every restart, even after a crash', async () => {
     await crash();
     expect(loaded.boot).toBe(2);
     await store.close();
@@ -97,8 +97,8 @@ describe('the first boot', () => {
   });
 });
 
-describe('the log and the hard state', () => {
-  test('entries of every kind read back as they were', async () => {
+describe('MemberStore log and hard state', () => {
+  test('entries of every kind survive a crash', async () => {
     const log = [
       entry(1, 1),
       { kind: 'noop', index: 2, term: 2, data: Buffer.alloc(0) } as const,
@@ -126,7 +126,7 @@ describe('the log and the hard state', () => {
     expect(loaded.entries.map(({ index }) => index)).toEqual([1, 2, 3, 4, 5, 6, 7]);
   });
 
-  test('an unsynced save is lost with the power, or kept whole', async () => {
+  test('a power failure keeps or loses an unsynced save atomically', async () => {
     await store.save({ hardState: hard(1), entries: entries(1, 2, 1) }, SYNC);
     await store.save({ hardState: hard(1, 2), entries: entries(3, 4, 1) }, NO_SYNC);
     expect(engine.disk.unsyncedBatches).toBe(1);
@@ -140,7 +140,7 @@ describe('the log and the hard state', () => {
     expect(loaded.hardState.commit).toBe(2);
   });
 
-  test('saves made without waiting take effect in their order', async () => {
+  test('concurrent saves take effect in call order', async () => {
     await Promise.all([
       store.save({ hardState: hard(1), entries: entries(1, 5, 1) }, NO_SYNC),
       store.save({ hardState: hard(2), entries: entries(2, 2, 2) }, NO_SYNC),
@@ -171,21 +171,21 @@ describe('the log and the hard state', () => {
     for (const batch of batches) expect(batch).toContainEqual(hardStateOp(hardState));
   });
 
-  test('what is applied was committed: the commit index a start finds is not below it', async () => {
+  test('the loaded commit index is at least the applied index', async () => {
     await store.save({ hardState: hard(1, 1), entries: entries(1, 3, 1), state: stateUpTo(0, 3, 1) }, SYNC);
     await crash();
     expect(loaded.hardState).toEqual(hard(1, 3));
   });
 });
 
-describe('the replicated state', () => {
+describe('MemberStore state', () => {
   beforeEach(async () => {
     const writes = [putRevision(2), putRevision(3, 0), tombstone(3, 1, 'k2'), putRevision(4, 0, '\0\xff', '\xfe\0')];
     await store.save({ hardState: hard(1, 5), entries: entries(1, 5, 1) }, SYNC);
     await store.save({ state: { writes, applied: applied(5, 1, 4) } }, SYNC);
   });
 
-  test('keeps leases beside the revisions, each as it was written last', async () => {
+  test('stores the latest version of each lease', async () => {
     const lease = (id: bigint, remainingMs = 0): StateWrite => ({
       kind: 'putLease',
       lease: { id, ttlMs: 5000, remainingMs, grantedIndex: 4 },
@@ -205,7 +205,7 @@ describe('the replicated state', () => {
     await scan.close();
   });
 
-  test('keeps sessions behind the leases, the clock first, then each session, then the replies in their slots', async () => {
+  test('returns session records in order: clock, sessions, replies', async () => {
     const lease = { id: 7n, ttlMs: 5000, remainingMs: 0, grantedIndex: 0 };
     const writes: readonly StateWrite[] = [
       sessionReply(2, 1025),
@@ -228,7 +228,7 @@ describe('the replicated state', () => {
     expect(sessions).toEqual([clock, session(1), session(2), sessionReply(1, 3), sessionReply(2, 1)]);
   });
 
-  test('reads back with the applied point it belongs to', async () => {
+  test('survives a crash together with its applied index', async () => {
     await crash();
     expect(loaded.applied).toEqual(applied(5, 1, 4));
     const { revisions } = await dumpState(await store.openState());
@@ -250,7 +250,7 @@ describe('the replicated state', () => {
     expect(revisions[2]?.kv).toMatchObject({ key: 'k2', value: '', modRevision: 3 });
   });
 
-  test('an unsynced state is replayed from the log: applied point and writes go back together', async () => {
+  test('loses unsynced writes and their applied index together in a crash, and keeps the log', async () => {
     await store.save({ hardState: hard(1, 6), entries: entries(6, 6, 1) }, SYNC);
     await store.save({ state: { writes: [putRevision(5)], applied: applied(6, 1, 5) } }, NO_SYNC);
     await crash();
@@ -259,7 +259,7 @@ describe('the replicated state', () => {
     expect((await dumpState(await store.openState())).revisions.length).toBe(4);
   });
 
-  test('readRevisions answers by position, undefined for what is not there', async () => {
+  test('readRevisions returns records in request order, and undefined for missing ones', async () => {
     const found = await store.readRevisions([
       { main: 4, sub: 0 },
       { main: 3, sub: 2 },
@@ -277,7 +277,7 @@ describe('the replicated state', () => {
     await Promise.all([log, save]);
   });
 
-  test('scanRevisions ends after its revision and shows the state at its call', async () => {
+  test('scanRevisions reads a point-in-time view up to the given revision', async () => {
     const scan = await store.scanRevisions(3);
     await store.save(
       {
@@ -297,7 +297,7 @@ describe('the replicated state', () => {
     expect((await dumpState(await store.scanRevisions(Number.MAX_SAFE_INTEGER))).revisions.length).toBe(3);
   });
 
-  test('scanRevisions from a revision reads nothing before it, and knows a gap after it', async () => {
+  test('scanRevisions starts at the given revision and detects gaps', async () => {
     const places = async (upTo: number, from: number): Promise<string[]> => {
       const { revisions } = await dumpState(await store.scanRevisions(upTo, from), 1);
       return revisions.map(({ revision }) => `${revision.main}.${revision.sub}`);
@@ -312,7 +312,7 @@ describe('the replicated state', () => {
     expect(await places(4, 3)).toEqual(['3.1', '4.0']);
   });
 
-  test('members are replaced one by one', async () => {
+  test('updates one member without changing the others', async () => {
     const member = { id: 1n, name: 'one', peerUrls: ['http://a', 'http://b'], clientUrls: ['http://c'] };
     const writes = [{ kind: 'member', member } as const];
     await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } }, SYNC);
@@ -320,12 +320,12 @@ describe('the replicated state', () => {
     expect((await dumpState(await store.openState())).members).toEqual([member, MEMBERS[1]]);
   });
 
-  test('it says what it takes on the disk', async () => {
+  test('reports its size on disk', async () => {
     expect(await store.allocatedBytes()).toBeGreaterThan(4 * 20);
   });
 });
 
-test('tells when others begin to read the whole state, and when they end', async () => {
+test('MemberStore reports when snapshot and backup readers open and close', async () => {
   let [opened, closed] = [0, 0];
   const snapshotOpened = () => {
     opened += 1;
@@ -341,12 +341,12 @@ test('tells when others begin to read the whole state, and when they end', async
   expect([opened, closed]).toEqual([2, 2]);
 });
 
-describe('the trim', () => {
+describe('MemberStore log trimming', () => {
   beforeEach(async () => {
     await store.save({ hardState: hard(1, 5), entries: entries(1, 8, 1), state: stateUpTo(0, 5, 1) }, SYNC);
   });
 
-  test('drops the log up to its point, which becomes the log start', async () => {
+  test('deletes entries up to the given index, which becomes the log start', async () => {
     await store.save({ trimTo: meta(5, 1) }, SYNC);
     await crash();
     expect(loaded.logStart).toEqual(meta(5, 1));
@@ -354,7 +354,7 @@ describe('the trim', () => {
     expect(loaded.applied.index).toBe(5);
   });
 
-  test('is refused beyond the applied point, and beyond one that is not durable yet', async () => {
+  test('is rejected beyond the durable applied index', async () => {
     expect((await failureOf(store.save({ trimTo: meta(6, 1) }, SYNC))).name).toBe('InvariantError');
     await crash();
     await store.save({ state: stateUpTo(5, 8, 1) }, NO_SYNC);
@@ -362,7 +362,7 @@ describe('the trim', () => {
     expect(failure.message).toContain('a trim beyond the durable state');
   });
 
-  test('may follow the applied point as soon as a synced batch has covered it', async () => {
+  test('may reach the applied index after a later synced batch', async () => {
     await store.save({ state: stateUpTo(5, 8, 1) }, NO_SYNC);
     await store.save({ hardState: hard(1, 8) }, SYNC);
     await store.save({ trimTo: meta(8, 1) }, SYNC);
@@ -373,7 +373,7 @@ describe('the trim', () => {
     expect(loaded.entries).toEqual(entries(9, 9, 1));
   });
 
-  test('of many entries is deleted over several saves, and holds from the first one on', async () => {
+  test('deletes many entries incrementally, but persists the new log start at once', async () => {
     await store.save({ hardState: hard(1, 5000), entries: entries(9, 5000, 1) }, SYNC);
     await store.save({ state: stateUpTo(5, 4990, 1) }, SYNC);
     const full = await engine.allocatedBytes();
@@ -387,7 +387,7 @@ describe('the trim', () => {
   });
 });
 
-describe('broken promises of the caller are InvariantErrors, and nothing reaches the disk', () => {
+describe('MemberStore.save', () => {
   beforeEach(async () => {
     await store.save({ hardState: { term: 3, vote: 1n, commit: 3 }, entries: entries(1, 5, 3) }, SYNC);
     await store.save({ state: stateUpTo(0, 3, 3) }, SYNC);
@@ -396,20 +396,20 @@ describe('broken promises of the caller are InvariantErrors, and nothing reaches
   const cases: readonly (readonly [string, Parameters<MemberStore['save']>[0]])[] = [
     ['a gap after the log', { entries: entries(7, 7, 3) }],
     ['entries that are not contiguous', { entries: [entry(6, 3), entry(8, 3)] }],
-    ['terms that fall', { hardState: hard(5, 3), entries: [entry(6, 5), entry(7, 4)] }],
+    ['decreasing entry terms', { hardState: hard(5, 3), entries: [entry(6, 5), entry(7, 4)] }],
     ['an entry newer than the term', { entries: [entry(6, 4)] }],
-    ['entries over what is applied', { hardState: hard(4, 3), entries: [entry(3, 4)] }],
+    ['overwriting applied entries', { hardState: hard(4, 3), entries: [entry(3, 4)] }],
     ['a term that goes back', { hardState: hard(2, 3) }],
     ['a second vote in one term', { hardState: { term: 3, vote: 2n, commit: 3 } }],
-    ['a vote taken back', { hardState: { term: 3, vote: 0n, commit: 3 } }],
+    ['a withdrawn vote', { hardState: { term: 3, vote: 0n, commit: 3 } }],
     ['a commit index that goes back', { hardState: { term: 3, vote: 1n, commit: 2 } }],
     ['a commit index beyond the log', { hardState: { term: 3, vote: 1n, commit: 6 } }],
-    ['an applied point beyond the log', { state: stateUpTo(3, 6, 3) }],
-    ['an applied point that goes back', { state: { writes: [], applied: applied(2, 3) } }],
+    ['an applied index beyond the log', { state: stateUpTo(3, 6, 3) }],
+    ['an applied index that goes back', { state: { writes: [], applied: applied(2, 3) } }],
     ['a log start that goes back', { trimTo: meta(-1, 0) }],
   ];
 
-  test.each(cases)('%s', async (_, batch) => {
+  test.each(cases)('throws InvariantError and writes nothing for %s', async (_, batch) => {
     expect((await failureOf(store.save(batch, SYNC))).name).toBe('InvariantError');
     await crash();
     expect(loaded.entries).toEqual(entries(1, 5, 3));
@@ -418,8 +418,8 @@ describe('broken promises of the caller are InvariantErrors, and nothing reaches
   });
 });
 
-describe('a failed write', () => {
-  test('rejects the save and every later one; reads go on', async () => {
+describe('MemberStore after a failed write', () => {
+  test('rejects all later saves but still serves reads', async () => {
     await store.save({ hardState: hard(1, 1), entries: entries(1, 1, 1), state: stateUpTo(0, 1, 1) }, SYNC);
     engine.disk.failNextSync(new EngineError('IO', 'fdatasync: EIO'));
     const first = await failureOf(store.save({ entries: entries(2, 2, 1) }, SYNC));
@@ -431,14 +431,14 @@ describe('a failed write', () => {
     expect(loaded.entries).toEqual(entries(1, 1, 1));
   });
 
-  test('for want of space says so', async () => {
+  test('reports NO_SPACE if the disk was full', async () => {
     engine.disk.failNextWrite(new EngineError('NO_SPACE', 'No space left on device'));
     const failure = await failureOf(store.save({ hardState: hard(1) }, SYNC));
     expect(failure).toMatchObject({ code: 'NO_SPACE' });
   });
 });
 
-test('close waits for the saves in flight; later calls are refused', async () => {
+test('MemberStore.close waits for pending saves, and later calls fail with CLOSED', async () => {
   const save = store.save({ hardState: hard(1), entries: entries(1, 3, 1) }, SYNC);
   await store.close();
   await save;

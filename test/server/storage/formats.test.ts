@@ -40,13 +40,13 @@ async function stored() {
   return { format, level };
 }
 
-test('the format stays that of the first release until the level rises', async () => {
+test('the storage format stays at version 1 until the feature level is raised', async () => {
   await storeAt(0);
   expect(await stored()).toEqual({ format: 1, level: 0 });
   await (await open({ knownLevel: 0 })).close();
 });
 
-test('a release that does not know the level refuses the data, with the way out', async () => {
+test('an older release rejects data of a newer feature level and suggests a fix', async () => {
   await storeAt(1);
   expect(await stored()).toEqual({ format: 2, level: 1 });
   const failure = await failureOf(open({ knownLevel: 0 }));
@@ -58,14 +58,14 @@ test('a release that does not know the level refuses the data, with the way out'
   expect((await store.load()).applied.level).toBe(1);
 });
 
-describe('a migration', () => {
+describe('a storage format migration', () => {
   const runs: string[] = [];
   const step = (to: number, level: number, run: (engine: Engine) => Promise<void>): Migration => ({ to, level, run });
   const third = step(3, 1, async () => void runs.push('third'));
   const fourth = step(4, 2, async () => void runs.push('fourth'));
   beforeEach(() => runs.splice(0));
 
-  test('waits for its level, and runs once', async () => {
+  test('runs once, after the cluster reaches its feature level', async () => {
     await storeAt(0);
     await (await open({ migrations: [third, fourth] })).close();
     expect(runs).toEqual([]);

@@ -19,7 +19,7 @@ function reply(sequence: number): StateWrite {
   return { kind: 'putReply', reply: { session: 3, sequence, settled: 0, contactMs: 5, revision: sequence, outcome } };
 }
 
-it('is encoded as in one go, also where replies of one run stand in two slices', async () => {
+it('encodeInSlices matches a single-pass encoding, even if session replies span two slices', async () => {
   const clock = { lastPlace: 1, lastToken: 1, changes: 1 };
   const writes = [
     ...LARGE,
@@ -29,7 +29,7 @@ it('is encoded as in one go, also where replies of one run stand in two slices',
   expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
 });
 
-it('encodes the tombstones of a large deletion to the same bytes, without keeping Buffers for most of them', () => {
+it('the tombstones of a large deletion encode to the same bytes without retaining most Buffers', () => {
   const tombstones = Array.from({ length: MANY }, (_, sub): StateWrite => {
     const kv = tombstone(`k${sub}`, 2);
     return { kind: 'putRevision', revision: { main: 2, sub }, tombstone: true, kv, cause: 'delete' };
@@ -40,7 +40,7 @@ it('encodes the tombstones of a large deletion to the same bytes, without keepin
   expect(ops.filter((op) => Object.hasOwn(op, 'key')).length).toBeLessThan(MANY / 2);
 });
 
-it('comes before the saves after it, and reads wait for all of them', async () => {
+it('a large MemberStore.save completes before later saves, and reads wait for all of them', async () => {
   let pauses = 0;
   const pause = (): Promise<void> => {
     pauses += 1;
@@ -64,7 +64,7 @@ it('comes before the saves after it, and reads wait for all of them', async () =
   expect(pauses).toBe(3);
 });
 
-it('pauses after each large entry and each large value, and loses none', async () => {
+it('MemberStore.save yields to the event loop after each large entry or value, and stores all', async () => {
   let pauses = 0;
   const pause = async (): Promise<void> => {
     pauses += 1;

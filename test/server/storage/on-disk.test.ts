@@ -85,7 +85,7 @@ async function logFileIn(path: string): Promise<string> {
   return join(path, newest);
 }
 
-describe.each(ENGINES)('%s', (name) => {
+describe.each(ENGINES)('%s on a real disk', (name) => {
   const INDEXES = 300;
   const DATA = 'd'.repeat(1000);
   let killed: string;
@@ -116,14 +116,14 @@ describe.each(ENGINES)('%s', (name) => {
     return dumpMember(await store.load(), store);
   }
 
-  test("a killed member's directory holds everything it promised", async () => {
+  test('keeps all synced data when the process is killed', async () => {
     const found = await startOf(await killedMember());
     expect(found.entries.length).toBe(INDEXES);
     expect(found.state.revisions.length).toBe(INDEXES);
     expect(found.hardState).toEqual(hard(1, INDEXES));
   });
 
-  test('it gives the disk back what was deleted, and keeps the rest', async () => {
+  test('reclaims the disk space of deleted revisions and keeps live data', async () => {
     const full = await newStoreIn(join(folder, 'm'), name);
     await full.load();
     const mains = Array.from({ length: 100 }, (_, i) => i + 2);
@@ -144,14 +144,14 @@ describe.each(ENGINES)('%s', (name) => {
     expect((await store.readRevisions([{ main: 101, sub: 0 }]))[0]?.kv.value.length).toBe(100_000);
   });
 
-  test('its files are closed to others by the mode of the directory', async () => {
+  test('uses directories with mode 700', async () => {
     const path = await killedMember();
     await startOf(path);
     expect(((await stat(path)).mode & 0o777).toString(8)).toBe('700');
     expect(((await stat(join(path, name))).mode & 0o777).toString(8)).toBe('700');
   });
 
-  test("a flipped bit in any block of the engine's log is found, and nothing is changed", async () => {
+  test('detects a bit flip in any WAL block and leaves the file unchanged', async () => {
     const size = (await stat(await logFileIn(join(killed, 'left', name)))).size;
     const blocks = Math.ceil(size / LOG_BLOCK_BYTES);
     expect(blocks).toBeGreaterThan(8);
@@ -171,19 +171,19 @@ describe.each(ENGINES)('%s', (name) => {
     }
   });
 
-  test('a deleted log file is found: the member is no new one', async () => {
+  test('refuses to start if the WAL was deleted', async () => {
     const path = await killedMember();
     await rm(await logFileIn(join(path, name)));
     expect((await failureOf(startOf(path))).message).toContain('the log files (*.log) are missing');
   });
 
-  test("all of the engine's files deleted is found: the member is no new one", async () => {
+  test('fails with ENGINE_EMPTIED if all engine files were deleted', async () => {
     const path = await killedMember();
     await rm(join(path, name), { recursive: true });
     expect(await failureOf(startOf(path))).toMatchObject({ code: 'ENGINE_EMPTIED' });
   });
 
-  test('the identity file deleted is found', async () => {
+  test('fails with IDENTITY_MISSING if identity.json was deleted', async () => {
     const path = await killedMember();
     await rm(join(path, 'identity.json'));
     expect(await failureOf(startOf(path))).toMatchObject({ code: 'IDENTITY_MISSING' });
@@ -192,7 +192,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await failureOf(openStoreIn(path, other))).toMatchObject({ code: 'IDENTITY_MISSING' });
   });
 
-  test('a start with the other engine is refused and makes no files', async () => {
+  test('fails with WRONG_ENGINE and creates no files when opened with the other engine', async () => {
     const path = await killedMember();
     const other = name === 'rocksdb' ? 'classic-level' : 'rocksdb';
     const failure = await failureOf(openStoreIn(path, other));
@@ -201,7 +201,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect((await readdir(path)).sort()).toEqual(['identity.json', name].sort());
   });
 
-  test('a directory that another process has open is refused, and free when that one is killed', async () => {
+  test('fails with LOCKED until the process that holds the directory is killed', async () => {
     const path = join(folder, 'locked');
     const holder = await holdLock(name, path);
     await expectCode(createEngine(name, path).open(), 'LOCKED');
@@ -211,20 +211,20 @@ describe.each(ENGINES)('%s', (name) => {
     expect((await engine.get(Buffer.from('held')))?.toString()).toBe('yes');
   });
 
-  test('a file where the folder should be is an IO error', async () => {
+  test('fails with IO if a parent of the directory is a file', async () => {
     const path = join(folder, 'file');
     await writeFile(path, '');
     await expectCode(createEngine(name, join(path, 'database')).open(), 'IO');
   });
 
-  test('a database that does not read back is CORRUPTION', async () => {
+  test('fails with CORRUPTION for an invalid CURRENT file', async () => {
     const path = join(folder, 'broken');
     await (await openEngineIn(path, name)).close();
     await writeFile(join(path, 'CURRENT'), 'not a manifest');
     await expectCode(createEngine(name, path).open(), 'CORRUPTION');
   });
 
-  test('a log block that never reached the disk takes no batch away from under a later one', async () => {
+  test('recovers an unsynced batch from a lost WAL block if a later batch was synced', async () => {
     const path = join(folder, 'torn');
     const engine = await openEngineIn(path, name);
     // Longer than a block, so that the unsynced batch begins in the first one and its repetition does not.
@@ -242,7 +242,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(pairs.map(([key, value]) => `${key.toString()} ${value.length}`)).toEqual(['early 40000', 'later 40000']);
   });
 
-  test('why unsynced batches are carried: the bare engine keeps the later batch without the earlier one', async () => {
+  test('without our wrapper, keeps a later batch but drops an earlier one after a lost WAL block', async () => {
     const path = join(folder, 'bare');
     await runScript(name, path, BARE_WRITES);
     const file = await logFileIn(path);

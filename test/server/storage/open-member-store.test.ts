@@ -40,7 +40,7 @@ async function change(work: (engine: Engine) => Promise<void>): Promise<void> {
   await engine.close();
 }
 
-test('the directory of another cluster or another member is refused, with both names', async () => {
+test('openMemberStore rejects the directory of another cluster or member, and reports the IDs', async () => {
   const cluster = await refusal({ clusterId: 0xbadn });
   expect(cluster).toMatchObject({ name: 'DataDirectoryError', code: 'WRONG_CLUSTER' });
   expect(cluster.message).toContain(CLUSTER.toString(16));
@@ -50,7 +50,7 @@ test('the directory of another cluster or another member is refused, with both n
   expect(member.message).toContain(MEMBER.toString(16));
 });
 
-test('a founding member that never told its name is known by its address, whatever the flags are now', async () => {
+test('openMemberStore keeps the stored ID of an initial member that never published its name', async () => {
   const options = { engine: new MemoryEngine(), identityFile: new MemoryIdentityFile(), name: 'me' };
   const named = { id: MEMBER, name: 'a.test:2', peerUrls: ['http://a.test:2'], clientUrls: [] };
   const bootstrap = { conf: CONF, members: [named] };
@@ -62,7 +62,7 @@ test('a founding member that never told its name is known by its address, whatev
   await next.close();
 });
 
-test('a directory that another engine made is refused before this one is opened', async () => {
+test('openMemberStore rejects the directory of another engine before opening it', async () => {
   const text = (await identityFile.read())?.replace('memory', 'classic-level');
   const engine = new MemoryEngine(disk);
   const failure = await failureOf(openStore(engine, { identityFile: new MemoryIdentityFile(text) }));
@@ -72,7 +72,7 @@ test('a directory that another engine made is refused before this one is opened'
   await engine.close();
 });
 
-test('an emptied engine beside its identity is refused: it is no new member', async () => {
+test('openMemberStore rejects an empty database that has an identity file', async () => {
   await change(async (engine) => {
     const iterator = engine.iterate(everyKey);
     const pairs = await iterator.next(100);
@@ -85,34 +85,34 @@ test('an emptied engine beside its identity is refused: it is no new member', as
   expect(await refusal()).toMatchObject({ code: 'ENGINE_EMPTIED' });
 });
 
-test('an engine with data and no identity beside it is refused', async () => {
+test('openMemberStore rejects a database without an identity file', async () => {
   expect(await refusal({ identityFile: new MemoryIdentityFile() })).toMatchObject({ code: 'IDENTITY_MISSING' });
 });
 
-test('an identity file that disagrees with the engine is refused', async () => {
+test('openMemberStore rejects an identity file that does not match the database', async () => {
   const text = (await identityFile.read())?.replace(CLUSTER.toString(16), 'bad');
   const failure = await refusal({ identityFile: new MemoryIdentityFile(text), clusterId: 0xbadn });
   expect(failure).toMatchObject({ code: 'WRONG_CLUSTER' });
 });
 
-test('a database of a newer format is refused', async () => {
+test('openMemberStore rejects a database of a newer format', async () => {
   const payload = Buffer.alloc(20);
   payload.writeUInt32BE(3);
   await change((engine) => engine.write([metaPut(metaKey.identity, payload)], SYNC));
   expect(await refusal()).toMatchObject({ code: 'FORMAT_UNKNOWN' });
 });
 
-describe("each record of the member's own", () => {
+describe('openMemberStore reports corruption', () => {
   const records = Object.entries(metaKey);
 
-  test.each(records)('%s is refused when it is missing', async (_, key) => {
+  test.each(records)('if the %s record is missing', async (_, key) => {
     await change((engine) => engine.write([{ type: 'del', key }], SYNC));
     const failure = await refusal();
     expect(failure.name).toBe('StorageCorruptionError');
     expect(failure.message).toContain('is missing');
   });
 
-  test.each(records)('%s is refused when any of its bytes is flipped or it is cut anywhere', async (_, key) => {
+  test.each(records)('if the %s record has a bit flip or is truncated', async (_, key) => {
     const good = disk.table.get(byteStringFrom(key)) ?? Buffer.alloc(0);
     for (let offset = 0; offset < good.length; offset += 1) {
       const flipped = Buffer.from(good);
@@ -124,7 +124,7 @@ describe("each record of the member's own", () => {
     }
   });
 
-  test.each(records)('%s is refused under the key of another one', async (name, key) => {
+  test.each(records)('if the %s record holds the value of another record', async (name, key) => {
     const other = name === 'boot' ? metaKey.identity : metaKey.boot;
     const value = disk.table.get(byteStringFrom(other)) ?? Buffer.alloc(0);
     await change((engine) => engine.write([{ type: 'put', key, value }], SYNC));
@@ -132,14 +132,14 @@ describe("each record of the member's own", () => {
   });
 });
 
-test('a start meets the lock of a running one', async () => {
+test('openMemberStore fails with LOCKED while the store is open elsewhere', async () => {
   const running = await openStore(new MemoryEngine(disk), { identityFile });
   const failure = await failureOf(openStore(new MemoryEngine(disk), { identityFile }));
   expect(failure).toMatchObject({ name: 'EngineError', code: 'LOCKED' });
   await running.close();
 });
 
-test('an engine that cannot write ends the start and is closed', async () => {
+test('openMemberStore fails and closes the engine if it cannot write', async () => {
   const failing = new GuardedEngine({
     name: 'memory',
     open: async () => undefined,

@@ -51,7 +51,7 @@ function fragmented(payload: Buffer): Buffer {
   );
 }
 
-describe('table blocks', () => {
+describe('fuzzing SSTable blocks', () => {
   const decompress = (stored: Buffer): Buffer =>
     decompressBlock(Buffer.concat([stored, Buffer.of(1, 0, 0, 0, 0)]), (bytes) => {
       expect(bytes).toBeLessThanOrEqual(stored.length * 64);
@@ -85,7 +85,7 @@ describe.each([
     after: '57fb808b247547db',
   },
   { engine: 'RocksDB', index: '0001 62 0023 00000000 01000000', before: '01', after: '04000000 f7cff485b741e288' },
-])('tables of $engine', ({ index, before, after }) => {
+])('fuzzing the SSTables of $engine', ({ index, before, after }) => {
   function block(content: Buffer): Buffer {
     const checked = Buffer.concat([content, Buffer.of(0)]);
     return Buffer.concat([checked, checksumOf(checked)]);
@@ -130,7 +130,7 @@ describe.each([
     fuzz(Buffer.of(hex(index).length), (size) => read(table(hex(index), size)), corruption));
 });
 
-describe('manifests', () => {
+describe('fuzzing MANIFEST files', () => {
   const key = '09 61 0101000000000000';
   // Comparator, log number, next file, last sequence, compaction pointer, a new file of each engine, a deleted file, an optional field.
   const edit = hex(
@@ -143,7 +143,7 @@ describe('manifests', () => {
     fuzz(Buffer.concat([fragment(edit), fragmented(edit)]), read, corruption));
 });
 
-describe('write-ahead logs', () => {
+describe('fuzzing write-ahead logs', () => {
   // The first sequence number, the count, a put and a deletion.
   const write = (first: string, count = '02000000'): Buffer =>
     hex(`${first}00000000000000 ${count} 01 0161 0176 00 0162`);

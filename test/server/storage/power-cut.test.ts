@@ -146,8 +146,8 @@ async function liveUntil(at: number): Promise<CutLife> {
   return { ending, disk, identity: identityFile.text, begun, promised };
 }
 
-describe('a power cut at every moment', () => {
-  test('leaves the state after one of the steps, with everything promised in it', async () => {
+describe('MemberStore with a power failure at every crash point', () => {
+  test('recovers a consistent state that includes every synced write', async () => {
     const expected = await expectedDumps();
     let cuts = 0;
     for (let at = 0; ; at += 1) {
@@ -163,7 +163,7 @@ describe('a power cut at every moment', () => {
     expect(cuts).toBeGreaterThan(70);
   });
 
-  test('and another one at every moment of the start that follows', async () => {
+  test('also recovers from a second power failure during the restart', async () => {
     const expected = await expectedDumps();
     let cuts = 0;
     for (let at = FIRST_BOOT_MOMENTS; ; at += 1) {
@@ -174,7 +174,7 @@ describe('a power cut at every moment', () => {
     expect(cuts).toBeGreaterThan(100);
   });
 
-  test('the steps differ from each other: no crash can hide as its neighbour', async () => {
+  test('is tested with steps whose states differ, so that a lost step is detected', async () => {
     const dumps = (await expectedDumps()).map((dump) => JSON.stringify(dump, withoutBigints));
     // Receiving a snapshot changes no visible data, so steps 7, 12, 15 and 20 equal their predecessors.
     expect(new Set(dumps).size).toBe(dumps.length - 4);
@@ -196,7 +196,7 @@ async function cutEveryRestart(life: CutLife, keep: number, expected: readonly M
   }
 }
 
-describe('a power cut at every moment of the first boot', () => {
+describe('a power failure at every crash point of the first startup', () => {
   test('leaves a directory that boots clean, as the same member', async () => {
     const fresh = (await expectedDumps())[0];
     let at = 0;
@@ -216,7 +216,7 @@ describe('a power cut at every moment of the first boot', () => {
     expect(at).toBe(8);
   });
 
-  test('before its end another identity may take the directory over; after it none may', async () => {
+  test('lets another member ID use the directory only if no identity was committed yet', async () => {
     const taken: string[] = [];
     for (let at = 0; at <= 8; at += 1) {
       const cut = new PowerCut(at);

@@ -4,7 +4,7 @@ import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import { compactInParts } from '../../../server/storage/reclaim.js';
 
-it('goes over the whole range in parts of like size, wherever the keys stand', async () => {
+it('compactInParts covers the range in equal-sized parts, even with skewed keys', async () => {
   const engine = new MemoryEngine(new MemoryDisk());
   await engine.open();
   // As after a restore: old revisions at the beginning, new ones far away.

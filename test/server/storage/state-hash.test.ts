@@ -132,7 +132,7 @@ async function sumOf(written: readonly (readonly StateWrite[])[], perBatch = 1):
   return store.hashes.latest.sum;
 }
 
-describe('the sum over a state', () => {
+describe('the incremental state hash', () => {
   const each = WRITES.map((write) => [write]);
 
   it('is the same at each index, however the writes are batched, and after a restart', async () => {
@@ -157,7 +157,7 @@ describe('the sum over a state', () => {
     expect(new Set(sums).size).toBe(each.length + 1);
   });
 
-  it('tells values, replies and clocks apart that differ in the last bit', async () => {
+  it('distinguishes minimally different values, replies and counters', async () => {
     const pairs: readonly (readonly [StateWrite, StateWrite])[] = [
       [putRevision(2, 0, 'k', 'a'), putRevision(2, 0, 'k', 'b')],
       [reply(1), reply(1 + 2 ** 32)],
@@ -170,13 +170,13 @@ describe('the sum over a state', () => {
     for (const [a, b] of pairs) expect(await sumOf([[a]])).not.toBe(await sumOf([[b]]));
   });
 
-  it('does not depend on the words of a refusal, which a later release may choose better', async () => {
+  it('ignores error message texts, which may change between releases', async () => {
     expect(await sumOf([[reply(1, refusal('lease 7'))]])).toBe(
       await sumOf([[reply(1, refusal('there is no lease 7'))]]),
     );
   });
 
-  it('does not depend on what founding members know of each other from their flags', async () => {
+  it('ignores member names and the order of peer URLs, but not member removal', async () => {
     const other = { ...member, name: 'else', peerUrls: ['http://b', 'http://a'] };
     const one = { ...member, peerUrls: ['http://a', 'http://b'] };
     expect(await sumOf([[{ kind: 'member', member: other }]])).toBe(await sumOf([[{ kind: 'member', member: one }]]));
@@ -186,7 +186,7 @@ describe('the sum over a state', () => {
     );
   });
 
-  it('has an origin of its own where the count does not begin with the cluster', async () => {
+  it("has a unique origin ID on a member that did not hash from the cluster's creation", async () => {
     const origins = new Set<number>();
     for (const memberId of [MEMBER, 2n]) {
       const disk = new MemoryDisk({});
@@ -205,12 +205,12 @@ describe('the sum over a state', () => {
     expect((await open(newDisk())).hashes.latest).toEqual({ origin: 0, sum: 0 });
   });
 
-  it('is counted as in the last release: another way to count needs a field of its own, see storage.proto', async () => {
+  it('has the same value for each kind of write as in the last release', async () => {
     const sums = await Promise.all(each.map(async (written) => [written[0]?.kind, await sumOf([written])]));
     expect(sums).toEqual(COUNTED);
   });
 
-  it('comes with a snapshot', async () => {
+  it('is transferred with a snapshot', async () => {
     const sender = await open(newDisk(), each.length);
     await apply(sender, each, 3);
     const disk = newDisk();
@@ -224,13 +224,13 @@ describe('the sum over a state', () => {
   });
 });
 
-describe('a sum that began elsewhere', () => {
+describe('StateHashes', () => {
   const entry = (term: number): readonly [readonly number[], readonly { writes: number; revision: number }[]] => [
     [term],
     [{ writes: 1, revision: 1 }],
   ];
 
-  it('counts on as the other one, at every index that it knows', () => {
+  it('matches another member at every retained index after adopting its hash', () => {
     const old = new StateHashes();
     for (const [index, term] of [5, 2 ** 32 - 1, 7, 9].entries()) old.add(...entry(term), index + 1);
     const young = new StateHashes();
@@ -245,7 +245,7 @@ describe('a sum that began elsewhere', () => {
     expect(young.latest).toEqual(old.latest);
   });
 
-  it('is known for the last 8,192 indexes', () => {
+  it('retains the hashes of the last 8,192 indexes', () => {
     const sums = new StateHashes();
     for (let index = 1; index <= 10_000; index += 1) sums.add(...entry(1), index);
     expect(sums.at(10_000 - 8191)).toEqual({ origin: 0, sum: 10_000 - 8191 });

@@ -21,7 +21,7 @@ const AT_ONCE = 8;
 const ROUNDS = 6;
 const VALUE_CHARS_MAX = 65_536;
 
-describe.runIf(requirePeer('quorate', 'strace'))('what a member has answered', () => {
+describe.runIf(requirePeer('quorate', 'strace'))('a member under strace', () => {
   let root: string;
   let spec: MemberSpec;
   let running: RunningProcess | undefined;
@@ -59,22 +59,25 @@ describe.runIf(requirePeer('quorate', 'strace'))('what a member has answered', (
     }
   };
 
-  it.each(['rocksdb', 'classic-level'])('is on the disk, also after a kill: %s', async (engine) => {
-    for (const [life, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
-      const trace = join(root, `trace-${life}`);
-      const member = await start(trace, engine);
-      const client = await connect(spec.endpoint);
-      await write(client, life);
-      await client.close();
-      member.signal(signal);
-      await member.exited;
-      const whole = await until('the end of the trace', 60_000, async () => {
-        const text = await readFile(trace, 'utf8');
-        return new RegExp(`^${member.pid} +\\+{3} `, 'm').test(text) ? text : undefined;
-      });
-      const { problems, answered } = orderOf(whole.split('\n'), spec.dataDir, new RegExp(`value-${life}\\d+-end`));
-      expect(problems).toEqual([]);
-      expect(answered.size).toBe(AT_ONCE * ROUNDS);
-    }
-  });
+  it.each(['rocksdb', 'classic-level'])(
+    'fsyncs every write before it responds, also after a SIGKILL and restart: %s',
+    async (engine) => {
+      for (const [life, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
+        const trace = join(root, `trace-${life}`);
+        const member = await start(trace, engine);
+        const client = await connect(spec.endpoint);
+        await write(client, life);
+        await client.close();
+        member.signal(signal);
+        await member.exited;
+        const whole = await until('the end of the trace', 60_000, async () => {
+          const text = await readFile(trace, 'utf8');
+          return new RegExp(`^${member.pid} +\\+{3} `, 'm').test(text) ? text : undefined;
+        });
+        const { problems, answered } = orderOf(whole.split('\n'), spec.dataDir, new RegExp(`value-${life}\\d+-end`));
+        expect(problems).toEqual([]);
+        expect(answered.size).toBe(AT_ONCE * ROUNDS);
+      }
+    },
+  );
 });

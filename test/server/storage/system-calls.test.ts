@@ -10,15 +10,15 @@ const SENT = String.raw`5     writev(27<TCP:[127.0.0.1:2379->127.0.0.1:4000]>, [
 
 const problemsOf = (...trace: readonly string[]): readonly string[] => orderOf(trace, '/data', /value-\d+/).problems;
 
-describe('the order of system calls', () => {
-  it('is right when an answer follows the syncs of the file and of its folder', () => {
+describe('the strace durability checker', () => {
+  it('accepts a response after the fsync of the file and its directory', () => {
     expect(problemsOf(OPENED, NAMED, WRITTEN, SYNCED, SENT)).toEqual([]);
     expect(orderOf([OPENED, NAMED, WRITTEN, SYNCED, SENT], '/data', /value-\d+/).answered).toEqual(
       new Set(['value-1']),
     );
   });
 
-  it('shows an answer that comes too early', () => {
+  it('reports a response that is sent before fsync', () => {
     const early = ['value-1 is answered before it is synced'];
     const said = (...trace: readonly string[]): readonly string[] => problemsOf(...trace).map((one) => one.slice(8));
     expect(said(OPENED, NAMED, WRITTEN, SENT, SYNCED)).toEqual(early);
@@ -26,7 +26,7 @@ describe('the order of system calls', () => {
     expect(said(OPENED, NAMED, SYNCED, WRITTEN, SENT)).toEqual(early);
   });
 
-  it('counts a sync when it has returned, for what was written before it began', () => {
+  it('counts an fsync only after it returns, and only for earlier writes', () => {
     const begun = '8 fdatasync(22</data/db/4.log> <unfinished ...>';
     const ended = '8 <... fdatasync resumed>) = 0';
     expect(problemsOf(OPENED, NAMED, WRITTEN, begun, ended, SENT)).toEqual([]);
@@ -34,7 +34,7 @@ describe('the order of system calls', () => {
     expect(problemsOf(OPENED, NAMED, begun, WRITTEN, ended, SENT)).toHaveLength(1);
   });
 
-  it('shows a file that is put into place before it is synced, and a log that goes too early', () => {
+  it('reports a rename before fsync, and a WAL deleted before its table file is synced', () => {
     const moved = '7 rename("/data/db/4.log", "/data/db/5.log") = 0';
     expect(problemsOf(OPENED, WRITTEN, moved)).toEqual(['line 3: /data/db/4.log is renamed before it is synced']);
     expect(problemsOf(OPENED, WRITTEN, SYNCED, moved, NAMED, SENT)).toEqual([]);

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { TestClock } from '../../../server/testing/test-clock.js';
 
-describe('time in a test', () => {
-  it('passes only when it is told to, and timers run in their order', async () => {
+describe('TestClock', () => {
+  it('advance fires the due timers in order', async () => {
     const clock = new TestClock(new Date('2030-01-01T00:00:00Z'));
     const ran: string[] = [];
     const note = (name: string) => () => void ran.push(`${name} at ${clock.now()}`);
@@ -16,7 +16,7 @@ describe('time in a test', () => {
     expect(new Date(clock.wallTime()).toISOString()).toBe('2030-01-01T00:00:00.030Z');
   });
 
-  it('goes on only once all that a timer has brought about has happened', async () => {
+  it("finishes a timer's deferred work and promises before it advances further", async () => {
     const clock = new TestClock();
     const ran: string[] = [];
     clock.setTimer(() => {
@@ -29,20 +29,20 @@ describe('time in a test', () => {
     expect(ran).toEqual(['a at 14', 'b at 15']);
   });
 
-  it('does work that waits for nothing by itself', async () => {
+  it('runs deferred work and zero-delay timers without advance', async () => {
     const clock = new TestClock();
     await new Promise<void>((resolve) => clock.defer(resolve));
     await new Promise<void>((resolve) => clock.setTimer(resolve, 0));
     expect(clock.now()).toBe(0);
   });
 
-  it('passes for one after the other', async () => {
+  it('serializes concurrent advance calls', async () => {
     const clock = new TestClock();
     await Promise.all([clock.advance(10), clock.advance(20)]);
     expect(clock.now()).toBe(30);
   });
 
-  it('goes on after a timer that throws, which the test hears of', async () => {
+  it('rejects advance if a timer throws, and stays usable', async () => {
     const clock = new TestClock();
     clock.setTimer(() => {
       throw new Error('a broken program');
@@ -52,7 +52,7 @@ describe('time in a test', () => {
     expect(clock.now()).toBe(30);
   });
 
-  it.each([-1, Number.NaN, Infinity])('does not pass by %s', async (ms) => {
+  it.each([-1, Number.NaN, Infinity])('rejects advance(%s)', async (ms) => {
     await expect(new TestClock().advance(ms)).rejects.toThrow(`cannot advance by ${ms}`);
   });
 });

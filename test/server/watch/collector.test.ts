@@ -25,25 +25,25 @@ function collect(collector: Collector, ...selections: readonly string[]) {
   return { watchers, keys: watchers.map(({ collected }) => collected?.events.map(({ kv }) => kv.key).join('')) };
 }
 
-describe('Collector', () => {
-  it('shares one list among watchers of the same events, even beyond the limit', () => {
+describe('the watch event Collector', () => {
+  it('shares one list among watchers of the same events, even beyond the memory limit', () => {
     const { watchers, keys } = collect(new Collector(BYTES_MAX), 'abcdefgh', 'abcdefgh');
     expect(keys).toEqual(['abcdefgh', 'abcdefgh']);
     expect(watchers[0]?.collected).toBe(watchers[1]?.collected);
   });
 
-  it('builds different lists up to the limit', () => {
+  it('builds separate lists for different watchers within the memory limit', () => {
     expect(collect(new Collector(BYTES_MAX), 'abc', 'bcd').keys).toEqual(['abc', 'bcd']);
   });
 
-  it('completes one list beyond the limit, and discards the other lists that grow', () => {
+  it('completes only one growing list beyond the memory limit, and skips the others', () => {
     const collector = new Collector(BYTES_MAX);
     const { watchers, keys } = collect(collector, 'abcdefgh', 'bcdefgh', 'ab', 'h');
     expect(keys).toEqual([undefined, 'bcdefgh', 'ab', 'h']);
     expect(watchers.map((watcher) => collector.isSkipped(watcher))).toEqual([true, false, false, false]);
   });
 
-  it('starts each round with the whole limit and no skipped watcher', () => {
+  it('resets the memory limit and the skipped watchers for each round', () => {
     const collector = new Collector(BYTES_MAX);
     const { watchers } = collect(collector, 'abcdefgh', 'bcdefgh');
     expect(collect(collector, 'abc', 'bcd').keys).toEqual(['abc', 'bcd']);

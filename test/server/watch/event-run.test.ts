@@ -10,7 +10,7 @@ const event = (main: number): Event => ({
 });
 const revisions = (run: EventRun): string => run.events.map(({ revision }) => revision.main).join();
 
-it('is the same for all who get the same events, and differs where they do', () => {
+it('EventRun.with returns a shared instance for the same sequence of watch events', () => {
   const [a, b, c] = [event(1), event(2), event(3)];
   const start = new EventRun(a);
   const [first, second] = [start.with(b).with(c), start.with(b).with(c)];
@@ -21,7 +21,7 @@ it('is the same for all who get the same events, and differs where they do', () 
   expect([first.count, without.count, first.last]).toEqual([3, 2, c]);
 });
 
-it('goes on with all of another', () => {
+it('EventRun.withAll concatenates two event lists and caches the result', () => {
   const start = new EventRun(event(1)).with(event(2));
   const later = new EventRun(event(3)).with(event(4));
   expect(revisions(start.withAll(later))).toBe('1,2,3,4');

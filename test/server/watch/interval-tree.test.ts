@@ -9,8 +9,8 @@ interface Interval {
 
 const ALPHABET = ['\0', 'a', 'b', 'c', '\xff'];
 
-describe('an interval tree', () => {
-  it('finds the same items as a list does, whatever is added and removed', () => {
+describe('IntervalTree', () => {
+  it('matches a linear search under random inserts and removals', () => {
     const random = seededRandom(7);
     const word = (): string => Array.from({ length: random.below(4) }, () => ALPHABET[random.below(5)]).join('');
     const tree = new IntervalTree<Interval>();
@@ -39,7 +39,7 @@ describe('an interval tree', () => {
     }
   });
 
-  it('stays flat when intervals come in order, and looks at few of them', () => {
+  it('stays balanced when intervals are inserted in sorted order', () => {
     const tree = new IntervalTree<number>();
     for (let at = 0; at < 50_000; at += 1) tree.add(name(at), name(at + 1), at);
     expect(tree.height).toBeLessThan(24);

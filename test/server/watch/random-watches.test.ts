@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { checkWatches } from '../../verification/checkers/watch-checker.js';
 import { randomWatches } from './random-watches.js';
 
-describe('random programs over the hub', () => {
-  it('hold the nine properties, whatever limits are met', () => {
+describe('WatchHub under random operations', () => {
+  it('keeps all watch guarantees with very small limits', () => {
     const totals: Record<string, number> = {};
     for (let seed = 1; seed <= 40; seed += 1) {
       const { history, records, counts, isEmptyAtEnd } = randomWatches(seed, 1_500);
@@ -20,7 +20,7 @@ describe('random programs over the hub', () => {
     }
   });
 
-  it('hold them with the limits of production, where readers keep up', () => {
+  it('keeps all watch guarantees with production-sized stream buffers', () => {
     for (let seed = 1; seed <= 10; seed += 1) {
       const { history, records } = randomWatches(seed, 1_500, { streamBatchesMax: 4_096, streamBytesMax: 2 ** 21 });
       expect(checkWatches(history, records), `seed ${seed}`).toEqual([]);

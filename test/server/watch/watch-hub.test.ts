@@ -25,8 +25,8 @@ function catchUp(kit: HubKit): void {
   while (kit.feedOnce(1000));
 }
 
-describe('a watcher from now on', () => {
-  it('is registered at exactly the revision that its creation shows', () => {
+describe('a watch without a start revision', () => {
+  it('receives exactly the events after the revision in its created response', () => {
     const kit = new HubKit();
     kit.apply(put('a', '1'));
     const stream = kit.open();
@@ -38,7 +38,7 @@ describe('a watcher from now on', () => {
     expect([first, brief(read(stream))]).toEqual([['created 0 @2', 'events 0 @3 3'], ['events 0 @5 5']]);
   });
 
-  it('shares the events with every other one', () => {
+  it('shares event objects with other watchers instead of copying them', () => {
     const kit = new HubKit();
     const streams = [kit.open(), kit.open()];
     for (const stream of streams)
@@ -50,8 +50,8 @@ describe('a watcher from now on', () => {
   });
 });
 
-describe('batches of one watcher that wait', () => {
-  it('become one, with the revision of the last, and stay apart from those of others', () => {
+describe('queued watch responses', () => {
+  it('are merged per watcher and carry the revision of the last event', () => {
     const kit = new HubKit();
     const stream = kit.open();
     for (const end of ['\0', '', '\0']) stream.create(spec('a', { rangeEnd: end }));
@@ -64,7 +64,7 @@ describe('batches of one watcher that wait', () => {
     expect(brief(read(stream))).toEqual(['events 1 @6 6', 'events 0 @6 6', 'events 2 @6 6']);
   });
 
-  it('overtake nothing else that was said', () => {
+  it('are not merged across progress or created responses', () => {
     const kit = new HubKit();
     const stream = kit.open();
     stream.create(spec('a'));
@@ -84,7 +84,7 @@ describe('batches of one watcher that wait', () => {
     ]);
   });
 
-  it('become no larger than they may be, in events and in bytes', () => {
+  it('are merged only up to the event and byte limits', () => {
     const revisions = (kit: HubKit, value: string): string[] => {
       const stream = kit.open();
       stream.create(spec('a'));
@@ -104,7 +104,7 @@ describe('batches of one watcher that wait', () => {
     ]);
   });
 
-  it('count each event in the bytes that wait, and none once they are read', () => {
+  it('count toward the queued bytes until they are read', () => {
     const kit = new HubKit();
     const stream = kit.open();
     for (const prevKv of [false, true]) stream.create(spec('a', { prevKv }));
@@ -116,8 +116,8 @@ describe('batches of one watcher that wait', () => {
   });
 });
 
-describe('a watcher from the future', () => {
-  it('hears nothing older than its start, no progress before it, and nothing of a state that jumps past it twice', () => {
+describe('a watch from a future revision', () => {
+  it('gets no events or progress before its start, and catches up after a snapshot skips past it', () => {
     const kit = new HubKit();
     const stream = kit.open();
     stream.create(spec('a', { startRevision: 4, progressNotify: true }));
@@ -136,8 +136,8 @@ describe('a watcher from the future', () => {
   });
 });
 
-describe('a watcher from the past', () => {
-  it('gets its history first, in batches that show how far they came', () => {
+describe('a watch from a past revision', () => {
+  it('receives history first, in batches whose header revision shows the progress', () => {
     const kit = new HubKit({ recentRevisionsMax: 1, sliceRevisionsMax: 2 });
     for (let count = 0; count < 5; count += 1) kit.apply(put('a', 'x'));
     const stream = kit.open();
@@ -154,7 +154,7 @@ describe('a watcher from the past', () => {
     ]);
   });
 
-  it('is ended when a compaction was faster, and not when it begins at the compacted revision', () => {
+  it('is canceled if it starts before the compacted revision, but not exactly at it', () => {
     const kit = new HubKit();
     for (const command of [put('a', '1'), put('a', '2'), del('a'), put('b', '1')]) kit.apply(command);
     kit.apply(compact(4));
@@ -167,7 +167,7 @@ describe('a watcher from the past', () => {
     expect(outputs.find(({ kind }) => kind === 'canceled')).toMatchObject({ compactRevision: 4 });
   });
 
-  it('does not hold up others that are less far behind', () => {
+  it('does not starve watchers that are less far behind', () => {
     const kit = new HubKit({ recentRevisionsMax: 1 });
     for (let count = 0; count < 100; count += 1) kit.apply(put('a', 'x'));
     const [far, near] = [kit.open(), kit.open()];
@@ -178,8 +178,8 @@ describe('a watcher from the past', () => {
   });
 });
 
-describe('a transaction', () => {
-  it('comes in one batch, in the order of its operations, filtered', () => {
+describe('the watch events of a Txn', () => {
+  it("arrive in one response, with the watcher's filters applied", () => {
     const kit = new HubKit();
     kit.apply(put('a', '1'));
     const stream = kit.open();
@@ -192,7 +192,7 @@ describe('a transaction', () => {
     expect(brief(read(stream))).toEqual(['events 0 @4 4']);
   });
 
-  it('shows what a key was before all of it', () => {
+  it('carry the value from before the whole transaction as prevKv', () => {
     const kit = new HubKit();
     kit.apply(put('k', 'old'));
     const stream = kit.open();
@@ -206,8 +206,8 @@ describe('a transaction', () => {
   });
 });
 
-describe('a stream whose reader stopped', () => {
-  it('holds no more than its limit, and loses nothing', () => {
+describe('a watch stream with a stalled reader', () => {
+  it('has a bounded buffer and loses no events', () => {
     const kit = new HubKit({ streamBytesMax: 10_000, recentRevisionsMax: 50 });
     const [slow, quick] = [kit.open(), kit.open()];
     for (const stream of [slow, quick]) stream.create(spec('a'));
@@ -230,7 +230,7 @@ describe('a stream whose reader stopped', () => {
     expect(received).toEqual(Array.from({ length: 2_000 }, (_, at) => at + 2));
   });
 
-  it('is told no progress while it is behind', () => {
+  it('gets no progress notifications while it is behind', () => {
     const kit = new HubKit({ streamBatchesMax: 2 });
     const stream = kit.open();
     stream.create(spec('a', { progressNotify: true }));
@@ -241,8 +241,8 @@ describe('a stream whose reader stopped', () => {
   });
 });
 
-describe('progress', () => {
-  it('is told to those who asked for it, have heard nothing and are told everything', () => {
+describe('watch progress notifications', () => {
+  it('are sent only to idle, synced watchers with progressNotify', () => {
     const kit = new HubKit();
     const stream = kit.open();
     stream.requestProgress();
@@ -263,7 +263,7 @@ describe('progress', () => {
     ]);
   });
 
-  it('of the whole stream waits for nobody and comes behind the events', () => {
+  it('on request follow the queued events, and are skipped while a watcher is behind', () => {
     const kit = new HubKit();
     const stream = kit.open();
     stream.create(spec('a'));
@@ -275,8 +275,8 @@ describe('progress', () => {
   });
 });
 
-describe('ids', () => {
-  it('are given from 0 on, skip those in use, and are taken as they come', () => {
+describe('watch IDs', () => {
+  it('are assigned from 0 or chosen by the client, and duplicates are rejected', () => {
     const kit = new HubKit();
     const stream = kit.open();
     stream.create(spec('a'), 1n);
@@ -299,8 +299,8 @@ describe('ids', () => {
   });
 });
 
-describe('memory', () => {
-  it('is free again after a watcher is gone', () => {
+describe('WatchHub cleanup', () => {
+  it('retains nothing after watchers are canceled or their stream is closed', () => {
     const kit = new HubKit();
     const stream = kit.open();
     for (let count = 0; count < 10_000; count += 1) {
@@ -317,15 +317,15 @@ describe('memory', () => {
   });
 });
 
-describe('a small memory', () => {
-  it('has room for fewer watchers', () => {
+describe('WatchHub memory limits', () => {
+  it('allow fewer watchers on a smaller heap', () => {
     const limitsOf = (bytes: number) =>
       new WatchHub({ revision: 1, wake: () => undefined, heap: new HeapAccount(bytes) }).limits;
     expect(limitsOf(256 * 2 ** 20)).toMatchObject({ watchersMax: 131_072, watchedKeyBytesMax: 16 * 2 ** 20 });
     expect(limitsOf(8 * 2 ** 30)).toMatchObject({ watchersMax: 1_000_000, watchedKeyBytesMax: 256 * 2 ** 20 });
   });
 
-  it('takes no watcher when it is full, and takes them again', () => {
+  it('reject new watchers while the heap is full, and accept them again afterwards', () => {
     const state = { heapBytes: 900 * 2 ** 20, deletableKeys: 0 };
     const heap = new HeapAccount(1_000 * 2 ** 20);
     heap.track(() => state);

@@ -44,8 +44,8 @@ async function write(member: RunningMember, value = 'right'): Promise<void> {
 const nextCheck = (): Promise<void> => cluster.clock.advance(LIMITS.stateCheckMs + 2 * LIMITS.stateCheckRepeatMs);
 const stopped = (): readonly bigint[] => cluster.fatals.map(({ id }) => id).sort(compareBigints);
 
-describe('members that have applied the same', () => {
-  it('go on, through restarts, snapshots and compactions', async () => {
+describe('state hash check with identical members', () => {
+  it('reports no divergence across restarts, snapshots and compactions', async () => {
     cluster = new NodeCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -68,8 +68,8 @@ describe('members that have applied the same', () => {
   });
 });
 
-describe('a member that has applied something else', () => {
-  it('stops and says where, and the others go on', async () => {
+describe('a member whose state hash differs from the majority', () => {
+  it('stops and reports the log index, while the other members keep serving', async () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
@@ -86,7 +86,7 @@ describe('a member that has applied something else', () => {
     await write(leader, 'after');
   });
 
-  it('is found at once after a compaction', async () => {
+  it('is detected immediately after a compaction', async () => {
     const { leader, followers } = await start(3);
     for (const one of followers.slice(0, 1)) misread(one);
     await write(leader);
@@ -95,7 +95,7 @@ describe('a member that has applied something else', () => {
     expect(stopped()).toEqual([followers[0]?.node.id]);
   });
 
-  it('is found when it comes back', async () => {
+  it('is detected after a partition heals', async () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
@@ -108,7 +108,7 @@ describe('a member that has applied something else', () => {
     expect(stopped()).toEqual([wrong.node.id]);
   });
 
-  it('gives up its office when it leads', async () => {
+  it('stops and is replaced by a new leader if it was the leader', async () => {
     const { leader, followers } = await start(3);
     misread(leader);
     await write(leader);
@@ -120,7 +120,7 @@ describe('a member that has applied something else', () => {
     await write(next, 'after');
   });
 
-  it('notes on its disk that its state is not to be served, until it gets another one', async () => {
+  it('persists the index at which it diverged across a restart', async () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
@@ -133,7 +133,7 @@ describe('a member that has applied something else', () => {
     expect(again.loaded.divergedIndex).toBe(index);
   });
 
-  it('is found although messages are lost', async () => {
+  it('is detected despite message loss', async () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
@@ -147,8 +147,8 @@ describe('a member that has applied something else', () => {
   });
 });
 
-describe('a member that does not hear that it is refuted', () => {
-  it('is asked and told again', async () => {
+describe('a diverged member that misses the hash mismatch notification', () => {
+  it('is checked and notified again until it stops', async () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
@@ -170,8 +170,8 @@ describe('a member that does not hear that it is refuted', () => {
   });
 });
 
-describe('where no majority tells who is right', () => {
-  it('neither of two members serves on', async () => {
+describe('a state hash mismatch without a majority', () => {
+  it('stops both members of a two-member cluster', async () => {
     const { leader } = await start(2);
     misread(leader);
     await write(leader);
@@ -179,7 +179,7 @@ describe('where no majority tells who is right', () => {
     expect(stopped()).toEqual([1n, 2n]);
   });
 
-  it.each([0, 1])('a third one that comes in time decides, with %i more writes meanwhile', async (writes) => {
+  it.each([0, 1])('is resolved by a third member that restarts in time, after %i more writes', async (writes) => {
     const { leader, followers } = await start(3);
     const [wrong, away] = followers;
     if (wrong === undefined || away === undefined) throw new Error('no followers');
@@ -194,7 +194,7 @@ describe('where no majority tells who is right', () => {
     expect(stopped()).toEqual([wrong.node.id]);
   });
 
-  it('a third one decides also when it needs a snapshot, which is of a later index than it was asked for', async () => {
+  it('is resolved by a third member that catches up from a newer snapshot', async () => {
     const { leader, followers } = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 2 });
     const [wrong, away] = followers;
     if (wrong === undefined || away === undefined) throw new Error('no followers');
@@ -216,7 +216,7 @@ describe('where no majority tells who is right', () => {
     expect(stopped()).toEqual([wrong.node.id]);
   });
 
-  it('and nobody comes, none of them serves on', async () => {
+  it('stops both members after a timeout if the third stays down', async () => {
     const { leader, followers } = await start(3);
     const [wrong, away] = followers;
     if (wrong === undefined || away === undefined) throw new Error('no followers');
@@ -230,7 +230,7 @@ describe('where no majority tells who is right', () => {
 });
 
 describe('a member whose state an older release wrote', () => {
-  it('counts on as the leader does, and is compared from then on', async () => {
+  it("adopts the leader's state hash and is checked from then on", async () => {
     const { leader, followers } = await start(3);
     const [updated] = followers;
     if (updated === undefined) throw new Error('no follower');
@@ -248,7 +248,7 @@ describe('a member whose state an older release wrote', () => {
 });
 
 describe('a member that has just joined', () => {
-  it('is compared where all changes of the members that it may have heard of before are counted', () => {
+  it('has its state hash checked only after the leader has hashed all committed entries', () => {
     const sums = new StateHashes();
     const entries = (count: number) => Array.from({ length: count }, () => ({ writes: 0, revision: 1 }));
     sums.add([], entries(2), 2);

@@ -18,8 +18,8 @@ function written(parts: Partial<LogCommand>): Buffer {
   return Buffer.from(LogCommand.encode(whole, new BinaryWriter()).finish());
 }
 
-describe('commands in the log', () => {
-  it('come back as they went in, whatever they say', () => {
+describe('log command codec', () => {
+  it('round-trips any command deterministically', () => {
     fc.assert(
       fc.property(proposalId, command, (id, logged) => {
         const bytes = encodeCommand(id, logged);
@@ -31,7 +31,7 @@ describe('commands in the log', () => {
     );
   });
 
-  it('keep the stamp of a session and who asked, and have none otherwise', () => {
+  it('round-trips the optional session sequence number and caller ID', () => {
     fc.assert(
       fc.property(proposalId, command, stamp, (id, logged, written) => {
         const origin = { stamp: written, caller: 7 };
@@ -41,7 +41,7 @@ describe('commands in the log', () => {
     expect(decodeCommand(encodeCommand(ID, put('k', 'v')))).not.toHaveProperty('stamp');
   });
 
-  it('of a later version, or of a kind that this release does not know, stop the member', () => {
+  it('throws NewerReleaseError for a newer version or an unknown command kind', () => {
     const newer = written({ version: 2, command: { $case: 'compact', value: { revision: 5n } } });
     expect(() => decodeCommand(newer)).toThrow(NewerReleaseError);
     expect(() => decodeCommand(written({}))).toThrow(NewerReleaseError);
@@ -50,13 +50,13 @@ describe('commands in the log', () => {
     expect(() => decodeCommand(unknownKind)).toThrow(NewerReleaseError);
   });
 
-  it('that raise the level name nobody: the first release stops at a command without an id, and passes over others', () => {
+  it('omits the proposal ID of raiseLevel, so that the oldest release stops instead of skipping it', () => {
     const raise: Command = { kind: 'raiseLevel', level: 3 };
     expect(LogCommand.decode(encodeCommand(ID, raise))).toMatchObject({ version: 1, id: undefined });
     expect(decodeCommand(encodeCommand(ID, raise)).command).toEqual(raise);
   });
 
-  it('without an id, an operand, a kind of op or a known word stop the member', () => {
+  it('throws InvariantError for a missing field, an unsafe integer or an unknown enum value', () => {
     const query = { key: Buffer.from('k'), rangeEnd: Buffer.alloc(0), limit: 0n, revision: 0n };
     const rest = { serializable: false, keysOnly: false, countOnly: false };
     const bounds = { minModRevision: 0n, maxModRevision: 0n, minCreateRevision: 0n, maxCreateRevision: 0n };
@@ -97,7 +97,7 @@ describe('commands in the log', () => {
     for (const bytes of bad) expect(() => decodeCommand(bytes)).toThrow(InvariantError);
   });
 
-  it('that are garbage stop the member, with an error that says so', () => {
+  it('throws only InvariantError or NewerReleaseError for random bytes', () => {
     const decode = (bytes: Uint8Array): unknown => {
       try {
         return decodeCommand(bytes);
@@ -116,7 +116,7 @@ describe('commands in the log', () => {
     expect(decode(Buffer.alloc(0))).toBeInstanceOf(InvariantError);
   });
 
-  it('that are cut short anywhere never come back as another command with an id', () => {
+  it('rejects a command truncated at any byte', () => {
     const whole = encodeCommand(ID, txn({ success: [put('key', 'value')], failure: [put('other', 'value')] }));
     for (let length = 0; length < whole.length; length += 1) {
       let cut: unknown;

@@ -21,20 +21,20 @@ function encoded(seq: number, key = 'k'): Buffer {
   return encodeCommand({ member: 1n, boot: 1, seq }, { kind: 'put', ...put });
 }
 
-describe('which commands share an entry', () => {
-  it('fills entries in order, up to the limit', () => {
+describe('batchLengths', () => {
+  it('packs commands into log entries in order, up to the size limit', () => {
     expect(batchLengths(commands(half, half, 1, 1))).toEqual([2, 2]);
     expect(batchLengths(commands(1, LIMITS.batchBytesMax, 1))).toEqual([1, 1, 1]);
     expect(batchLengths([])).toEqual([]);
   });
 
-  it('leaves those alone that must be, and what is larger than the limit', () => {
+  it('gives an unbatchable or oversized command its own log entry', () => {
     expect(batchLengths(commands(1, 1, 'alone', 1, 1))).toEqual([2, 1, 2]);
     expect(batchLengths(commands('alone', 'alone', 1))).toEqual([1, 1, 1]);
     expect(batchLengths(commands(1, 3 * half, 1))).toEqual([1, 1, 1]);
   });
 
-  it('takes each command once, however they come', () => {
+  it('assigns every command to exactly one non-empty batch', () => {
     const sizes = fc.array(fc.oneof(fc.constant('alone' as const), fc.integer({ min: 1, max: LIMITS.batchBytesMax })));
     fc.assert(
       fc.property(sizes, (drawn) => {
@@ -46,26 +46,26 @@ describe('which commands share an entry', () => {
   });
 });
 
-describe('commands in one entry', () => {
-  it('are what the generated code reads, and it writes the same bytes', () => {
+describe('command batch codec', () => {
+  it('matches the generated protobuf codec', () => {
     const parts = [encoded(1), encoded(2, 'x'.repeat(500)), encoded(3)];
     const read = LogBatch.decode(encodeBatch(parts));
     expect(read.commands).toEqual(parts.map((part) => LogCommand.decode(part)));
     expect(Buffer.from(LogBatch.encode(read).finish())).toEqual(encodeBatch(parts));
   });
 
-  it('come back in their order', () => {
+  it('preserves the order of commands', () => {
     const parts = [encoded(1), encoded(2), encoded(3)];
     expect(commandsIn(encodeBatch(parts)).map((part) => Buffer.from(part))).toEqual(parts);
   });
 
-  it('a single one stands there as it is', () => {
+  it('encodes a single command without a wrapper', () => {
     expect(encodeBatch([encoded(1)])).toEqual(encoded(1));
     expect(commandsIn(encoded(1))).toEqual([encoded(1)]);
     expect(commandsIn(Buffer.alloc(0))).toEqual([Buffer.alloc(0)]);
   });
 
-  it('refuses a batch that is cut off', () => {
+  it('rejects a truncated batch', () => {
     const whole = encodeBatch([encoded(1), encoded(2)]);
     expect(() => commandsIn(whole.subarray(0, whole.length - 1))).toThrow(InvariantError);
   });

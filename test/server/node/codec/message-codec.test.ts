@@ -22,8 +22,8 @@ function encodeAppend(sent: AppendRequest): Buffer {
   return writer.take();
 }
 
-describe('messages between members', () => {
-  it('arrive as they were sent, every kind of them', () => {
+describe('Raft message codec', () => {
+  it('round-trips every message type', () => {
     const seen = new Set<string>();
     fc.assert(
       fc.property(message, (sent) => {
@@ -35,7 +35,7 @@ describe('messages between members', () => {
     expect(seen.size).toBe(10);
   });
 
-  it('carry entries with their bytes, also those that are no Buffer', () => {
+  it('encodes entry data given as a plain Uint8Array', () => {
     fc.assert(
       fc.property(fc.array(entry, { maxLength: 5 }), (entries) => {
         const plain = entries.map((sent) => ({ ...sent, data: new Uint8Array(sent.data) }));
@@ -53,11 +53,11 @@ describe('messages between members', () => {
     );
   });
 
-  it('of a kind that this release does not know count as lost', () => {
+  it('returns undefined for an unknown message type', () => {
     expect(messageFromWire({ from: 1n, to: 2n, term: 3n, message: undefined })).toBeUndefined();
   });
 
-  it('with numbers that no member can have sent are refused', () => {
+  it('throws RangeError for an unsafe integer', () => {
     const huge = 2n ** 60n;
     const heartbeat = { $case: 'heartbeat', value: { commit: huge, readToken: 0n } } as const;
     expect(() => messageFromWire({ from: 1n, to: 2n, term: 3n, message: heartbeat })).toThrow(RangeError);
@@ -66,7 +66,7 @@ describe('messages between members', () => {
     ).toThrow(RangeError);
   });
 
-  it('with a snapshot that is not whole are refused', () => {
+  it('rejects InstallSnapshot without metadata', () => {
     const install = { $case: 'installSnapshot', value: { meta: undefined } } as const;
     expect(() => messageFromWire({ from: 1n, to: 2n, term: 3n, message: install })).toThrow(InvariantError);
   });

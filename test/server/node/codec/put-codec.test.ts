@@ -48,8 +48,8 @@ function wireStamp({ session, sequence, settled }: Stamp): WireStamp {
   return { session: BigInt(session), sequence: BigInt(sequence), settled: BigInt(settled) };
 }
 
-describe('puts in the log', () => {
-  it('are written as the generated code writes them', () => {
+describe('hand-written put codec', () => {
+  it('encodes the same bytes as the generated protobuf codec', () => {
     fc.assert(
       fc.property(proposalId, put, anyStamp, caller, (id, command, written, by) => {
         expect(encodePut(id, command, written, by)).toEqual(generated(id, command, written, by));
@@ -59,7 +59,7 @@ describe('puts in the log', () => {
     );
   });
 
-  it('are read by hand, unless they have a lease', () => {
+  it('decodes puts without a lease, and leaves the others to the generated codec', () => {
     fc.assert(
       fc.property(proposalId, put, stamp, caller, (id, command, written, by) => {
         expect(readPut(encodePut(id, command))).toEqual({ id, command, caller: 0 });
@@ -73,7 +73,7 @@ describe('puts in the log', () => {
     );
   });
 
-  it('are read by hand as the generated code reads them, or left to it, whatever the bytes are', () => {
+  it('decodes mutated input like the generated codec, or falls back to it', () => {
     const written = fc.tuple(proposalId, put, anyStamp, caller).map((parts) => encodePut(...parts));
     fc.assert(
       fc.property(damaged(written), (bytes) => {

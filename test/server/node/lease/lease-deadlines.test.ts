@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { LeaseDeadlines } from '../../../../server/node/lease/lease-deadlines.js';
 
-describe('deadlines of leases', () => {
-  it('come up in order, each when it is due and not before, whatever is renewed, removed and added', () => {
+describe('LeaseDeadlines', () => {
+  it('returns exactly the expired leases under random adds, renewals and removals', () => {
     for (let seed = 1; seed <= 50; seed += 1) {
       const random = seededRandom(seed);
       const deadlines = new LeaseDeadlines();
@@ -41,7 +41,7 @@ describe('deadlines of leases', () => {
     }
   });
 
-  it('are taken in parts, the earliest first', () => {
+  it('returns expired leases in bounded batches, earliest first', () => {
     const deadlines = new LeaseDeadlines();
     for (const at of [50, 10, 40, 20, 30]) deadlines.add(BigInt(at), at);
     expect(deadlines.takeDue(45, 2, 100).map(({ id }) => id)).toEqual([10n, 20n]);
@@ -51,7 +51,7 @@ describe('deadlines of leases', () => {
     expect(deadlines.mayBeDue(50)).toBe(true);
   });
 
-  it('of leases that came and went do not pile up', () => {
+  it('does not accumulate entries for removed leases', () => {
     const deadlines = new LeaseDeadlines();
     for (let id = 0n; id < 100_000n; id += 1n) {
       deadlines.add(id, 1e12);

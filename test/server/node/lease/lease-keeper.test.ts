@@ -74,8 +74,8 @@ class Scene {
 const full = { ttlMs: 5000, leftMs: 5000 };
 const gone = { ttlMs: 0, leftMs: 0 };
 
-describe('a leader that takes office', () => {
-  it('has 100,000 leases in less than a second of CPU time, in slices', () => {
+describe('LeaseKeeper on a new leader', () => {
+  it('loads 100,000 leases incrementally in less than a second of CPU time', () => {
     const scene = new Scene();
     for (let id = 1n; id <= 100_000n; id += 1n) scene.machine.apply(grant(id, 5000), TERM);
     const before = process.cpuUsage();
@@ -88,7 +88,7 @@ describe('a leader that takes office', () => {
     expect(keeper.timed(100_000n)?.deadline).toBe(5000);
   });
 
-  it('counts from that moment, also for leases that it comes to later', async () => {
+  it('measures every lease deadline from the election, even for leases loaded later', async () => {
     const scene = new Scene();
     for (let id = 1n; id <= BigInt(LIMITS.leaseSlice) + 1n; id += 1n) scene.machine.apply(grant(id, 5000), TERM);
     await scene.clock.advance(100);
@@ -101,8 +101,8 @@ describe('a leader that takes office', () => {
   });
 });
 
-describe('a question', () => {
-  it('is answered after a read point that was asked for after it came', () => {
+describe('a lease renewal at the leader', () => {
+  it('completes only after a ReadIndex round that started after it arrived', () => {
     const scene = new Scene();
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -117,7 +117,7 @@ describe('a question', () => {
     expect(scene.log).toHaveLength(1);
   });
 
-  it('is sent back when the read point took so long that another may lead by now', async () => {
+  it('is rejected if ReadIndex took so long that the leader may have changed', async () => {
     const scene = new Scene();
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -132,7 +132,7 @@ describe('a question', () => {
     expect([inTime, late]).toEqual([[full], [['refused']]]);
   });
 
-  it('is refused when the office ends, and no answer comes after that', () => {
+  it('is rejected exactly once when leadership is lost', () => {
     const scene = new Scene();
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -144,8 +144,8 @@ describe('a question', () => {
   });
 });
 
-describe('the end of a lease', () => {
-  it('is proposed once, and who asks to renew it waits for the outcome', async () => {
+describe('lease expiry at the leader', () => {
+  it('is proposed once, and a concurrent renewal waits for the result', async () => {
     const scene = new Scene();
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -165,7 +165,7 @@ describe('the end of a lease', () => {
     expect(renewal).toEqual([gone]);
   });
 
-  it('is tried again where the log refuses it', async () => {
+  it('is retried if Raft rejects the proposal', async () => {
     const scene = new Scene();
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -178,7 +178,7 @@ describe('the end of a lease', () => {
     expect(scene.log).toHaveLength(2);
   });
 
-  it(`comes for at most ${LIMITS.leasesPerExpiry} leases in one command, one command at a time`, async () => {
+  it(`is proposed in batches of at most ${LIMITS.leasesPerExpiry} leases, one batch at a time`, async () => {
     const scene = new Scene();
     const keeper = scene.takeOffice();
     const count = 2 * LIMITS.leasesPerExpiry + 1;
@@ -195,7 +195,7 @@ describe('the end of a lease', () => {
     expect(keeper.hasWork(scene.clock.now())).toBe(false);
   });
 
-  it('is put off with those that one entry cannot hold, and proposed again', async () => {
+  it('is proposed again for leases whose keys did not fit into one log entry', async () => {
     const scene = new Scene();
     scene.takeOffice();
     for (const id of [1n, 2n, 3n]) scene.apply(grant(id, 5000 + Number(id)));
@@ -215,7 +215,7 @@ describe('the end of a lease', () => {
     expect(scene.machine.leases.size).toBe(0);
   });
 
-  it('is of no lease that was granted under the same id while it was on its way', async () => {
+  it('spares a new lease that reuses the ID while the proposal is in flight', async () => {
     const scene = new Scene();
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -237,7 +237,7 @@ describe('the end of a lease', () => {
     expect(scene.log).toHaveLength(5);
   });
 
-  it('by a revoke answers who waits', async () => {
+  it('reports TTL 0 to a waiting renewal if a revoke is applied first', async () => {
     const scene = new Scene();
     scene.takeOffice();
     scene.apply(grant(1n, 5000));
@@ -254,8 +254,8 @@ describe('the end of a lease', () => {
   });
 });
 
-describe('what is left of long leases', () => {
-  it('is noted when nobody has renewed them for long, and of no others', async () => {
+describe('a lease checkpoint', () => {
+  it('is proposed only for long leases without a recent renewal', async () => {
     const scene = new Scene();
     scene.takeOffice();
     scene.apply(grant(1n, 100_000), grant(2n, 9000), grant(3n, 100_000));
@@ -271,7 +271,7 @@ describe('what is left of long leases', () => {
     expect(notes).toEqual([{ kind: 'leaseCheckpoint', term: TERM, leases }]);
   });
 
-  it('is noted in the next turn where the log had no room for it', async () => {
+  it('is retried if Raft rejects the proposal', async () => {
     const scene = new Scene();
     const keeper = scene.takeOffice();
     scene.apply(grant(1n, 100_000), grant(2n, 100_000));
@@ -290,32 +290,35 @@ describe('what is left of long leases', () => {
     expect(keeper.hasWork(scene.clock.now())).toBe(false);
   });
 
-  it.each(['applied', 'in flight'])('and %s, is taken back in the log before a renewal is answered', async (state) => {
-    const scene = new Scene();
-    const keeper = scene.takeOffice();
-    scene.apply(grant(1n, 100_000));
-    await scene.clock.advance(10_000);
-    scene.step();
-    if (state === 'applied') scene.apply();
-    const renewals = [scene.ask(1n), scene.ask(1n)];
-    scene.step();
-    scene.confirm();
-    scene.step();
-    expect(renewals).toEqual([[], []]);
-    expect(scene.log.at(-1)).toEqual({
-      kind: 'leaseCheckpoint',
-      term: TERM,
-      leases: [{ id: 1n, grantedIndex: 1, remainingMs: 0 }],
-    });
-    await scene.clock.advance(50);
-    scene.apply();
-    expect(renewals).toEqual([[{ ttlMs: 100_000, leftMs: 100_000 }], [{ ttlMs: 100_000, leftMs: 100_000 }]]);
-    expect(keeper.timed(1n)?.deadline).toBe(110_050);
-    expect(scene.machine.leases.get(1n)?.remainingMs).toBe(0);
-  });
+  it.each(['applied', 'in flight'])(
+    'that is %s is cleared through the log before a renewal completes',
+    async (state) => {
+      const scene = new Scene();
+      const keeper = scene.takeOffice();
+      scene.apply(grant(1n, 100_000));
+      await scene.clock.advance(10_000);
+      scene.step();
+      if (state === 'applied') scene.apply();
+      const renewals = [scene.ask(1n), scene.ask(1n)];
+      scene.step();
+      scene.confirm();
+      scene.step();
+      expect(renewals).toEqual([[], []]);
+      expect(scene.log.at(-1)).toEqual({
+        kind: 'leaseCheckpoint',
+        term: TERM,
+        leases: [{ id: 1n, grantedIndex: 1, remainingMs: 0 }],
+      });
+      await scene.clock.advance(50);
+      scene.apply();
+      expect(renewals).toEqual([[{ ttlMs: 100_000, leftMs: 100_000 }], [{ ttlMs: 100_000, leftMs: 100_000 }]]);
+      expect(keeper.timed(1n)?.deadline).toBe(110_050);
+      expect(scene.machine.leases.get(1n)?.remainingMs).toBe(0);
+    },
+  );
 });
 
-describe('a renewal that waits while the leader applies something large', () => {
+describe('a lease request queued on a busy leader', () => {
   async function waiting(renew: boolean, askedAt: number) {
     const scene = new Scene();
     scene.takeOffice();
@@ -327,7 +330,7 @@ describe('a renewal that waits while the leader applies something large', () => 
     return { scene, answers, ends: () => scene.log.filter(({ kind }) => kind === 'leaseExpire').length };
   }
 
-  it('keeps its lease when it came in time', async () => {
+  it('keeps the lease alive if it is a renewal that arrived before the deadline', async () => {
     const { scene, answers, ends } = await waiting(true, 4500);
     expect(ends()).toBe(0);
     scene.confirm();
@@ -346,7 +349,7 @@ describe('a renewal that waits while the leader applies something large', () => 
     expect(answers).toEqual([{ ttlMs: 5000, leftMs: 500 }]);
   });
 
-  it('keeps it no longer than it would have when it came', async () => {
+  it('postpones expiry by at most one TTL from its arrival', async () => {
     const { scene, ends } = await waiting(true, 4500);
     await scene.clock.advance(4399);
     scene.step();
@@ -357,9 +360,9 @@ describe('a renewal that waits while the leader applies something large', () => 
   });
 
   it.each([
-    ['came too late', true, 5050],
-    ['is only a question', false, 4500],
-  ])('keeps nothing when it %s', async (_, renew, askedAt) => {
+    ['arrived after the deadline', true, 5050],
+    ['only queries the TTL', false, 4500],
+  ])('does not prevent expiry if it %s', async (_, renew, askedAt) => {
     expect((await waiting(renew, askedAt)).ends()).toBe(1);
   });
 });
@@ -389,7 +392,7 @@ describe('a lease that is bound to a connection', () => {
     return scene;
   }
 
-  it('expires one grace period after the first notice, even if the notice overtakes its renewal', async () => {
+  it('expires one grace period after the first disconnect report, even if a renewal is reordered', async () => {
     const scene = bound();
     scene.ask(1n, false, binding(3n));
     expect(await survives(scene, 500)).toBe(true);
@@ -402,7 +405,7 @@ describe('a lease that is bound to a connection', () => {
   it.each([
     ['a newer renewal', binding(3n, '')],
     ['a renewal through an older member', undefined],
-  ])('survives after %s, also if the old renewal and its notice arrive again', async (_, newer) => {
+  ])('survives after %s, even if the old renewal and disconnect report are duplicated', async (_, newer) => {
     const scene = bound();
     scene.ask(1n, false, binding(2n));
     await survives(scene, 400);
@@ -413,13 +416,13 @@ describe('a lease that is bound to a connection', () => {
     expect(await survives(scene, 1_000)).toBe(true);
   });
 
-  it('survives a renewal and notice that were meant for an earlier leader', async () => {
+  it('ignores a renewal and a disconnect report addressed to an earlier leader', async () => {
     const scene = bound();
     for (const renew of [true, false]) scene.ask(1n, renew, binding(5n, `${TERM - 1}.1`));
     expect(await survives(scene, 1_000)).toBe(true);
   });
 
-  it('keeps its grace while the leader has no quorum, and the checkpoint has its TTL', async () => {
+  it('does not use up its grace period without a quorum, and is checkpointed with its normal TTL', async () => {
     const scene = bound();
     scene.ask(1n, false, binding(2n));
     scene.step();

@@ -20,8 +20,8 @@ function numbers(asks: LeaseRequests, now: number): readonly number[] {
 
 const answer = (number: number) => ({ answers: [{ number, ttlMs: 5, leftMs: 5 }], refused: [] });
 
-describe('questions to the leader', () => {
-  it('are sent again under another number, and answers to the old one count no more', () => {
+describe('lease requests forwarded to the leader', () => {
+  it('are retried with a new request ID, and responses to the old ID are ignored', () => {
     const asks = new LeaseRequests(STALE_MS);
     const heard = asked(asks);
     expect(numbers(asks, 0)).toEqual([1]);
@@ -37,7 +37,7 @@ describe('questions to the leader', () => {
     expect(asks.size).toBe(0);
   });
 
-  it('are sent again at the next tick when they are refused or answered too late, and at once to another leader', () => {
+  it('are retried on the next tick after a rejection or stale response, and at once on a leader change', () => {
     const asks = new LeaseRequests(STALE_MS);
     const heard = asked(asks);
     expect(numbers(asks, 0)).toEqual([1]);
@@ -57,7 +57,7 @@ describe('questions to the leader', () => {
   it.each([
     [true, 'TIMEOUT'],
     [false, 'NO_LEADER'],
-  ])('end at their deadline; a leader is known: %s', (isLeaderKnown, code) => {
+  ])('fail at their deadline (leader known: %s) with %s', (isLeaderKnown, code) => {
     const asks = new LeaseRequests(STALE_MS);
     const [heard, later] = [asked(asks), asked(asks, 8000)];
     asks.tick(6999, 6499, isLeaderKnown);
@@ -68,7 +68,7 @@ describe('questions to the leader', () => {
     expect([heard, later, asks.size]).toEqual([[code], ['STOPPED'], 0]);
   });
 
-  it(`are refused beyond ${LIMITS.leaseRequestsMax}`, () => {
+  it(`fail with TOO_MANY_REQUESTS when ${LIMITS.leaseRequestsMax} are pending`, () => {
     const asks = new LeaseRequests(STALE_MS);
     for (let count = 0; count < LIMITS.leaseRequestsMax; count += 1) asked(asks);
     expect(() => asked(asks)).toThrow('TOO_MANY_REQUESTS');

@@ -56,8 +56,8 @@ async function newLeader(old: RunningMember): Promise<RunningMember> {
   return cluster.leader() ?? old;
 }
 
-describe('what is left of a lease', () => {
-  it('is told together with its own keys, not with those of the next lease of its id', async () => {
+describe('LeaseTimeToLive', () => {
+  it('returns the TTL and keys of the same lease when its ID is reused concurrently', async () => {
     const leader = await start(1);
     await granted(leader, 1n, 60n);
     const ask = leader.node.requestLease.bind(leader.node);
@@ -82,27 +82,27 @@ describe('what is left of a lease', () => {
   });
 });
 
-describe('a grant', () => {
+describe('LeaseGrant', () => {
   it.each([
-    ['as asked', { id: 7n, ttl: 60n }, { id: 7n, ttl: 60n }],
-    ['with a negative id', { id: -7n, ttl: 60n }, { id: -7n, ttl: 60n }],
-    ['for too short', { id: 7n, ttl: 1n }, { id: 7n, ttl: 2n }],
-    ['for nothing', { id: 7n, ttl: 0n }, { id: 7n, ttl: 2n }],
-    ['for less than nothing', { id: 7n, ttl: -(2n ** 63n) }, { id: 7n, ttl: 2n }],
-    ['for as long as can be', { id: 7n, ttl: 9_000_000_000n }, { id: 7n, ttl: 9_000_000_000n }],
+    ['returns the requested ID and TTL', { id: 7n, ttl: 60n }, { id: 7n, ttl: 60n }],
+    ['accepts a negative ID', { id: -7n, ttl: 60n }, { id: -7n, ttl: 60n }],
+    ['raises a short TTL to the minimum', { id: 7n, ttl: 1n }, { id: 7n, ttl: 2n }],
+    ['raises a zero TTL to the minimum', { id: 7n, ttl: 0n }, { id: 7n, ttl: 2n }],
+    ['raises a negative TTL to the minimum', { id: 7n, ttl: -(2n ** 63n) }, { id: 7n, ttl: 2n }],
+    ['accepts the maximum TTL', { id: 7n, ttl: 9_000_000_000n }, { id: 7n, ttl: 9_000_000_000n }],
   ])('%s', async (_, request, answer) => {
     const leader = await start(1);
     expect(await cluster.run(leader.leases.grant(request))).toMatchObject({ ...answer, header: { revision: 1 } });
   });
 
-  it('is refused for longer, and for an id in use', async () => {
+  it('rejects a TTL above the maximum and an ID in use', async () => {
     const leader = await start(1);
     expect(await codeOf(leader.leases.grant({ id: 0n, ttl: 9_000_000_001n }))).toBe('LEASE_TTL_TOO_LARGE');
     await granted(leader, 7n, 60n);
     expect(await cluster.run(codeOf(leader.leases.grant({ id: 7n, ttl: 60n })))).toBe('LEASE_EXISTS');
   });
 
-  it('without an id gets a positive one, another each time', async () => {
+  it('assigns a unique positive ID if none is given', async () => {
     const leader = await start(3);
     const ids = new Set<bigint>();
     for (let i = 0; i < 20; i += 1) ids.add((await cluster.run(follower().leases.grant({ id: 0n, ttl: 60n }))).id);
@@ -113,8 +113,8 @@ describe('a grant', () => {
   });
 });
 
-describe('a lease that nobody renews', () => {
-  it('ends when its time is over, not before, with its keys, on every member', async () => {
+describe('a lease without keepalives', () => {
+  it('expires with its keys on every member after its TTL, and not earlier', async () => {
     const leader = await start(3);
     const from = cluster.clock.now();
     await granted(leader, 1n, 3n);
@@ -131,7 +131,7 @@ describe('a lease that nobody renews', () => {
     expect(await cluster.run(codeOf(leader.leases.revoke(1n)))).toBe('LEASE_NOT_FOUND');
   });
 
-  it('tells on every member what is left of it', async () => {
+  it('has the same remaining TTL on every member', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 100n);
     await cluster.run(leader.kv.put(put('another', '', { lease: 1n })));
@@ -143,7 +143,7 @@ describe('a lease that nobody renews', () => {
     }
   });
 
-  it('is said to be gone only by a member that shows its keys no more', async () => {
+  it('is reported as revoked only after the member has deleted its keys', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 100n);
     await cluster.quiet();
@@ -159,7 +159,7 @@ describe('a lease that nobody renews', () => {
     expect(slow.node.machine.revision).toBe(header.revision);
   });
 
-  it('is listed after those that end sooner', async () => {
+  it('is listed in order of expiry', async () => {
     const leader = await start(1);
     for (const [id, ttl] of [
       [1n, 50n],
@@ -173,8 +173,8 @@ describe('a lease that nobody renews', () => {
   });
 });
 
-describe('a renewal', () => {
-  it('through any member keeps the lease, and writes nothing to the log', async () => {
+describe('LeaseKeepAlive', () => {
+  it('renews the lease through any member without writing to the Raft log', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     await cluster.quiet();
@@ -192,7 +192,7 @@ describe('a renewal', () => {
     expect(end - last).toBeLessThan(3000 + LATE_MS);
   });
 
-  it('of a lease that is not there says so, on every member', async () => {
+  it('returns TTL 0 for an unknown lease on every member', async () => {
     await start(3);
     for (const member of cluster.running) {
       for (const id of [0n, 5n, -1n]) {
@@ -201,7 +201,7 @@ describe('a renewal', () => {
     }
   });
 
-  it('is asked again when it is lost, or its answer is', async () => {
+  it('is retried if the forwarded request or its response is lost', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 30n);
     for (const kind of ['leaseQuestions', 'leaseAnswers']) {
@@ -212,7 +212,7 @@ describe('a renewal', () => {
     }
   });
 
-  it('ends with NO_LEADER where there is none', async () => {
+  it('fails with NO_LEADER on an isolated member', async () => {
     const leader = await start(3);
     const alone = follower();
     await granted(leader, 1n, 30n);
@@ -225,7 +225,7 @@ describe('a renewal', () => {
     expect(alone.node.queues().leases).toBe(0);
   });
 
-  it('of a lease that is about to be ended waits, and is then told that it is gone', async () => {
+  it('waits for a pending expiry to commit, then returns TTL 0', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     await cluster.clock.advance(2900);
@@ -249,8 +249,8 @@ describe('a renewal', () => {
   });
 });
 
-describe('a leader change', () => {
-  it('shortens no lease, and makes it longer by no more than its own time', async () => {
+describe('leases across leader changes', () => {
+  it('a new leader restarts the TTL, so no lease expires early', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 5n);
     await cluster.clock.advance(3000);
@@ -266,7 +266,7 @@ describe('a leader change', () => {
     expect(end - office).toBeLessThan(5000 + LATE_MS);
   });
 
-  it('begins to count when the new leader has applied an entry of its own term, not before', async () => {
+  it('the TTL restarts only after the new leader has applied an entry of its own term', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     await cluster.quiet();
@@ -286,7 +286,7 @@ describe('a leader change', () => {
     expect(await cluster.run(renewal)).toMatchObject({ ttl: 3n });
   });
 
-  it('does not keep a lease alive for ever: what is left of a long one is noted', async () => {
+  it('checkpoints let a long lease expire despite frequent leader changes', async () => {
     let leader = await start(3, { leaseCheckpointMs: 1000 });
     const from = cluster.clock.now();
     await granted(leader, 1n, 20n);
@@ -306,7 +306,7 @@ describe('a leader change', () => {
     expect(life).toBeLessThan(45_000);
   });
 
-  it('right after a renewal leaves the full time, whatever was noted before', async () => {
+  it('a renewal just before a leader crash keeps the full TTL despite an earlier checkpoint', async () => {
     const leader = await start(3, { leaseCheckpointMs: 1000 });
     await granted(leader, 1n, 10n);
     await cluster.clock.advance(6000);
@@ -318,7 +318,7 @@ describe('a leader change', () => {
     expect((await endOf(1n)) - renewedAt).toBeGreaterThanOrEqual(10_000);
   });
 
-  it('a leader that is cut off renews nothing and ends nothing', async () => {
+  it('an isolated leader neither renews nor expires leases', async () => {
     const old = await start(3);
     await granted(old, 1n, 4n);
     cluster.isolate(old.node.id);
@@ -336,7 +336,7 @@ describe('a leader change', () => {
     expect(await cluster.run(old.leases.keepAlive(1n))).toMatchObject({ ttl: 4n });
   });
 
-  it('a leader that was paused for longer than the lease ends nothing when it goes on', async () => {
+  it('a leader that resumes from a pause longer than the TTL expires no lease', async () => {
     const old = await start(3);
     await granted(old, 1n, 3n);
     cluster.pause(old.node.id);
@@ -351,7 +351,7 @@ describe('a leader change', () => {
     expect(cluster.running.every((member) => exists(member, 1n))).toBe(true);
   });
 
-  it('a member that was paused between asking and hearing does not pass on what was true before', async () => {
+  it('a follower that resumes from a pause discards a stale keepalive response', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     const paused = follower();
@@ -366,7 +366,7 @@ describe('a leader change', () => {
     expect(heard[0]?.[0]).toBe(0n);
   });
 
-  it('nothing ends while there is no quorum, or while all are down', async () => {
+  it('no lease expires while the whole cluster is down', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     await cluster.quiet();
@@ -383,8 +383,8 @@ describe('a leader change', () => {
   });
 });
 
-describe('many leases that end at once', () => {
-  it('end in commands of a bounded number, one at a time, under the same leader', async () => {
+describe('many leases with the same deadline', () => {
+  it('expire in bounded batches without causing a leader election', async () => {
     const leader = await start(3);
     const count = 2.5 * LIMITS.leasesPerExpiry;
     const grants = Array.from({ length: count }, (_, i) => leader.leases.grant({ id: BigInt(i + 1), ttl: 5n }));
@@ -410,8 +410,8 @@ describe('many leases that end at once', () => {
   }, 60_000);
 });
 
-describe('who keeps a lease alive', () => {
-  it('the leader knows by the address, also of clients of other members, until it leads no more', async () => {
+describe('the client address of the last keepalive', () => {
+  it('is recorded by the leader, even through a follower, and reset on a leader change', async () => {
     const leader = await start(3);
     const other = follower();
     for (const id of [1n, 2n, 3n]) await granted(leader, id, 60n);

@@ -32,20 +32,24 @@ interface Case {
 }
 
 const CASES: readonly Case[] = [
-  { name: 'keeps a tail behind the durable state', log: {}, target: 1150 },
-  { name: 'waits until enough was applied since the last trim', log: { durableIndex: 1100 }, target: undefined },
-  { name: 'trims once one more was applied', log: { durableIndex: 1101 }, target: 1051 },
-  { name: 'keeps everything when the tail is longer than the log', log: { startIndex: 1150 }, target: undefined },
-  { name: 'looks at what is durable, not at what was appended', log: { lastIndex: 90_000 }, target: 1150 },
+  { name: 'keeps the catch-up entries before the durable applied index', log: {}, target: 1150 },
+  { name: 'waits until snapshotCount is exceeded', log: { durableIndex: 1100 }, target: undefined },
+  { name: 'starts when snapshotCount is exceeded by one', log: { durableIndex: 1101 }, target: 1051 },
+  { name: 'keeps a log that has only the catch-up entries', log: { startIndex: 1150 }, target: undefined },
+  { name: 'uses the durable applied index, not the last index', log: { lastIndex: 90_000 }, target: 1150 },
   { name: 'keeps what an active follower still needs', log: { peers: [peer(1210), peer(1042)] }, target: 1042 },
-  { name: 'keeps the tail for followers that are ahead of it', log: { peers: [peer(1210), peer(1199)] }, target: 1150 },
+  {
+    name: 'keeps the catch-up entries even if no follower needs them',
+    log: { peers: [peer(1210), peer(1199)] },
+    target: 1150,
+  },
   {
     name: 'keeps what an active follower needs while it is probed',
     log: { peers: [peer(1042, { mode: 'probe' })] },
     target: 1042,
   },
   {
-    name: 'keeps everything while a new leader does not know where an active follower stands',
+    name: 'keeps everything while the match index of an active follower is unknown',
     log: { peers: [peer(0, { mode: 'probe' })] },
     target: undefined,
   },
@@ -55,68 +59,72 @@ const CASES: readonly Case[] = [
     target: 1042,
   },
   {
-    name: 'leaves a dead follower behind',
+    name: 'ignores an inactive follower',
     log: { peers: [peer(1042, { recentActive: false, wasActive: false })] },
     target: 1150,
   },
   {
-    name: 'leaves a follower behind that gets a snapshot',
+    name: 'ignores a follower that is receiving a snapshot',
     log: { peers: [peer(3, { mode: 'snapshot' })] },
     target: 1150,
   },
-  { name: 'keeps what follows a snapshot on its way', log: { neededIndex: 1020 }, target: 1020 },
-  { name: 'keeps a snapshot on its way of older state than the log', log: { neededIndex: 1000 }, target: undefined },
+  { name: 'keeps the entries after an in-flight snapshot', log: { neededIndex: 1020 }, target: 1020 },
   {
-    name: 'full by bytes: drops the older half although a follower needs it',
+    name: 'keeps everything if an in-flight snapshot ends at the log start',
+    log: { neededIndex: 1000 },
+    target: undefined,
+  },
+  {
+    name: 'drops the older half above the byte limit, even if a follower needs it',
     log: { logBytes: USUAL_BUDGET.logBytesMax + 1, peers: [peer(1010)] },
     target: 1100,
   },
   {
-    name: 'at the limit of bytes it is not full',
+    name: 'keeps entries for a follower at exactly the byte limit',
     log: { logBytes: USUAL_BUDGET.logBytesMax, peers: [peer(1010)] },
     target: 1010,
   },
   {
-    name: 'full sooner where memory is short',
+    name: 'honors a lower byte limit',
     log: { logBytes: 1_001, peers: [peer(1010)] },
     options: { logBytesMax: 1_000 },
     target: 1100,
   },
   {
-    name: 'full by entries: drops the older half',
+    name: 'drops the older half above the entry limit',
     log: { lastIndex: 1001 + USUAL_BUDGET.logEntriesMax, peers: [peer(1010)] },
     target: 1100,
   },
   {
-    name: 'full: a follower in the newer half still needs no snapshot',
+    name: 'keeps the newer half for a follower above the byte limit',
     log: { logBytes: USUAL_BUDGET.logBytesMax + 1, peers: [peer(1120)] },
     target: 1120,
   },
   {
-    name: 'full before the count is reached: trims all the same',
+    name: 'does not wait for snapshotCount above the byte limit',
     log: { logBytes: USUAL_BUDGET.logBytesMax + 1, durableIndex: 1020 },
     target: 1010,
   },
   {
-    name: 'full: a snapshot on its way is not made useless',
+    name: 'keeps the entries after an in-flight snapshot above the byte limit',
     log: { logBytes: USUAL_BUDGET.logBytesMax + 1, neededIndex: 1015 },
     target: 1015,
   },
   {
-    name: 'full of entries that are not durable: nothing can go',
+    name: 'keeps entries that are not durably applied, even above the byte limit',
     log: { logBytes: USUAL_BUDGET.logBytesMax + 1, durableIndex: 1000 },
     target: undefined,
   },
 ];
 
-describe('the trim of the log', () => {
+describe('Raft log trimming', () => {
   for (const { name, log, options, target } of CASES) {
     it(name, () =>
       expect(trimTarget({ ...SMALL, ...log }, { ...SMALL, ...log }, { ...OPTIONS, ...options })).toBe(target),
     );
   }
 
-  it('never goes beyond the durable state', () => {
+  it('never passes the durable applied index', () => {
     for (let durableIndex = 1000; durableIndex < 1400; durableIndex += 7) {
       for (const logBytes of [0, USUAL_BUDGET.logBytesMax + 1]) {
         for (const catchUp of [0, 50]) {

@@ -97,8 +97,8 @@ function build() {
   return { store, saved, failures, saveQueue };
 }
 
-describe('the save lane', () => {
-  it('has nothing to write at first and flushing it changes nothing', () => {
+describe('SaveQueue', () => {
+  it('writes nothing when flushed while empty', () => {
     const { saveQueue, store } = build();
     saveQueue.flush(0);
     expect(store.calls).toEqual([]);
@@ -106,7 +106,7 @@ describe('the save lane', () => {
     expect(saveQueue.writingSince).toBeUndefined();
   });
 
-  it('writes one batch at a time and collects everything that comes meanwhile into the next', async () => {
+  it('writes one batch at a time and merges later additions into the next batch', async () => {
     const { saveQueue, store, saved } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)], hardState: hard(1, 0), afterSave: [ack(1, 1)] }));
     saveQueue.flush(5);
@@ -141,7 +141,7 @@ describe('the save lane', () => {
     expect(saveQueue.writingSince).toBeUndefined();
   });
 
-  it('syncs a batch exactly when something in it has to survive a power cut', async () => {
+  it('fsyncs a batch only if one of its Raft Readys requires it', async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { hardState: hard(1, 1) }));
     saveQueue.demand();
@@ -155,7 +155,7 @@ describe('the save lane', () => {
     expect(store.last).toMatchObject({ sync: true, batch: { hardState: hard(2, 3) } });
   });
 
-  it('merges entries that were overwritten before they were saved: the last writer of an index stays', () => {
+  it('saves only the newest entry for an index that was overwritten in the queue', () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1), entry(2, 1), entry(3, 1), entry(4, 1)] }));
     saveQueue.addReady(ready(2, { entries: [entry(3, 2)], hardState: hard(2, 0) }));
@@ -164,7 +164,7 @@ describe('the save lane', () => {
     expect(store.lastBatch?.entries).toEqual([entry(1, 1), entry(2, 1), entry(3, 2), entry(4, 2), entry(5, 2)]);
   });
 
-  it('drops what a snapshot replaces and keeps what comes after it', async () => {
+  it('drops queued writes that a snapshot supersedes, and keeps later entries', async () => {
     const { saveQueue, store, saved } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
     saveQueue.addWrites([write(1)]);
@@ -187,7 +187,7 @@ describe('the save lane', () => {
     expect(saveQueue.writtenPoint.index).toBe(10);
   });
 
-  it('installs a snapshot with no commit index beyond it: the entries behind it are not on the disk yet', async () => {
+  it('caps the commit index at the snapshot index until the later entries are saved', async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
     saveQueue.addReady(ready(2, { entries: [entry(11, 2), entry(12, 2)], hardState: hard(2, 12) }));
@@ -197,7 +197,7 @@ describe('the save lane', () => {
     expect(store.lastBatch?.hardState).toEqual(hard(2, 12));
   });
 
-  it('hands on answers that wait behind an earlier batch, without a write of their own', async () => {
+  it('releases responses that wait for an earlier batch without another disk write', async () => {
     const { saveQueue, store, saved } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)] }));
     saveQueue.flush(0);
@@ -225,7 +225,7 @@ describe('the save lane', () => {
     expect([saveQueue.writtenPoint.index, saveQueue.durablePoint.index]).toEqual([3, 3]);
   });
 
-  it('refuses a trim beyond the durable state', async () => {
+  it('rejects a log trim beyond the durable applied index', async () => {
     const { saveQueue, store } = build();
     saveQueue.addWrites([write(1)]);
     saveQueue.addApplied(appliedAt(3, 1));
@@ -241,7 +241,7 @@ describe('the save lane', () => {
     expect(store.lastBatch).toEqual({ trimTo: meta(3, 1) });
   });
 
-  it('counts the state writes that wait, and forgets them once they are on their way', async () => {
+  it('counts pending state writes until they are flushed', async () => {
     const { saveQueue } = build();
     saveQueue.addWrites([write(1), write(2)]);
     saveQueue.addApplied(appliedAt(1, 1));
@@ -252,7 +252,7 @@ describe('the save lane', () => {
     expect(saveQueue.pendingWrites).toBe(0);
   });
 
-  it('lets state and commit index wait for a batch that must be written anyway, but not for ever', async () => {
+  it('defers state and commit index writes until the next required write or a timeout', async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { hardState: hard(1, 0) }));
     saveQueue.addApplied(appliedAt(1, 1));
@@ -274,7 +274,7 @@ describe('the save lane', () => {
     expect(saveQueue.isSyncing).toBe(false);
   });
 
-  it('numbers its batches, so that somebody can wait for what was added up to now', async () => {
+  it('reports the numbers of the last queued and the last written batch', async () => {
     const { saveQueue, store } = build();
     expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([0, 0]);
     saveQueue.addMaintenance([write(1)]);
@@ -288,7 +288,7 @@ describe('the save lane', () => {
     expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([2, 1]);
   });
 
-  it('is full at a number of writes or of bytes, and then writes them without delay', () => {
+  it('flushes without delay at its count or byte limit', () => {
     const put = (bytes: number): StateWrite => {
       const kv = { key: 'k', value: 'v'.repeat(bytes), createRevision: 1, modRevision: 1, version: 1, lease: 0n };
       return { kind: 'putRevision', revision: { main: 1, sub: 0 }, tombstone: false, kv };
@@ -310,7 +310,7 @@ describe('the save lane', () => {
     }
   });
 
-  it('is final when a write fails: it says so once, writes nothing more and can still be drained', async () => {
+  it('reports a failed write once, stops writing, and can still be drained', async () => {
     const { saveQueue, store, saved, failures } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
     saveQueue.flush(0);
@@ -333,7 +333,7 @@ describe('the save lane', () => {
     expect(isDrained).toBe(true);
   });
 
-  it('is final when a snapshot cannot be installed: nothing behind it is saved', async () => {
+  it('saves nothing more after a snapshot install fails', async () => {
     const { saveQueue, store, saved, failures } = build();
     saveQueue.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
     saveQueue.addReady(ready(2, { entries: [entry(11, 2)] }));

@@ -70,7 +70,7 @@ async function expectEqualStates(): Promise<void> {
 }
 
 describe('receiving a snapshot', () => {
-  it('brings a member that is far behind back, while writes go on', async () => {
+  it('catches up a lagging follower while writes continue', async () => {
     const { leader, laggard } = await withLaggard();
     cluster.heal();
     await writeSome(leader, 30);
@@ -79,7 +79,7 @@ describe('receiving a snapshot', () => {
     await cluster.run(laggard.kv.put(put('after', 'x')));
   });
 
-  it('needs no second one while it catches up, however slowly', async () => {
+  it('happens only once for a follower that then catches up slowly', async () => {
     const raft = { appendBytesMax: 2000, inflightMessagesMax: 1 };
     const { leader, laggard } = await withLaggard(4, { electionMs: 200, raft });
     const { id } = laggard.node;
@@ -98,7 +98,7 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('outlives a second one that begins at any point of the first', async () => {
+  it('succeeds when a second transfer starts at any point of the first', async () => {
     const seen = new Set<string>();
     for (let at = 0; ; at += 1) {
       // More data than may be pending in the engine at once.
@@ -131,7 +131,7 @@ describe('receiving a snapshot', () => {
     expect([...seen].some((text) => text.includes('TOO_MANY_REQUESTS'))).toBe(true);
   });
 
-  it('refuses another one until the state is rebuilt, and takes the next one then', async () => {
+  it('accepts a newer snapshot after a slow install has finished', async () => {
     const { leader, laggard } = await withLaggard();
     const held = createDeferred<void>();
     const first = outcomeOf(handOver(leader, laggard));
@@ -148,7 +148,7 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('answers a doubled one at once: what it holds is there already', async () => {
+  it('acknowledges a duplicate snapshot immediately', async () => {
     const { leader, laggard } = await withLaggard();
     const index = await cluster.run(handOver(leader, laggard));
     expect(laggard.node.status().startIndex).toBe(index);
@@ -158,7 +158,7 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('answers an old one at once and stays what it is', async () => {
+  it('acknowledges an outdated snapshot without installing it', async () => {
     const { leader, laggard } = await withLaggard();
     const old = await chunksOf(leader);
     const { term } = leader.node.core;
@@ -170,7 +170,7 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('of a leader whose term is over is thrown away', async () => {
+  it("fails with LEADER_CHANGED if the sender's term is stale", async () => {
     const { leader, laggard } = await withLaggard();
     const chunks = stream(await chunksOf(leader));
     const term = laggard.node.core.term - 1;
@@ -183,7 +183,7 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('refuses a damaged one and asks again', async () => {
+  it('is retried after the stream breaks', async () => {
     const { laggard } = await withLaggard();
     let damaged = 0;
     cluster.onChunk = (_from, to, sequence) => {
@@ -196,7 +196,7 @@ describe('receiving a snapshot', () => {
     expect(damaged).toBe(2);
   });
 
-  it('ends when the member stops, with a refusal and not with a lie', async () => {
+  it('fails if the member stops during the install', async () => {
     const { leader, laggard } = await withLaggard();
     const held = createDeferred<void>();
     cluster.probe(laggard.node.id).beforeWrite = (sync) => (sync ? held.promise : undefined);
@@ -217,7 +217,7 @@ describe('a member whose disk fails while it receives a snapshot', () => {
   ];
   for (const [where, breakDisk] of failures) {
     // The member has nothing else to write, so without stopping it would reject snapshots forever.
-    it(`${where}: stops, and takes one after its next start`, async () => {
+    it(`stops after an error ${where}, and catches up after a restart`, async () => {
       const { leader, laggard } = await withLaggard();
       breakDisk(laggard);
       expect(await cluster.run(outcomeOf(handOver(leader, laggard)))).not.toBe('installed');
@@ -231,7 +231,7 @@ describe('a member whose disk fails while it receives a snapshot', () => {
   }
 });
 
-describe('what fails while a snapshot is sent', () => {
+describe('sending a snapshot', () => {
   const send = async (error: Error, isRead: boolean): Promise<readonly unknown[]> => {
     const failed: unknown[] = [];
     const unused = () => Promise.reject(new Error('not asked for'));
@@ -250,20 +250,20 @@ describe('what fails while a snapshot is sent', () => {
 
   it.each([
     ['an unreadable disk', new EngineError('IO', 'EIO')],
-    ['damage', new StorageCorruptionError('a record')],
-  ])('%s of the sender ends the sender, which could help nobody', async (_, error) => {
+    ['corruption', new StorageCorruptionError('a record')],
+  ])('treats %s on the sender as fatal', async (_, error) => {
     cluster = new NodeCluster(1);
     expect(await send(error, true)).toEqual([error]);
   });
 
-  it('a disk of the receiver, or a sender that stops, ends nobody here', async () => {
+  it("does not treat a receiver's disk error or a closed engine as fatal", async () => {
     cluster = new NodeCluster(1);
     expect(await send(new EngineError('IO', 'EIO'), false)).toEqual([]);
     expect(await send(new EngineError('CLOSED', 'closed'), true)).toEqual([]);
   });
 });
 
-describe('what fails while a snapshot is received', () => {
+describe('an error while receiving a snapshot', () => {
   const failed: unknown[] = [];
   async function* chunksThatEndWith(error: Error): AsyncIterable<Buffer> {
     yield Buffer.from('a chunk');
@@ -279,14 +279,14 @@ describe('what fails while a snapshot is received', () => {
   };
   afterEach(() => failed.splice(0));
 
-  it('at the sender is its own affair', async () => {
+  it('is not fatal to the receiver if it comes from the sender', async () => {
     cluster = new NodeCluster(1);
     const error = new EngineError('IO', 'EIO');
     expect(await receive(error, () => Promise.resolve())).toBe(error);
     expect(failed).toEqual([]);
   });
 
-  it('here ends this member: a write as well as a broken rule', async () => {
+  it('is fatal if it is a local write error or invariant violation', async () => {
     cluster = new NodeCluster(1);
     for (const error of [new EngineError('IO', 'EIO'), new InvariantError('broken')]) {
       expect(await receive(new Error('not reached'), () => Promise.reject(error))).toBe(error);
@@ -297,11 +297,11 @@ describe('what fails while a snapshot is received', () => {
 
 describe('a member that cannot rebuild its state from a snapshot', () => {
   const failures: readonly (readonly [string, Error, string])[] = [
-    ['for its disk', new EngineError('IO', 'EIO'), 'storage'],
-    ['for a bug of ours', new InvariantError('records out of order'), 'invariant'],
+    ['after a disk error', new EngineError('IO', 'EIO'), 'storage'],
+    ['after an invariant violation', new InvariantError('records out of order'), 'invariant'],
   ];
   for (const [why, error, cause] of failures) {
-    it(`${why}: stops, and tells the sender that it has not got it`, async () => {
+    it(`stops and fails the transfer ${why}`, async () => {
       const { leader, laggard } = await withLaggard();
       cluster.onRebuild = () => Promise.reject(error);
       const work = outcomeOf(handOver(leader, laggard));
@@ -318,7 +318,7 @@ describe('a member that cannot rebuild its state from a snapshot', () => {
 });
 
 describe('a member that loses power while it receives a snapshot', () => {
-  it('has the old state or the new one, at every point', async () => {
+  it('recovers and catches up from every crash point', async () => {
     // Count every write and sync on the receiver's disk, from the first chunk to the end of the rebuild.
     let points = 0;
     for (let at = 0; ; at += 1) {

@@ -49,23 +49,26 @@ async function use(cluster: NodeCluster, id: bigint): Promise<string> {
 
 const levels = (cluster: NodeCluster): readonly number[] => cluster.running.map(({ node }) => node.machine.level);
 
-describe('a command of a newer release', () => {
-  it.each(['the leader', 'a follower'])('raises the level when %s is first asked for it', async (which) => {
-    const { cluster } = await mixed([]);
-    await lead(cluster, 1n);
-    await cluster.run(cluster.member(1n).kv.put(put('k', 'v')));
-    expect(levels(cluster)).toEqual([0, 0, 0]);
-    expect(await use(cluster, which === 'the leader' ? 1n : 2n)).toBe('done');
-    await cluster.quiet();
-    expect(levels(cluster)).toEqual([1, 1, 1]);
-    for (const id of cluster.ids) cluster.crash(id);
-    await cluster.startAll();
-    await cluster.quiet();
-    expect(levels(cluster)).toEqual([1, 1, 1]);
-    expect(cluster.fatals).toEqual([]);
-  });
+describe('a command that only a newer release supports', () => {
+  it.each(['the leader', 'a follower'])(
+    "raises the cluster's feature level when %s first receives it",
+    async (which) => {
+      const { cluster } = await mixed([]);
+      await lead(cluster, 1n);
+      await cluster.run(cluster.member(1n).kv.put(put('k', 'v')));
+      expect(levels(cluster)).toEqual([0, 0, 0]);
+      expect(await use(cluster, which === 'the leader' ? 1n : 2n)).toBe('done');
+      await cluster.quiet();
+      expect(levels(cluster)).toEqual([1, 1, 1]);
+      for (const id of cluster.ids) cluster.crash(id);
+      await cluster.startAll();
+      await cluster.quiet();
+      expect(levels(cluster)).toEqual([1, 1, 1]);
+      expect(cluster.fatals).toEqual([]);
+    },
+  );
 
-  it('is refused while a member runs the older release, and taken once it is updated', async () => {
+  it('is rejected until every member is upgraded and connected', async () => {
     const both = await mixed([3n]);
     const { cluster } = both;
     await lead(cluster, 1n);
@@ -88,7 +91,7 @@ describe('a command of a newer release', () => {
     expect(cluster.member(1n).node.status().lastIndex).toBe(lastIndex + 1);
   });
 
-  it('waits for learners, too', async () => {
+  it('is rejected while a learner runs the older release', async () => {
     const { cluster } = await mixed([2n], 1);
     const leader = await cluster.untilLeader();
     await cluster.start(2n);
@@ -98,8 +101,8 @@ describe('a command of a newer release', () => {
   });
 });
 
-describe('a member that goes back to the older release', () => {
-  it('goes on as long as nothing new was used', async () => {
+describe('a downgraded member', () => {
+  it('keeps working if no newer feature was used', async () => {
     const both = await mixed([]);
     for (const id of both.cluster.ids) await change(both, id, OLD);
     await both.cluster.untilLeader();
@@ -107,7 +110,7 @@ describe('a member that goes back to the older release', () => {
     expect(both.cluster.fatals).toEqual([]);
   });
 
-  it('refuses its data once the level was raised', async () => {
+  it('refuses to open its data directory after the feature level was raised', async () => {
     const both = await mixed([]);
     await use(both.cluster, 1n);
     await both.cluster.quiet();
@@ -122,7 +125,7 @@ describe('a member that goes back to the older release', () => {
   it.each([
     ['the log', 'the cluster uses feature level 1, this release knows 0'],
     ['a snapshot', "the cluster's state has feature level 1, this release supports up to 0"],
-  ])('stops when the level comes to it with %s, and goes on when updated', async (way, reason) => {
+  ])('stops when it receives a newer feature level through %s, and recovers after an upgrade', async (way, reason) => {
     const both = await mixed([]);
     const { cluster, releases } = both;
     await lead(cluster, 1n);

@@ -60,8 +60,8 @@ class Rig {
 
 const PERIOD = CLUSTER_TIME_PERIOD_MS;
 
-describe("the cluster's time", () => {
-  it('passes by a period a period while this member leads, one command at a time', () => {
+describe('ClusterTime (the replicated clock)', () => {
+  it('advances by at most one period per proposal, with one proposal in flight', () => {
     const rig = new Rig();
     rig.tick(1_000, 1_000 + PERIOD - 100);
     expect(rig.proposed).toEqual([]);
@@ -74,7 +74,7 @@ describe("the cluster's time", () => {
     expect(rig.timeMs).toBe(2 * PERIOD);
   });
 
-  it('stands still where there is no session, and begins with the first one', () => {
+  it('does not advance until the first session is opened', () => {
     const rig = new Rig(0);
     rig.tick(0, 5 * PERIOD);
     expect(rig.proposed).toEqual([]);
@@ -85,7 +85,7 @@ describe("the cluster's time", () => {
     expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
   });
 
-  it('is told by nobody but a leader that has applied an entry of its own term', () => {
+  it('is advanced only by a leader that has applied an entry of its own term', () => {
     const rig = new Rig();
     rig.raft.role = 'follower';
     rig.tick(0, 2 * PERIOD);
@@ -100,7 +100,7 @@ describe("the cluster's time", () => {
     expect(rig.proposed).toHaveLength(1);
   });
 
-  it('does not count what passed in an earlier office', () => {
+  it('does not count time that elapsed in an earlier term', () => {
     const rig = new Rig();
     rig.tick(0, PERIOD - 100);
     rig.raft.term = 5;
@@ -111,7 +111,7 @@ describe("the cluster's time", () => {
     expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 5, ms: PERIOD }]);
   });
 
-  it('loses nothing of a period in which no proposal was taken, but the rest beyond one', () => {
+  it('catches up by at most one period after its proposals were rejected', () => {
     const rig = new Rig();
     rig.takesProposals = false;
     rig.tick(0, 3 * PERIOD);
@@ -120,7 +120,7 @@ describe("the cluster's time", () => {
     expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
   });
 
-  it('is told at once again while more sessions are over than one entry may end', () => {
+  it('proposes again immediately while expired sessions remain', () => {
     const rig = new Rig();
     const sessions = { ...rig.machine.sessions, size: 2, timeMs: 70_000, hasOverdue: true };
     const proposed: Command[] = [];

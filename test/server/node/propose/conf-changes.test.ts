@@ -31,15 +31,15 @@ function changes() {
   return Object.assign(ask, { machine });
 }
 
-describe('a change of the members that a leader is asked for', () => {
-  it.each(['add', 'addLearner'] as const)('to %s is refused with the id of one that was removed', (change) => {
+describe('membership change validation', () => {
+  it.each(['add', 'addLearner'] as const)('rejects %s with the ID of a removed member', (change) => {
     const ask = changes();
     const detail = 'member 4 was removed, and its id cannot be reused';
     expect(ask({ change, id: 4n })).toMatchObject({ reason: 'refused', refusal: { code: 'MEMBER_NOT_FOUND', detail } });
     expect(ask({ change, id: 5n })).toMatchObject({ ok: true });
   });
 
-  it('finds no member that was removed', () => {
+  it('returns MEMBER_NOT_FOUND for promoting, removing or updating a removed member', () => {
     const ask = changes();
     for (const change of ['promote', 'remove', 'update'] as const) {
       expect(ask({ change, id: 4n })).toMatchObject({ refusal: { code: 'MEMBER_NOT_FOUND', detail: 'member 4' } });

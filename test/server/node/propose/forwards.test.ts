@@ -5,21 +5,21 @@ import { LIMITS } from '../../../../server/node/limits.js';
 const STARTUP_TERM = 3;
 const key = (parts: Partial<ForwardKey> = {}): ForwardKey => ({ term: 5, from: 2n, boot: 1, attempt: 1, ...parts });
 
-describe('a leader', () => {
-  it('takes each forward once, in whatever order they come', () => {
+describe('deduplication of forwarded proposals', () => {
+  it('accepts each attempt number once, in any order', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     for (const attempt of [3, 1, 2]) expect(seen.isNew(key({ attempt }))).toBe(true);
     for (const attempt of [1, 2, 3]) expect(seen.isNew(key({ attempt }))).toBe(false);
     expect(seen.isNew(key({ attempt: 4 }))).toBe(true);
   });
 
-  it('tells members apart', () => {
+  it('tracks each sender separately', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     expect(seen.isNew(key({ from: 2n }))).toBe(true);
     expect(seen.isNew(key({ from: 3n }))).toBe(true);
   });
 
-  it('takes the numbers of a new life of a member, and none of an earlier life after that', () => {
+  it('resets when the sender restarts, and rejects attempts from before the restart', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     expect(seen.isNew(key({ boot: 1, attempt: 7 }))).toBe(true);
     expect(seen.isNew(key({ boot: 2, attempt: 7 }))).toBe(true);
@@ -27,14 +27,14 @@ describe('a leader', () => {
     expect(seen.isNew(key({ boot: 2, attempt: 7 }))).toBe(false);
   });
 
-  it('starts afresh in a new term: a number of the old one is for the old one only', () => {
+  it('resets in a new term', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     expect(seen.isNew(key({ term: 5 }))).toBe(true);
     expect(seen.isNew(key({ term: 6 }))).toBe(true);
     expect(seen.isNew(key({ term: 6 }))).toBe(false);
   });
 
-  it('remembers a window of numbers, and takes nothing older: it cannot know any more', () => {
+  it('rejects attempt numbers older than its window', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     const window = LIMITS.forwardWindow;
     expect(seen.isNew(key({ attempt: 2 * window }))).toBe(true);
@@ -43,7 +43,7 @@ describe('a leader', () => {
     expect(seen.isNew(key({ attempt: window + 1 }))).toBe(false);
   });
 
-  it('never takes one twice nor refuses a fresh one inside the window, over far more than the window holds', () => {
+  it('accepts new attempts and rejects duplicates as the window slides', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     const last = 3 * LIMITS.forwardWindow;
     for (let attempt = 1; attempt <= last; attempt += 1) {
@@ -53,16 +53,16 @@ describe('a leader', () => {
   });
 });
 
-describe('a member that does not lead the term of a forward is certain that it never took it', () => {
+describe('a former leader that receives a forwarded proposal', () => {
   const cases: readonly (readonly [string, Partial<ForwardKey>, boolean])[] = [
-    ['of a term later than every one it led', { term: 6 }, true],
-    ['of the last term it led, when it is not among those it saw', { attempt: 2 }, true],
-    ['of the last term it led, from a member it never heard of', { from: 9n }, true],
-    ['of the last term it led, from a later life of a member', { boot: 2 }, true],
-    ['but not when it saw it', {}, false],
-    ['but not from an earlier life of a member, whose numbers it has forgotten', { boot: 0, attempt: 99 }, false],
-    ['but not of an earlier term, whose numbers it has forgotten', { term: 4, attempt: 99 }, false],
-    ['but not of a term in which an earlier life of its own may have led', { term: STARTUP_TERM, attempt: 99 }, false],
+    ['rules out a duplicate for a term after the last one it led', { term: 6 }, true],
+    ['rules out a duplicate for a new attempt number in its last term', { attempt: 2 }, true],
+    ['rules out a duplicate for a new sender in its last term', { from: 9n }, true],
+    ['rules out a duplicate for a restarted sender in its last term', { boot: 2 }, true],
+    ['cannot rule out a duplicate for a known attempt number', {}, false],
+    ["cannot rule out a duplicate from before the sender's restart", { boot: 0, attempt: 99 }, false],
+    ['cannot rule out a duplicate for an earlier term', { term: 4, attempt: 99 }, false],
+    ['cannot rule out a duplicate for a term before its own restart', { term: STARTUP_TERM, attempt: 99 }, false],
   ];
   for (const [name, parts, isCertain] of cases) {
     it(name, () => {
@@ -72,7 +72,7 @@ describe('a member that does not lead the term of a forward is certain that it n
     });
   }
 
-  it('whatever it saw, when it saw it: certainty and having taken it exclude each other', () => {
+  it('never rules out a duplicate for a proposal that it accepted', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     const taken: ForwardKey[] = [];
     for (let step = 0; step < 500; step += 1) {

@@ -46,7 +46,7 @@ const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKi
     { waiting: [{ term: TERM }], forwarded: [{ term: TERM }], placed: [{ term: TERM }] },
   ],
   [
-    "somebody else's entry of its term is applied",
+    'another entry of its term is applied',
     ({ proposals }) => proposals.entryApplied(TERM, undefined, APPLIED),
     { waiting: [], forwarded: [], placed: [] },
   ],
@@ -77,7 +77,7 @@ const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKi
   ],
   ['its deadline comes near', ({ proposals }) => proposals.expire(999), { waiting: [], forwarded: [], placed: [] }],
   [
-    'its client goes away',
+    'its client cancels',
     ({ proposals, proposal }) => proposals.abandon(proposal),
     { waiting: ['CANCELED'], forwarded: ['OUTCOME_UNKNOWN'], placed: ['OUTCOME_UNKNOWN'] },
   ],
@@ -87,7 +87,7 @@ const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKi
     { waiting: ['STOPPED'], forwarded: ['OUTCOME_UNKNOWN'], placed: ['OUTCOME_UNKNOWN'] },
   ],
   [
-    'the leader refuses it for good',
+    'the leader rejects it permanently',
     ({ proposals, attempt }) => proposals.forwardRefused(TERM, attempt, new Refusal('TOO_MANY_REQUESTS')),
     { waiting: [], forwarded: ['TOO_MANY_REQUESTS'], placed: [] },
   ],
@@ -97,7 +97,7 @@ const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKi
     { waiting: [], forwarded: [], placed: [] },
   ],
   [
-    'the leader tells it to try again',
+    'the leader requests a retry',
     ({ proposals, attempt }) => proposals.forwardRefused(TERM, attempt, undefined),
     { waiting: [], forwarded: [], placed: [] },
   ],
@@ -108,10 +108,10 @@ const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKi
   ],
 ];
 
-describe('a proposal', () => {
+describe('a Raft proposal', () => {
   for (const [name, happen, answers] of HAPPENINGS) {
     for (const kind of ['waiting', 'forwarded', 'placed'] as const) {
-      it(`${kind}: ${name}`, () => {
+      it(`in state "${kind}" ${answers[kind].length === 0 ? 'stays pending' : 'completes once'} when ${name}`, () => {
         const parts = proposed(kind);
         happen(parts);
         expect(parts.waiter.answers).toEqual(answers[kind]);
@@ -125,7 +125,7 @@ describe('a proposal', () => {
     }
   }
 
-  it('is decided by its own id, not by the index: an equal index in another term is another entry', () => {
+  it('is matched to its entry by proposal ID, not by log index', () => {
     const { proposals, waiter } = proposed('placed');
     const other = new Waiter();
     const second = proposals.add(Buffer.from('x'), 1000, other);
@@ -137,13 +137,13 @@ describe('a proposal', () => {
     expect(other.answers).toEqual([{ term: TERM + 1 }]);
   });
 
-  it('placed behind the end of the log of a new leader is dropped, although nothing ever comes to its index', () => {
+  it('fails with PROPOSAL_DROPPED once a later term is applied, even if its index stays unused', () => {
     const { proposals, waiter } = proposed('placed');
     proposals.entryApplied(TERM + 1, undefined, undefined);
     expect(waiter.answers).toEqual(['PROPOSAL_DROPPED']);
   });
 
-  it('forwarded to a leader that is deposed waits for another try once its entry can never be applied', () => {
+  it('forwarded to a deposed leader is retried once its entry can no longer commit', () => {
     const { proposals, proposal, attempt, waiter } = proposed('forwarded');
     proposals.entryApplied(TERM + 1, undefined, undefined);
     expect(proposals.takeWaiting()).toEqual([proposal]);
@@ -156,7 +156,7 @@ describe('a proposal', () => {
     expect(waiter.answers).toEqual([{ term: TERM + 1 }]);
   });
 
-  it('refused with leave to try again waits for the next tick, so that two members do not play ping-pong', () => {
+  it('is retried only on the next tick after a retryable rejection', () => {
     const { proposals, proposal, attempt } = proposed('forwarded');
     proposals.forwardRefused(TERM, attempt, undefined);
     expect(proposals.hasWaiting).toBe(false);
@@ -164,7 +164,7 @@ describe('a proposal', () => {
     expect(proposals.takeWaiting()).toEqual([proposal]);
   });
 
-  it('answered while it waits for the next try is not tried again', () => {
+  it('is not retried after it was canceled', () => {
     const { proposals, proposal, attempt } = proposed('forwarded');
     proposals.forwardRefused(TERM, attempt, undefined);
     proposals.abandon(proposal);
@@ -172,7 +172,7 @@ describe('a proposal', () => {
     expect(proposals.takeWaiting()).toEqual([]);
   });
 
-  it('accepted after its entry was applied stays answered', () => {
+  it('ignores a forwarding acknowledgment that arrives after its entry was applied', () => {
     const { proposals, proposal, attempt, waiter } = proposed('forwarded');
     proposals.entryApplied(TERM, proposal.seq, APPLIED);
     proposals.forwardAccepted(TERM, attempt, INDEX);
@@ -180,7 +180,7 @@ describe('a proposal', () => {
     expect(proposals.size).toBe(0);
   });
 
-  it('accepted and then overwritten is dropped', () => {
+  it('fails with PROPOSAL_DROPPED if a new leader overwrites its accepted entry', () => {
     const { proposals, attempt, waiter } = proposed('forwarded');
     proposals.forwardAccepted(TERM, attempt, INDEX);
     proposals.entryApplied(TERM + 2, undefined, undefined);
@@ -188,7 +188,7 @@ describe('a proposal', () => {
   });
 });
 
-describe('the window of proposals', () => {
+describe('the queue of pending proposals', () => {
   const codeOf = (work: () => unknown): ErrorCode | undefined => {
     try {
       work();
@@ -199,7 +199,7 @@ describe('the window of proposals', () => {
     }
   };
 
-  it('refuses one more than the limit and changes nothing', () => {
+  it('rejects a proposal beyond the count limit with TOO_MANY_REQUESTS', () => {
     const proposals = new Proposals();
     const waiter = new Waiter();
     const data = Buffer.from('d');
@@ -211,7 +211,7 @@ describe('the window of proposals', () => {
     expect(codeOf(() => proposals.add(data, 1000, waiter))).toBeUndefined();
   });
 
-  it('refuses bytes beyond the limit, and gives the bytes back with every answer', () => {
+  it('enforces its byte limit, and frees the bytes of completed proposals', () => {
     const proposals = new Proposals();
     const waiter = new Waiter();
     const half = Buffer.alloc(LIMITS.proposalBytesMax / 2);
@@ -227,7 +227,7 @@ describe('the window of proposals', () => {
     expect(proposals.size).toBe(2);
   });
 
-  it('takes proposals in the order of their arrival, each once', () => {
+  it('returns each waiting proposal once, in FIFO order', () => {
     const proposals = new Proposals();
     const added = [1, 2, 3].map(() => proposals.add(Buffer.from('d'), 1000, new Waiter()));
     expect(proposals.hasWaiting).toBe(true);
@@ -257,7 +257,7 @@ describe('the window of proposals', () => {
   });
 });
 
-describe('any history of proposals', () => {
+describe('Proposals under random operations', () => {
   const step = fc.oneof(
     fc.record({ op: fc.constant('add' as const), deadline: fc.integer({ min: 0, max: 50 }) }),
     fc.record({ op: fc.constantFrom('place' as const, 'forward' as const) }),
@@ -266,7 +266,7 @@ describe('any history of proposals', () => {
     fc.record({ op: fc.constantFrom('depose' as const, 'snapshot' as const, 'time' as const) }),
   );
 
-  it('answers each exactly once and leaves nothing behind', () => {
+  it('completes each proposal exactly once and leaks nothing', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const proposals = new Proposals();

@@ -99,11 +99,11 @@ function forwarded(attempts: readonly number[], parts: Partial<Forward> = {}): F
   return { kind: 'forward', term: 5, boot: 1, level: 0, proposals, ...parts };
 }
 
-describe('commands that share an entry', () => {
+describe('ProposalRouter batching', () => {
   const inEntries = (log: readonly string[]): readonly (readonly string[])[] =>
     log.map((data) => commandsIn(Buffer.from(data)).map((command) => Buffer.from(command).toString()));
 
-  it('those that come together are placed in one, between those that stand alone', () => {
+  it('puts consecutive batchable commands into one log entry', () => {
     const { router, proposals, raft, add, answers } = build();
     raft.lead(5);
     for (const data of ['a', 'b']) add(data, true);
@@ -124,7 +124,7 @@ describe('commands that share an entry', () => {
     expect(answers).toEqual(['a: applied', ...lost]);
   });
 
-  it('are refused together, or wait together in their order', () => {
+  it('rejects or delays all commands of a batch together, preserving their order', () => {
     const { router, raft, add, answers } = build();
     raft.lead(5);
     for (const data of ['a', 'b']) add(data, true);
@@ -141,8 +141,8 @@ describe('commands that share an entry', () => {
   });
 });
 
-describe('placing what waits', () => {
-  it('does nothing as long as nobody leads', () => {
+describe('ProposalRouter with local proposals', () => {
+  it('keeps them queued while there is no leader', () => {
     const { router, proposals, sent, add } = build();
     add('a');
     router.placeWaiting(0);
@@ -150,7 +150,7 @@ describe('placing what waits', () => {
     expect(proposals.hasWaiting).toBe(true);
   });
 
-  it('appends to the own log when this member leads, in the order of arrival', () => {
+  it('appends them in arrival order on the leader', () => {
     const { router, proposals, raft, add } = build();
     for (const data of ['a', 'b', 'c']) add(data);
     raft.lead(3);
@@ -159,7 +159,7 @@ describe('placing what waits', () => {
     expect(proposals.hasWaiting).toBe(false);
   });
 
-  it('refuses what a leader has no room for, and keeps what it may take later', () => {
+  it('delays them during a leadership transfer, and rejects them if too many are uncommitted', () => {
     const { router, proposals, raft, add, answers } = build();
     raft.lead(3);
     raft.refusal = 'transferring';
@@ -173,7 +173,7 @@ describe('placing what waits', () => {
     expect(proposals.size).toBe(0);
   });
 
-  it('forwards to the leader of its own term, each try under a number of its own', () => {
+  it('forwards them to the current leader with unique attempt numbers', () => {
     const { router, raft, sent, add, sentForward } = build(4);
     raft.follow(3, 9n);
     add('a');
@@ -187,7 +187,7 @@ describe('placing what waits', () => {
     expect(sentForward(1).proposals.map(({ attempt }) => attempt)).toEqual([3]);
   });
 
-  it('splits what it forwards by bytes', () => {
+  it('splits forwarded messages at the byte limit', () => {
     const { router, raft, sent, add, sentForward } = build();
     raft.follow(3, 9n);
     const half = 'x'.repeat(LIMITS.forwardBytesMax / 2);
@@ -198,7 +198,7 @@ describe('placing what waits', () => {
 });
 
 describe('a command that needs a feature level', () => {
-  it('waits until the leader can tell whether every member knows it', () => {
+  it('waits until the leader knows whether every member supports the level', () => {
     const { router, raft, levels, add, answers } = build();
     raft.lead(5);
     add('new', false, 1);
@@ -214,7 +214,7 @@ describe('a command that needs a feature level', () => {
     expect(answers).toEqual(['newer: UNIMPLEMENTED']);
   });
 
-  it('goes to a leader that knows levels alone, apart from other commands', () => {
+  it('is forwarded in its own message, and only to a leader that supports the level', () => {
     const { router, raft, levels, add, answers, sent, sentForward } = build();
     raft.follow(5, 7n);
     levels.ofLeader = undefined;
@@ -231,7 +231,7 @@ describe('a command that needs a feature level', () => {
     expect(answers).toEqual(['lost: UNIMPLEMENTED']);
   });
 
-  it('is refused to its sender by a leader whose members do not all know it', () => {
+  it('is rejected after forwarding if a member runs an older release', () => {
     const { router, raft, levels, lastResult } = build();
     raft.lead(5);
     levels.answer = { refusal: 'a member is old' };
@@ -245,8 +245,8 @@ describe('a command that needs a feature level', () => {
   });
 });
 
-describe('taking what others forward', () => {
-  it('has its sender told at once when it is committed, as nobody waits elsewhere', () => {
+describe('ProposalRouter receiving forwarded proposals', () => {
+  it('requests an immediate commit notification for the sender', () => {
     const { router, raft } = build();
     raft.lead(5);
     router.take(2n, forwarded([1, 2]));
@@ -255,7 +255,7 @@ describe('taking what others forward', () => {
     expect(raft.awaited).toEqual(['2: 1', '2: 2']);
   });
 
-  it('says where each stands in the log', () => {
+  it('responds with the log index of each proposal', () => {
     const { router, raft, lastResult } = build();
     raft.lead(5);
     router.take(2n, forwarded([1, 2]));
@@ -272,7 +272,7 @@ describe('taking what others forward', () => {
     });
   });
 
-  it('takes a doubled one once, and says nothing about it the second time', () => {
+  it('appends a duplicated proposal once and ignores the duplicate', () => {
     const { router, raft, sent, lastResult } = build();
     raft.lead(5);
     router.take(2n, forwarded([1, 2]));
@@ -286,7 +286,7 @@ describe('taking what others forward', () => {
     expect(lastResult()?.accepted).toEqual([{ attempt: 3, index: 3 }]);
   });
 
-  it('takes nothing that was meant for another term', () => {
+  it('appends no proposal addressed to another term', () => {
     const { router, raft } = build();
     raft.lead(6);
     router.take(2n, forwarded([1], { term: 5 }));
@@ -294,7 +294,7 @@ describe('taking what others forward', () => {
     expect(raft.log).toEqual([]);
   });
 
-  it('refuses with leave to try again only what it surely never took', () => {
+  it('allows a retry only of proposals that it certainly never appended', () => {
     const { router, raft, sent, lastResult } = build();
     raft.lead(5);
     router.take(2n, forwarded([1]));
@@ -308,7 +308,7 @@ describe('taking what others forward', () => {
     expect(sent).toEqual([]);
   });
 
-  it('a refused one that turns up again is still refused: its sender tries under another number', () => {
+  it('rejects the duplicate of a rejected attempt again', () => {
     const { router, raft, lastResult } = build();
     raft.lead(5);
     raft.refusal = 'transferring';
@@ -321,7 +321,7 @@ describe('taking what others forward', () => {
     expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'retry' }]);
   });
 
-  it('tells a full log from a leader on its way out', () => {
+  it('responds with tooManyRequests if too many entries are uncommitted', () => {
     const { router, raft, lastResult } = build();
     raft.lead(5);
     raft.refusal = 'tooManyUncommitted';
@@ -330,13 +330,13 @@ describe('taking what others forward', () => {
   });
 });
 
-describe('what became of a forward', () => {
+describe('ProposalRouter after forwarding a proposal', () => {
   const result = (parts: Partial<ForwardResult>): ForwardResult => {
     return { kind: 'forwardResult', term: 3, boot: 4, accepted: [], refused: [], ...parts };
   };
   const refused = (reason: 'retry' | 'tooManyRequests') => [{ attempt: 1, reason }];
 
-  it('for another life of this member is none of its business', () => {
+  it('ignores a response addressed to another incarnation of this member', () => {
     const { router, proposals, raft, add, answers } = build(4);
     raft.follow(3, 9n);
     add('a');
@@ -348,7 +348,7 @@ describe('what became of a forward', () => {
     expect(answers).toEqual([]);
   });
 
-  it('refused for good: the client is told', () => {
+  it('fails the proposal once on a permanent rejection', () => {
     const { router, raft, add, answers } = build(4);
     raft.follow(3, 9n);
     add('a');
@@ -358,7 +358,7 @@ describe('what became of a forward', () => {
     expect(answers).toEqual(['a: TOO_MANY_REQUESTS']);
   });
 
-  it('refused with leave to try again: goes to whoever leads then, under a new number', () => {
+  it('retries at the current leader with a new attempt number after a retryable rejection', () => {
     const { router, proposals, raft, add, sentForward, answers } = build(4);
     raft.follow(3, 9n);
     add('a');
@@ -376,7 +376,7 @@ describe('what became of a forward', () => {
     expect(answers).toEqual([]);
   });
 
-  it('nothing at all: it is sent again under the same number, which a leader takes once', () => {
+  it('resends the same attempt after a timeout, and the leader deduplicates it', () => {
     const follower = build(4);
     const leader = build(1);
     leader.raft.lead(3);
@@ -401,7 +401,7 @@ describe('what became of a forward', () => {
     expect(follower.answers).toEqual([]);
   });
 
-  it('nothing, and then there is another leader: it is not sent to that one, who cannot know the number', () => {
+  it('does not resend to a new leader, which could not deduplicate it', () => {
     const { router, raft, add, sent } = build(4);
     raft.follow(3, 9n);
     add('a');

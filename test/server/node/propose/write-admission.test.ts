@@ -45,7 +45,7 @@ async function repeatUntilRefused(request: (n: number) => Promise<unknown>): Pro
   throw new Error('no request was refused');
 }
 
-describe('WriteAdmission', () => {
+describe('WriteAdmission (heap limits)', () => {
   it('refuses the part of a burst that does not fit into the smallest heap, through any member', async () => {
     const { small } = await start();
     const puts = Array.from({ length: 900 }, (_, n) =>
@@ -67,7 +67,7 @@ describe('WriteAdmission', () => {
     expect(cluster.member(3n).node.machine.revision).toBe(901);
   });
 
-  it('refuses puts, then locks and leases, then sessions, and never a delete or a release', async () => {
+  it('rejects puts first, then locks and leases, then sessions, but never deletes or unlocks', async () => {
     const { leader, small } = await start();
     const { kv, leases, grants, sessions } = cluster.member(2n);
     await cluster.run(leases.grant({ id: 7n, ttl: 600n }));
@@ -91,14 +91,14 @@ describe('WriteAdmission', () => {
     expect(await cluster.run(codeOf(kv.put(put('k', VALUE))))).toBe('ok');
   });
 
-  it("counts what a follower's clients retain", async () => {
+  it('counts memory that a follower retains for its clients', async () => {
     const { leader, small } = await start();
     expect(small.tryRetain(0.55 * SMALL)).toBe(true);
     await cluster.clock.advance(2_000);
     expect((await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)))).count).toBeLessThan(10);
   });
 
-  it('knows the smallest heap as soon as another member leads', async () => {
+  it('enforces the smallest heap of the cluster immediately after a leader change', async () => {
     const { leader } = await start();
     await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)));
     const next = cluster.member(2n);
@@ -150,7 +150,7 @@ describe('WriteAdmission', () => {
       expect(await cluster.run(codeOf(kv.txn(command)))).toBe(code);
     });
 
-    it('lets only one of several transactions count on the same deleted keys', async () => {
+    it('credits the memory of a deleted key to only one of several concurrent transactions', async () => {
       const { kv } = await overfill();
       const txns = [1, 2, 3].map((n) => codeOf(kv.txn(txn([del('out/', 'out0'), put(`new ${n}`, VALUE)]))));
       expect((await cluster.run(Promise.all(txns))).sort()).toEqual(['NO_SPACE', 'NO_SPACE', 'ok']);
@@ -169,7 +169,7 @@ describe('WriteAdmission', () => {
     { kind: 'append', key: 'a', value: '', lease: 0n },
     { kind: 'enqueue', key: 'a', value: '', place: '', id: 'a', maxDepth: 1 },
     put('a'),
-  ])('need not decode an entry to bound the growth of the shortest $kind', (op) => {
+  ])('can bound the heap growth of a minimal $kind by its encoded size', (op) => {
     const command = txn(Array.from({ length: 1_000 }, () => op));
     const { length } = encodeCommand({ member: 1n, boot: 1, seq: 1 }, command);
     expect(growthOf(command, StateMachine.create({ members: [] }))?.bytes).toBeLessThan(length * GROWTH_PER_BYTE_MAX);

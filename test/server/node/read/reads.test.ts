@@ -44,8 +44,8 @@ function build() {
   return { points, reads, add };
 }
 
-describe('reads for a revision', () => {
-  it('wait for it alone, and not for any round', () => {
+describe('reads with a minimum revision', () => {
+  it('wait for that revision without a ReadIndex round', () => {
     const { points, reads, add } = build();
     const waiters = [add(10_000, 5), add(10_000, 6), add(10_000, 9)];
     reads.startRound(0);
@@ -59,7 +59,7 @@ describe('reads for a revision', () => {
     expect(reads.size).toBe(0);
   });
 
-  it('are given up at their deadline, each at its own, and when the member stops', () => {
+  it('fail at their own deadline, or when the member stops', () => {
     const { reads, add } = build();
     const waiters = [add(300, 5), add(500, 5), add(10_000, 5)];
     reads.tick(299);
@@ -72,7 +72,7 @@ describe('reads for a revision', () => {
     expect(reads.size).toBe(0);
   });
 
-  it('one of which stops the member leave the others waiting for their word of that', () => {
+  it("still fail with STOPPED after another read's callback has thrown", () => {
     const { reads, add } = build();
     const ready = (): never => expect.unreachable('a bug');
     const bug = { deadline: 10_000, ready, failed: () => undefined };
@@ -85,8 +85,8 @@ describe('reads for a revision', () => {
   });
 });
 
-describe("how old this member's state can be", () => {
-  it('is told by the start of the last round that was confirmed, once it is applied', () => {
+describe('Reads.freshAt (the staleness bound)', () => {
+  it('is the start time of the last confirmed and applied ReadIndex round', () => {
     const { reads, add } = build();
     expect(reads.freshAt).toBe(-Infinity);
     add();
@@ -107,7 +107,7 @@ describe("how old this member's state can be", () => {
     expect(reads.freshAt).toBe(90);
   });
 
-  it('is told also while newer rounds are confirmed before older ones are applied', () => {
+  it('advances even if apply always lags behind the newest ReadIndex round', () => {
     const { reads, add } = build();
     for (let place = 0; place < 10; place += 1) {
       add();
@@ -119,7 +119,7 @@ describe("how old this member's state can be", () => {
     expect(reads.freshAt).toBe(80);
   });
 
-  it('is not told by a round that was given up, whose answer comes late', () => {
+  it('ignores a late response to a timed-out ReadIndex round', () => {
     const { reads, add } = build();
     add();
     reads.startRound(0);
@@ -135,7 +135,7 @@ describe("how old this member's state can be", () => {
 });
 
 describe('linearizable reads', () => {
-  it('that wait share one round, and are answered once its index is applied', () => {
+  it('share one ReadIndex round, and complete once its index is applied', () => {
     const { points, reads, add } = build();
     const waiters = [add(), add(), add()];
     reads.startRound(0);
@@ -148,7 +148,7 @@ describe('linearizable reads', () => {
     expect(reads.size).toBe(0);
   });
 
-  it('that come while a round is under way wait for the next one: its answer says nothing about them', () => {
+  it('that arrive during a ReadIndex round wait for the next round', () => {
     const { points, reads, add } = build();
     const early = add();
     reads.startRound(0);
@@ -164,7 +164,7 @@ describe('linearizable reads', () => {
     expect(late.answers).toEqual(['ready']);
   });
 
-  it('ask again under a new token when no answer comes, and believe no answer to the old one', () => {
+  it('retry ReadIndex with a new token after a timeout, and ignore the old response', () => {
     const { points, reads, add } = build();
     const waiter = add();
     reads.startRound(0);
@@ -183,7 +183,7 @@ describe('linearizable reads', () => {
     expect([waiter.answers, other.answers]).toEqual([['ready'], ['ready']]);
   });
 
-  it('whose round was dropped ask again, in the order in which they came', () => {
+  it('retry after Raft drops their ReadIndex round', () => {
     const { reads, add } = build();
     const first = add();
     reads.startRound(0);
@@ -218,7 +218,7 @@ describe('linearizable reads', () => {
     expect([short?.answers, long?.answers]).toEqual([['TIMEOUT'], ['ready']]);
   });
 
-  it('time out wherever they wait: for a round, in it, and for apply', () => {
+  it('time out before, during and after their ReadIndex round', () => {
     const { reads, add } = build();
     const confirmed = add(100);
     reads.startRound(0);
@@ -236,7 +236,7 @@ describe('linearizable reads', () => {
     for (const waiter of [confirmed, asked, waiting]) expect(waiter.answers).toHaveLength(1);
   });
 
-  it('are released in the order of their rounds, each as soon as its own index is applied', () => {
+  it('complete in order, each as soon as its read index is applied', () => {
     const { reads, add } = build();
     const waiters = [5, 5, 8].map((index, round) => {
       const waiter = add();
@@ -250,7 +250,7 @@ describe('linearizable reads', () => {
     expect(waiters.map(({ answers }) => answers.length)).toEqual([1, 1, 1]);
   });
 
-  it('beyond the limit are refused and change nothing, wherever the others wait', () => {
+  it('fail with TOO_MANY_REQUESTS beyond the limit of pending reads', () => {
     const { reads, add } = build();
     for (let i = 0; i < LIMITS.readsMax / 2; i += 1) add();
     reads.startRound(0);
@@ -263,7 +263,7 @@ describe('linearizable reads', () => {
     add();
   });
 
-  it('of any history are answered exactly once', () => {
+  it('complete exactly once under random operations', () => {
     const step = fc.oneof(
       fc.record({ op: fc.constant('add' as const), deadline: fc.nat(40), revision: fc.option(fc.nat(3000)) }),
       fc.record({ op: fc.constantFrom('ask' as const, 'tick' as const, 'lose' as const, 'lead' as const) }),

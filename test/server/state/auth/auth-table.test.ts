@@ -35,8 +35,8 @@ const withRoot = (): AuthTable => {
   return table;
 };
 
-describe('users and roles', () => {
-  it('count only once root is there and has its role', () => {
+describe('AuthTable', () => {
+  it('enables authentication only if the root user exists and has the root role', () => {
     const table = new AuthTable();
     expect(apply(table, enable, addUser('root'), enable, grantRole('root', 'root'), enable, enable)).toEqual([
       'ROOT_USER_NOT_FOUND',
@@ -51,7 +51,7 @@ describe('users and roles', () => {
     expect(table.isEnabled).toBe(false);
   });
 
-  it('refuse what is not there, what is there already, and what has no name', () => {
+  it("rejects missing, duplicate and unnamed users and roles with etcd's errors", () => {
     const table = new AuthTable();
     const changes: readonly (readonly [AuthChange, string | number])[] = [
       [addUser(''), 'USER_EMPTY'],
@@ -77,7 +77,7 @@ describe('users and roles', () => {
     expect(apply(table, ...changes.map(([change]) => change))).toEqual(changes.map(([, outcome]) => outcome));
   });
 
-  it('replace a permission for the same keys, and keep them in order', () => {
+  it('replaces a permission for the same range, and keeps permissions sorted', () => {
     const table = new AuthTable();
     apply(
       table,
@@ -92,7 +92,7 @@ describe('users and roles', () => {
     ]);
   });
 
-  it('take a role that goes away from its users', () => {
+  it('revokes a deleted role from its users', () => {
     const table = new AuthTable();
     apply(table, addUser('a'), addUser('b'), addRole('r'), addRole('s'), grantRole('a', 's'), grantRole('a', 'r'));
     expect(table.user('a')?.roles).toEqual(['r', 's']);
@@ -100,7 +100,7 @@ describe('users and roles', () => {
     expect(table.user('a')?.roles).toEqual(['s']);
   });
 
-  it('leave nobody locked out while they count', () => {
+  it('protects the root user and role while authentication is enabled', () => {
     const table = withRoot();
     apply(table, addRole('root'), enable);
     const refused: readonly AuthChange[] = [
@@ -113,7 +113,7 @@ describe('users and roles', () => {
     expect(apply(table, ...[...refused].reverse())).toEqual([1, 1, 1]);
   });
 
-  it('take no permission that would mean something else than it says, and nothing without a bound', () => {
+  it('rejects empty or inverted permission ranges and overlong keys or names', () => {
     const table = new AuthTable();
     apply(table, addRole('r'));
     const long = 'k'.repeat(PERMISSION_KEY_BYTES_MAX + 1);
@@ -130,7 +130,7 @@ describe('users and roles', () => {
     expect(apply(table, permit('r', '\0', '\0', 'read'))).toEqual([1]);
   });
 
-  it('give a user another login with each password, and never a number twice', () => {
+  it('assigns a new login ID on each password change, and never reuses an ID', () => {
     const table = new AuthTable();
     apply(table, addUser('alice'), addUser('bob'), { kind: 'setPassword', name: 'alice', password: 'other' });
     const first = table.user('alice');
@@ -143,13 +143,13 @@ describe('users and roles', () => {
     expect(table.userOf(again?.login ?? 0)).toBe(again);
   });
 
-  it('keep a user without a password without one', () => {
+  it('ignores a password change for a passwordless user', () => {
     const table = new AuthTable();
     apply(table, addUser('robot', ''), { kind: 'setPassword', name: 'robot', password: 'hash' });
     expect(table.user('robot')?.password).toBe('');
   });
 
-  it('come back from what they store', () => {
+  it('is restored from its stored records', () => {
     const table = withRoot();
     const stored = new Map<string, AuthRecord>();
     const store = (change: AuthChange): void => {

@@ -24,7 +24,7 @@ function names({ key: from, rangeEnd }: KeyRange, one: string): boolean {
   return one >= from && (rangeEnd === '\0' || one < rangeEnd);
 }
 
-it('are what all permissions name together, and not a key more', () => {
+it('KeyRights allows exactly the union of the permitted ranges', () => {
   fc.assert(
     fc.property(fc.array(permission, { maxLength: 5 }), range, (permissions, asked) => {
       const rights = new KeyRights(false, permissions);
@@ -53,7 +53,7 @@ function other(right: 'read' | 'write'): Right {
   return right === 'read' ? 'write' : 'read';
 }
 
-it('join what lies side by side', () => {
+it('KeyRights merges adjacent permission ranges', () => {
   const rights = new KeyRights(false, [
     { key: 'a', rangeEnd: 'b', right: 'read' },
     { key: 'b', rangeEnd: 'c', right: 'readWrite' },

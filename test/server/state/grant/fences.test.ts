@@ -31,8 +31,8 @@ function succeeded({ outcome }: Applied): boolean {
   return outcome.ok && outcome.result.kind === 'txn' && outcome.result.succeeded;
 }
 
-describe('a transaction that needs a current grant', () => {
-  it('runs while the token holds, and not before, after, or with another one', () => {
+describe("a Txn compare on a lock's fencing token", () => {
+  it('succeeds only while that token holds the lock', () => {
     const state = machine();
     const guarded = (token: number): boolean => succeeded(state.apply(txn([put('k')], [], [isCurrent(token)])));
     expect(guarded(1)).toBe(false);
@@ -46,7 +46,7 @@ describe('a transaction that needs a current grant', () => {
     expect(succeeded(state.apply(txn([], [], [isCurrent(2, { result: 'notEqual' })])))).toBe(true);
   });
 
-  it('does not run for a lost grant that still keeps others out', () => {
+  it('fails for an expired holder and for the next waiter during the lock-delay', () => {
     const state = machine();
     state.apply(acquire('a', 1n, { lockDelayMs: 1000 }), TERM);
     state.apply(acquire('b', 2n), TERM);
@@ -58,13 +58,16 @@ describe('a transaction that needs a current grant', () => {
     expect(succeeded(state.apply(txn([], [], [isCurrent(2)])))).toBe(false);
   });
 
-  it.each([{ result: 'less' }, { result: 'greater' }, { rangeEnd: 'o' }] as const)('refuses %o', (rest) => {
-    expect(codeOf(machine().apply(txn([], [], [isCurrent(1, rest)])))).toBe('INVALID_COMPARE');
-  });
+  it.each([{ result: 'less' }, { result: 'greater' }, { rangeEnd: 'o' }] as const)(
+    'rejects %o with INVALID_COMPARE',
+    (rest) => {
+      expect(codeOf(machine().apply(txn([], [], [isCurrent(1, rest)])))).toBe('INVALID_COMPARE');
+    },
+  );
 });
 
-describe('a fence', () => {
-  it('raises its mark, lets the same token through, and nothing below', () => {
+describe('the Txn operation fence', () => {
+  it('stores the highest fencing token, accepts an equal one and rejects lower ones', () => {
     const state = machine();
     const codes = [3, 3, 5, 4, 3, 6].map((token) => codeOf(state.apply(txn([fence(token), put('k', `${token}`)]))));
     expect(codes).toEqual(['ok', 'ok', 'ok', 'FENCED', 'FENCED', 'ok']);
@@ -72,7 +75,7 @@ describe('a fence', () => {
     expect(mark.ok && mark.cursor.result()).toMatchObject({ kvs: [{ value: '6', version: 3 }] });
   });
 
-  it('changes nothing when it fails, whatever stands beside it', () => {
+  it('aborts the whole transaction for a stale token', () => {
     const state = machine();
     state.apply(txn([fence(9)]));
     const { revision } = state;
@@ -80,13 +83,13 @@ describe('a fence', () => {
     expect(state.revision).toBe(revision);
   });
 
-  it('is not asked on the branch that is not taken', () => {
+  it('is not evaluated in the branch that is not taken', () => {
     const state = machine();
     state.apply(txn([fence(9)]));
     expect(codeOf(state.apply(txn([put('k')], [fence(1)])))).toBe('ok');
   });
 
-  it('does not take another value for a mark', () => {
+  it('fails with FENCED if the stored value is not a valid token', () => {
     const state = machine();
     for (const value of ['', 'x', '01', '-1', '1.5', '99999999999999999']) {
       state.apply(put('mark', value));
@@ -95,15 +98,15 @@ describe('a fence', () => {
   });
 
   it.each([
-    ['no key', fence(1, ''), 'EMPTY_KEY'],
-    ['no token', fence(0), 'INVALID_GRANT'],
-    ['half a token', fence(1.5), 'INVALID_GRANT'],
-    ['a token below zero', fence(-1), 'INVALID_GRANT'],
-  ])('with %s is refused', (_, op, code) => {
+    ['an empty key', fence(1, ''), 'EMPTY_KEY'],
+    ['token 0', fence(0), 'INVALID_GRANT'],
+    ['a fractional token', fence(1.5), 'INVALID_GRANT'],
+    ['a negative token', fence(-1), 'INVALID_GRANT'],
+  ])('rejects %s', (_, op, code) => {
     expect(codeOf(machine().apply(txn([op])))).toBe(code);
   });
 
-  it('counts as a put of its key', () => {
+  it('counts as a put in the duplicate key check', () => {
     expect(codeOf(machine().apply(txn([fence(1), put('mark')])))).toBe('DUPLICATE_KEY');
     expect(codeOf(machine().apply(txn([fence(1), fence(2)])))).toBe('DUPLICATE_KEY');
   });

@@ -263,8 +263,8 @@ function byPlace(entries: readonly object[]): readonly object[] {
   return entries.toSorted((a, b) => placeOf(a) - placeOf(b));
 }
 
-describe('grants', () => {
-  it(`do what the model does, and come back from their records (${RUNS} runs from seed ${FIRST_SEED})`, {
+describe('locks in the state machine', () => {
+  it(`match the reference model, also when restored from disk (${RUNS} runs from seed ${FIRST_SEED})`, {
     timeout: 0,
   }, () => {
     const counts = new Map<string, number>();

@@ -17,7 +17,7 @@ const request: AcquireRequest = {
   value: '',
 };
 
-it('holders are told in the order of their tokens, whatever became of them since', () => {
+it('GrantQueue lists lock holders in fencing token order, even after an update', () => {
   const queue = new GrantQueue();
   const held = [3, 5, 9].map((token) => ({
     ...request,

@@ -6,7 +6,7 @@ import { acquire } from '../grant-commands.js';
 
 const TERM = 3;
 
-it('grants nothing on a lease that ends in the same entry, so its lock-delay keeps nobody out', () => {
+it("a lock skips a waiter whose lease expires in the same log entry as the holder's", () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n, 3n]) state.apply(grant(lease), TERM);
   state.apply(acquire('holder', 1n), TERM);
@@ -18,7 +18,7 @@ it('grants nothing on a lease that ends in the same entry, so its lock-delay kee
   expect(state.grants.size).toBe(1);
 });
 
-it('still keeps others out for those that held', () => {
+it("only the holder's lock-delay applies when the holder's and a waiter's leases expire together", () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n, 3n]) state.apply(grant(lease), TERM);
   state.apply(acquire('holder', 1n, { lockDelayMs: 1000 }), TERM);

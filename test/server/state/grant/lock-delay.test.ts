@@ -6,7 +6,7 @@ import { acquire } from '../grant-commands.js';
 
 const TERM = 3;
 
-it('does not begin with a time that was on its way before the loss, however long it was', () => {
+it('a lock-delay is not shortened by a clock update proposed before the lock was lost', () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n]) state.apply(grant(lease), TERM);
   state.apply(acquire('lost', 1n, { lockDelayMs: 4000 }), TERM);

@@ -53,7 +53,7 @@ function stepsOf(table: GrantTable, waiting: readonly AcquireRequest[]): number 
   return steps;
 }
 
-it('as many names as a lease can have are granted on in a few looks for each', () => {
+it('revoking a lease with the maximum number of locks promotes their waiters in linear time', () => {
   const held = Array.from({ length: ENTRIES_PER_LEASE_MAX }, (_, at) =>
     acquire(`a${at}`, HOLDER, { names: [`n${at}`] }),
   );
@@ -62,7 +62,7 @@ it('as many names as a lease can have are granted on in a few looks for each', (
   expect(steps).toBeLessThan(8 * ENTRIES_PER_LEASE_MAX);
 });
 
-it('several names at once cost each entry its names, and no more', () => {
+it('promoting a waiter for several locks takes at most quadratic time in its number of locks', () => {
   const namesOf = (at: number): string[] =>
     Array.from({ length: NAMES_PER_ENTRY_MAX }, (_, place) => `n${at}-${String(place).padStart(2, '0')}`);
   const count = 100;

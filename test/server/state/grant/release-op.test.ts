@@ -24,7 +24,7 @@ function contended(...more: readonly Command[]): StateMachine {
   return machine;
 }
 
-describe('the release operation', () => {
+describe('the Txn operation that releases a lock', () => {
   it.each([
     ['alone', txn([releaseOp('a')])],
     ['by another name of the holder', txn([releaseOp('a', 'o')])],
@@ -45,7 +45,7 @@ describe('the release operation', () => {
     ['a long name', [releaseOp('a', 'n'.repeat(1_025))], 'INVALID_GRANT'],
     ['a long attempt', [releaseOp('a'.repeat(65))], 'INVALID_GRANT'],
     ['a later operation that fails', [releaseOp('a'), put('l', '', { lease: 9n })], 'LEASE_NOT_FOUND'],
-  ])('changes nothing with %s', (_, ops, code) => {
+  ])('fails and changes nothing with %s', (_, ops, code) => {
     const machine = contended();
     expect(machine.apply(txn([put('k'), ...ops]))).toMatchObject({ outcome: { code }, writes: [], revision: 1 });
     expect(holders(machine)).toEqual([['a', 1]]);
@@ -57,7 +57,7 @@ describe('the release operation', () => {
     expect(machine.grants.find('b')?.token).toBe(0);
   });
 
-  it('needs no space, but lets no put through a NOSPACE alarm', () => {
+  it('works during a NOSPACE alarm, unless the transaction also has a put', () => {
     const machine = contended({
       kind: 'changeAlarm',
       change: 'raise',
@@ -87,7 +87,7 @@ describe('the release operation', () => {
     }
   });
 
-  it('is logged unchanged, at feature level 6', () => {
+  it('round-trips through the log codec and needs feature level 6', () => {
     const command = txn([], [txn([releaseOp('a', '\xff')])]);
     expect(decodeCommand(encodeCommand({ member: 1n, boot: 1, seq: 1 }, command)).command).toEqual(command);
     expect(levelOf(command)).toBe(6);

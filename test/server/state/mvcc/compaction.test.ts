@@ -28,8 +28,8 @@ function storeAfter(...commands: (ReturnType<typeof put> | ReturnType<typeof del
   return store;
 }
 
-describe('compaction', () => {
-  it('keeps what reads from the compacted revision on can see, and every write from there', () => {
+describe('MVCC compaction', () => {
+  it('keeps the versions visible at the compacted revision, and all writes from it on', () => {
     const real = new MachineOnDisk();
     [put('a'), put('a'), put('b'), del('b'), put('c'), del('c'), put('a')].forEach((command) => real.apply(command));
     real.apply(compact(7));
@@ -41,7 +41,7 @@ describe('compaction', () => {
     expect(onDisk(real)).toEqual(['a@8/0']);
   });
 
-  it('forgets deleted keys in memory too', () => {
+  it('removes deleted keys from the in-memory index', () => {
     const store = storeAfter(put('a'), put('b'), del('a'), put('c'));
     const compaction = new Compaction(store);
     store.compact(5);
@@ -50,7 +50,7 @@ describe('compaction', () => {
     expect(store.keys.size).toBe(2);
   });
 
-  it('walks no more keys and tells no more removals than a slice has, oldest first', () => {
+  it('removes versions in bounded batches, oldest first', () => {
     const store = storeAfter(
       ...Array.from({ length: 50 }, () => put('hot')),
       ...['a', 'b', 'z'].map((key) => put(key)),
@@ -70,7 +70,7 @@ describe('compaction', () => {
     expect(compaction.removedTo).toBe(store.revision);
   });
 
-  it('removes a long history from memory slice by slice, and keeps the counts exact', () => {
+  it('removes a long history from memory incrementally, and keeps the size counters exact', () => {
     const store = storeAfter(...Array.from({ length: 299 }, () => put('hot')), del('hot'), put('z'), put('z'));
     const compaction = new Compaction(store);
     store.compact(store.revision);
@@ -91,7 +91,7 @@ describe('compaction', () => {
     expect([store.size.bytes, store.size.historyHeapBytes]).toEqual([store.size.liveBytes, 0]);
   });
 
-  it('has no work before the first compaction, and again none after', () => {
+  it('has pending work only between a Compact request and its completion', () => {
     const real = new MachineOnDisk();
     real.apply(put('a'));
     expect([real.machine.hasCompactionWork, real.compactionStep(1)]).toEqual([false, true]);
@@ -101,7 +101,7 @@ describe('compaction', () => {
     expect([real.machine.hasCompactionWork, real.machine.removedRevision]).toEqual([false, 2]);
   });
 
-  it('that comes while another is under way is carried out after it', () => {
+  it('runs a second request after the one in progress', () => {
     const real = new MachineOnDisk();
     for (const key of ['a', 'b', 'c', 'a', 'b', 'c', 'a', 'b', 'c']) real.apply(put(key));
     real.apply(compact(6));
@@ -112,7 +112,7 @@ describe('compaction', () => {
     expect(onDisk(real)).toEqual(['a@8/0', 'b@9/0', 'c@10/0']);
   });
 
-  it('goes on after a restart, also when only a part had reached the disk', () => {
+  it('resumes after a restart, even if only some deletions were persisted', () => {
     const real = new MachineOnDisk();
     for (const command of [put('a'), put('a'), del('a'), put('b'), put('b'), put('c')]) real.apply(command);
     real.apply(compact(7));
@@ -132,14 +132,14 @@ describe('compaction', () => {
   });
 });
 
-describe('the bytes of a store', () => {
+describe('the MVCC store size', () => {
   const kept = (real: MachineOnDisk): number => real.records().reduce((sum, { kv }) => sum + storedBytes(kv), 0);
   const live = (real: MachineOnDisk): number => {
     const latest = new Map(real.records().map((record) => [record.kv.key, record]));
     return [...latest.values()].reduce((sum, { tombstone, kv }) => sum + (tombstone ? 0 : storedBytes(kv)), 0);
   };
 
-  it('fall by exactly what a compaction removes, whatever stays', () => {
+  it('decreases by exactly the bytes that a compaction removes', () => {
     const real = new MachineOnDisk();
     for (let key = 0; key < 50; key += 1) real.apply(put(`small ${key}`, 'x'));
     const small = real.machine.bytes;
@@ -152,7 +152,7 @@ describe('the bytes of a store', () => {
     expect(real.machine.bytes).toBe(small);
   });
 
-  it('are those of what is kept, also after a restart in the middle of a removal', () => {
+  it('matches the stored records, even after a restart during compaction', () => {
     const random = seededRandom(7);
     const real = new MachineOnDisk();
     const existing = new Set<string>();
@@ -175,8 +175,8 @@ describe('the bytes of a store', () => {
   });
 });
 
-describe('pins', () => {
-  it('keep what a read between two writes of one revision needs', () => {
+describe('a pinned revision', () => {
+  it('protects a read between two writes of a Txn from compaction', () => {
     const real = new MachineOnDisk();
     real.apply(put('a', 'old'));
     // The range is positioned before the second write of its own revision.
@@ -191,7 +191,7 @@ describe('pins', () => {
     expect(onDisk(real)).toEqual(['b@3/0', 'a@3/1']);
   });
 
-  it('are counted', () => {
+  it('blocks compaction until every pin is released', () => {
     const real = new MachineOnDisk();
     real.apply(put('a'));
     real.apply(put('a'));
@@ -206,7 +206,7 @@ describe('pins', () => {
     expect(real.machine.hasCompactionWork).toBe(true);
   });
 
-  it('cannot bring back what is gone', () => {
+  it('cannot be created for a revision that compaction has removed', () => {
     const real = new MachineOnDisk();
     real.apply(put('a'));
     real.apply(put('a'));

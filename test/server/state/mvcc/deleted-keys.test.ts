@@ -52,7 +52,7 @@ describe('a range with 21 live keys among 20,000 deleted ones', () => {
     ['a comparison', (machine) => machine.apply(txn([], [], [{ ...compare, target: 'version' }]))],
     ['a count comparison', (machine) => machine.apply(txn([], [], [{ ...compare, target: 'count' }]))],
     ['a delete', (machine) => machine.prepareDeletion(del(...OUTBOX), 100) || machine.apply(del(...OUTBOX))],
-  ])('costs %s no visit of the older deleted keys', (_, operation) => {
+  ])('serves %s without scanning the old tombstones', (_, operation) => {
     const machine = usedOutbox();
     expect(visitsOf(() => operation(machine))).toBeLessThan(300);
   });
@@ -74,13 +74,13 @@ describe('a range with 21 live keys among 20,000 deleted ones', () => {
     expect(count(machine, range(...OUTBOX, { revision: 3 }))).toBe(2);
   });
 
-  it('needs a reserve for deleting only its live keys', () => {
+  it('counts only its live keys in deletableKeys', () => {
     expect(usedOutbox().deletableKeys).toBe(21);
   });
 });
 
 describe('StateMachine.comparedKeys', () => {
-  it('counts short ranges, nested transactions and long values', () => {
+  it('estimates the cost of compares from range size, nesting and value length', () => {
     const machine = usedOutbox();
     const compare = { key: OUTBOX[0], rangeEnd: OUTBOX[1], result: 'equal', target: 'value', operand: '' } as const;
     const inner = txn([], [], [compare, { ...compare, operand: 'x'.repeat(512) }]);

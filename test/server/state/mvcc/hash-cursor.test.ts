@@ -16,8 +16,8 @@ function hashOf(real: MachineOnDisk, records: readonly RevisionRecord[]): number
   return cursor.result();
 }
 
-describe('the hash', () => {
-  it('is a 32-bit number, the same for the same history, and names what it hashed', () => {
+describe('HashKV', () => {
+  it('returns a deterministic 32-bit hash with its revision and compacted revision', () => {
     const hash = machine().hash();
     expect(hash).toBe(machine().hash());
     expect(hash).toBe(hash >>> 0);
@@ -39,7 +39,7 @@ describe('the hash', () => {
     expect(hashOf(machine(), [record])).toBe(crc32(Buffer.concat(fields)));
   });
 
-  it('differs when anything in it differs', () => {
+  it('changes when any record or field changes', () => {
     const real = machine();
     const records = real.records();
     const variants = [
@@ -57,7 +57,7 @@ describe('the hash', () => {
     expect(new Set(variants.map((variant) => hashOf(real, variant))).size).toBe(variants.length);
   });
 
-  it('at a revision does not see what came later', () => {
+  it('at a fixed revision ignores later writes', () => {
     const real = machine();
     const before = real.hash(6);
     real.apply(put('a', '3'));
@@ -66,7 +66,7 @@ describe('the hash', () => {
     expect(real.hash(5)).not.toBe(before);
   });
 
-  it('depends on the compacted revision, not on how far removal has come', () => {
+  it('depends on the compacted revision, not on the progress of physical compaction', () => {
     const [lazy, eager] = [machine(), machine()];
     const before = lazy.hash();
     for (const real of [lazy, eager]) real.apply(compact(6));
@@ -76,7 +76,7 @@ describe('the hash', () => {
     expect(lazy.hash()).not.toBe(before);
   });
 
-  it('under way is not disturbed by compaction and removal', () => {
+  it('is not affected by a concurrent compaction', () => {
     const real = machine();
     real.apply(compact(4));
     const expected = real.hash();
@@ -98,14 +98,14 @@ describe('the hash', () => {
     [4, 'ok'],
     [6, 'ok'],
     [7, 'FUTURE_REVISION'],
-  ])('at %d: %s', (revision, code) => {
+  ])('at revision %d of 6, compacted at 4, returns %s', (revision, code) => {
     const real = machine();
     real.apply(compact(4));
     const answer = real.machine.openHash(revision);
     expect(answer.ok ? 'ok' : answer.code).toBe(code);
   });
 
-  it('wants the records in order and none beyond its revision', () => {
+  it('throws for records out of order or beyond its revision', () => {
     const real = machine();
     const [first, second, third] = real.records();
     if (first === undefined || second === undefined || third === undefined) throw new Error('no records');

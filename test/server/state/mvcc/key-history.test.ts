@@ -79,11 +79,11 @@ function longestArrayDuring(work: () => void): number {
   return longest;
 }
 
-describe('a key history', () => {
+describe('KeyHistory', () => {
   // put@4 put@5 delete@6 put@7
   const writes = writesOf('ppdp');
 
-  it('tells what was there at each revision', () => {
+  it('returns the version visible at each revision', () => {
     const history = historyOf(writes);
     const seen = [3, 4, 5, 6, 7, 99].map((main) => history.at({ main, sub: Infinity })?.modRevision);
     expect(seen).toEqual([undefined, 4, 5, undefined, 7, 7]);
@@ -104,7 +104,7 @@ describe('a key history', () => {
     [6, [6, 7]], // the delete at 6 stays, so that a watch from 6 sees it
     [7, [7]],
     [8, [7]],
-  ])('compacted at %i keeps %j', (bound, kept) => {
+  ])('compacted at revision %i keeps the revisions %j', (bound, kept) => {
     const history = historyOf(writes);
     expect(writes.filter((write) => history.keeps(write, bound)).map(({ main }) => main)).toEqual(kept);
     const gone = history.compact(bound).filter((_, index) => index % STRIDE === 0);
@@ -112,14 +112,14 @@ describe('a key history', () => {
     expect(history.isGone(bound)).toBe(false);
   });
 
-  it('of a deleted key goes as a whole once the delete itself is behind', () => {
+  it("is removed entirely once compaction passes the key's tombstone", () => {
     const history = historyOf(writesOf('pd'));
     expect([history.isGone(5), history.compact(5)]).toEqual([false, [4, 0, 1, 51]]);
     expect([history.isGone(6), history.compact(6)]).toEqual([true, [5, 0, 0, 49]]);
     expect(history.keeps({ main: 5, sub: 0 }, 6)).toBe(false);
   });
 
-  it('may have a key written twice in one revision', () => {
+  it('supports two writes of a key in one revision', () => {
     // A delete at 5.0 and a put at 5.1, as from a transaction with an open-ended delete followed by a put.
     const [first] = writesOf('p');
     if (first === undefined) throw new Error('no write');
@@ -168,7 +168,7 @@ describe('a key history', () => {
     expect(longest).toBeLessThanOrEqual(64 * STRIDE);
   });
 
-  it(`agrees with a list of writes, through any compactions (QUORATE_SEED=${SEED})`, () => {
+  it(`matches a plain list of writes under random compactions (QUORATE_SEED=${SEED})`, () => {
     const random = seededRandom(SEED);
     for (let run = 0; run < 3_000; run += 1) {
       const letters = Array.from({ length: 1 + random.below(12) }, () => (random.below(4) === 0 ? 'd' : 'p')).join('');

@@ -18,7 +18,7 @@ function answer(real: MachineOnDisk, rest: Partial<RangeQuery>): string {
   return `${kvs.map((kv) => kv.key).join('')} ${more ? 'more' : 'all'} ${count}`;
 }
 
-describe('a range', () => {
+describe('Range over the keys a to d', () => {
   const real = machineWith({ a: '3', b: '2', c: '1', d: '0' }); // revisions 2 to 5
 
   it.each<[Partial<RangeQuery>, string]>([
@@ -54,18 +54,18 @@ describe('a range', () => {
     [{ countOnly: true, limit: 1, sortOrder: 'descend', sortTarget: 'value' }, ' all 4'],
     [{ revision: 3 }, 'ab all 2'],
     [{ revision: 3, sortTarget: 'value', limit: 1 }, 'b more 2'],
-  ])('%j answers %s', (rest, expected) => {
+  ])('with %j returns "%s" (keys, more flag, count)', (rest, expected) => {
     expect(answer(real, rest)).toBe(expected);
   });
 
-  it('keeps the keys in order among those that are equal in the target, in a descending sort too', () => {
+  it('breaks sort ties in ascending key order, even in a descending sort', () => {
     const ties = machineWith({ d: '1', a: '1', c: '2', b: '2' });
     expect(answer(ties, { sortOrder: 'ascend', sortTarget: 'value' })).toBe('adbc all 4');
     expect(answer(ties, { sortOrder: 'descend', sortTarget: 'value' })).toBe('bcad all 4');
     expect(answer(ties, { sortOrder: 'descend', sortTarget: 'version' })).toBe('abcd all 4');
   });
 
-  it('of keys only has empty values and everything else', () => {
+  it('with keysOnly returns all fields except the value', () => {
     const [found] = real.range(range('b', '', { keysOnly: true })).kvs;
     expect(found).toEqual({ key: 'b', value: '', createRevision: 3, modRevision: 3, version: 1, lease: 0n });
     const sorted = real.range(range(...ALL, { keysOnly: true, sortTarget: 'value', sortOrder: 'ascend' }), 2);
@@ -74,7 +74,7 @@ describe('a range', () => {
   });
 });
 
-describe('a read in slices', () => {
+describe('RangeCursor (incremental reads)', () => {
   const KEYS = Array.from({ length: 100 }, (_, at) => `k${at + 100}`);
 
   function machineWithKeys(): MachineOnDisk {
@@ -85,7 +85,7 @@ describe('a read in slices', () => {
     return opened(real.machine.openRange(query, undefined, maxKeys));
   }
 
-  it('is done at once and pins nothing when one slice is enough', () => {
+  it('completes a small read immediately without blocking compaction', () => {
     const real = machineWithKeys();
     expect(open(real, range(...ALL), 1_000).progress).toBe('done');
     expect(open(real, range('k100'), 2).progress).toBe('done');
@@ -94,7 +94,7 @@ describe('a read in slices', () => {
     real.removeAll();
   });
 
-  it('sees the state it was opened on, whatever is written, compacted and removed meanwhile', () => {
+  it('reads a consistent snapshot despite concurrent writes and compaction', () => {
     const real = machineWithKeys();
     const cursor = open(real, range(...ALL), 7);
     expect([cursor.progress, cursor.revision]).toEqual(['more', 101]);
@@ -110,7 +110,7 @@ describe('a read in slices', () => {
     expect(real.records().length).toBe(KEYS.length + 1 - 10);
   });
 
-  it('holds up removal until it is closed', () => {
+  it('blocks physical compaction until it is closed', () => {
     const real = machineWithKeys();
     const cursor = open(real, range(...ALL), 1);
     for (const key of KEYS) real.apply(put(key, 'new'));
@@ -124,7 +124,7 @@ describe('a read in slices', () => {
     expect(() => cursor.step(1)).toThrow(/closed/);
   });
 
-  it('fetches only the values that are in its answer', () => {
+  it('fetches from disk only the old values that the response needs', () => {
     const real = machineWithKeys();
     for (const key of KEYS) real.apply(put(key, 'new'));
     const old = { revision: 101 };
@@ -138,7 +138,7 @@ describe('a read in slices', () => {
     expect(missing({ keysOnly: true, limit: 3 }).length).toBe(3);
   });
 
-  it('never asks for more than a slice at a time', () => {
+  it('fetches at most one batch of old values per step', () => {
     const real = machineWithKeys();
     for (const key of KEYS) real.apply(put(key, 'new'));
     const cursor = open(real, range(...ALL, { revision: 101, sortTarget: 'value', sortOrder: 'ascend' }), 9);
@@ -152,7 +152,7 @@ describe('a read in slices', () => {
     expect(cursor.result().kvs.map((kv) => kv.key)).toEqual(KEYS);
   });
 
-  it('stops the node when a kept revision is not on disk, or another one is', () => {
+  it('throws if a required revision is missing on disk or a wrong one is supplied', () => {
     const real = machineWithKeys();
     real.apply(put('k100', 'new'));
     const cursor = open(real, range('k100', '', { revision: 101 }), 10);

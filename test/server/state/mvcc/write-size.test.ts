@@ -9,8 +9,8 @@ function codeOf({ outcome }: ReturnType<StateMachine['apply']>): string {
   return outcome.ok ? 'ok' : outcome.code;
 }
 
-describe('what one request may write', () => {
-  it(`a delete of ${REQUEST_WRITES_MAX} keys is done, of one more refused, and nothing changed`, () => {
+describe('the write limit per request', () => {
+  it(`allows deleting ${REQUEST_WRITES_MAX} keys, and rejects one more without changes`, () => {
     const machine = StateMachine.create({ members: [] });
     for (let i = 0; i <= REQUEST_WRITES_MAX; i += 1) machine.apply(put(`k${i}`, ''));
     const { revision } = machine;
@@ -25,7 +25,7 @@ describe('what one request may write', () => {
     expect(applied.writes).toHaveLength(REQUEST_WRITES_MAX);
   });
 
-  it('puts that keep large values count with these values', () => {
+  it('counts the existing values of puts with ignoreValue', () => {
     const machine = StateMachine.create({ members: [] });
     const large = 'v'.repeat(1_500_000);
     const keys = Array.from({ length: 128 }, (_, i) => `k${i}`);

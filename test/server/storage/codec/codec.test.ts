@@ -30,28 +30,28 @@ function readsBack<T>(
   );
 }
 
-describe('payloads read back as they were written', () => {
-  test('hard states', () => {
+describe('the storage codec', () => {
+  test('round-trips Raft hard states', () => {
     const hardState = fc.record({ term: number, vote: fc.oneof(fc.constant(0n), id), commit: number });
     readsBack(hardState, codec.encodeHardState, codec.decodeHardState);
   });
-  test('applied points', () => {
+  test('round-trips applied index records', () => {
     const point = fc.record({ index: number, term: number, conf, revision: number, level: fc.nat() });
     readsBack(point, codec.encodeApplied, codec.decodeApplied);
   });
-  test('members', () => readsBack(member, codec.encodeMember, codec.decodeMember));
-  test('active generations', () => {
+  test('round-trips members', () => readsBack(member, codec.encodeMember, codec.decodeMember));
+  test('round-trips the record of the active state generation', () => {
     const active = fc.record({ generation: fc.nat(0xffff_fff0), logStart: snapshotMeta });
     readsBack(active, codec.encodeActive, codec.decodeActive);
   });
-  test('single numbers', () => readsBack(number, codec.encodeNumber, codec.decodeNumber));
-  test('snapshot headers and trailers', () => {
+  test('round-trips numbers', () => readsBack(number, codec.encodeNumber, codec.decodeNumber));
+  test('round-trips snapshot headers and trailers', () => {
     const header = fc.record({ formatVersion: fc.nat(), clusterId: id, meta: snapshotMeta, revision: number });
     readsBack(header, codec.encodeSnapshotHeader, codec.decodeSnapshotHeader);
     const trailer = fc.record({ records: number, bytes: number, crc: fc.nat(0xffff_ffff) });
     readsBack(trailer, codec.encodeSnapshotTrailer, codec.decodeSnapshotTrailer);
   });
-  test('leases', () => {
+  test('round-trips leases', () => {
     const lease = fc.record({
       id: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
       ttlMs: number,
@@ -62,7 +62,7 @@ describe('payloads read back as they were written', () => {
   });
 });
 
-test('decoders refuse what the encoders cannot have written', () => {
+test('the storage decoders throw StorageCorruptionError for malformed payloads', () => {
   const attempts: readonly (readonly [(payload: Buffer) => unknown, readonly number[]])[] = [
     [codec.decodeApplied, []],
     [codec.decodeApplied, [0x1a, 0, 0x20, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]],
@@ -79,8 +79,8 @@ test('decoders refuse what the encoders cannot have written', () => {
   }
 });
 
-describe('records', () => {
-  test('open under their own key only, and any damage shows', () => {
+describe('checksummed storage records', () => {
+  test('fail verification under another key or when truncated', () => {
     const record = frameRecord(Buffer.from('key'), Buffer.from('payload'));
     expect(openRecord(Buffer.from('key'), record, 'it').toString()).toBe('payload');
     expect(isIntact(Buffer.from('kez'), record)).toBe(false);
@@ -89,7 +89,7 @@ describe('records', () => {
     }
   });
 
-  test('may be empty, and are bounded', () => {
+  test('may be empty, and are limited to RECORD_BYTES_MAX', () => {
     const key = Buffer.from('key');
     expect(openRecord(key, frameRecord(key, Buffer.alloc(0)), 'it').length).toBe(0);
     // Node's crc32 treats an empty view differently if its ArrayBuffer is empty too.
@@ -100,10 +100,10 @@ describe('records', () => {
   });
 });
 
-describe('keys', () => {
+describe('storage keys', () => {
   const generation = fc.nat(0xffff_fff0);
 
-  test('of the log sort by generation and index', () => {
+  test('of Raft log entries sort by generation and index', () => {
     fc.assert(
       fc.property(generation, number, generation, number, (g1, i1, g2, i2) => {
         const [a, b] = [keys.logKey(g1, i1), keys.logKey(g2, i2)];
@@ -116,7 +116,7 @@ describe('keys', () => {
     );
   });
 
-  test('of revisions sort by main and sub, and give both back', () => {
+  test('of revisions round-trip and sort by main revision and sub-revision', () => {
     const revision = fc.record({ main: number, sub: fc.nat(0xffff_ffff) });
     fc.assert(
       fc.property(revision, revision, (a, b) => {
@@ -128,7 +128,7 @@ describe('keys', () => {
     );
   });
 
-  test("of one generation's state are one range, the applied point first", () => {
+  test('of one state generation form a contiguous range that starts with the applied index', () => {
     const subkeys = [
       keys.appliedSubkey,
       keys.compactedSubkey,
@@ -151,7 +151,7 @@ describe('keys', () => {
     expect(all.map(keys.stateSubkey)).toEqual(subkeys);
   });
 
-  test('what names no revision answers undefined', () => {
+  test('that are not revision keys make revisionOf return undefined', () => {
     expect(keys.revisionOf(Buffer.alloc(13))).toBeUndefined();
     expect(keys.revisionOf(Buffer.from([4]))).toBeUndefined();
   });

@@ -39,8 +39,8 @@ function generated(written: Entry): Buffer {
   return Buffer.from(wire.Entry.encode(message).finish());
 }
 
-describe('entries', () => {
-  it('are written as the generated code writes them, in as many bytes as was said', () => {
+describe('hand-written log entry codec', () => {
+  it('encodes the same bytes as the generated protobuf codec, in the predicted size', () => {
     fc.assert(
       fc.property(entry, (written) => {
         const bytes = encode(written);
@@ -52,7 +52,7 @@ describe('entries', () => {
     );
   });
 
-  it('come back as they were', () => {
+  it('round-trips any entry', () => {
     fc.assert(
       fc.property(entry, (written) => {
         expect(decodeEntry(encode(written))).toEqual(written);
@@ -60,12 +60,12 @@ describe('entries', () => {
     );
   });
 
-  it('that are common are read by hand', () => {
+  it('decodes normal entries on the fast path', () => {
     const bytes = encode({ kind: 'normal', term: 3, index: 300, data: Buffer.from('data') });
     expect(readEntry(new WireReader(bytes), bytes.length)).toEqual(decodeEntry(bytes));
   });
 
-  it('are read by hand as the generated code reads them, or left to it, whatever the bytes are', () => {
+  it('decodes mutated input like the generated codec, or falls back to it', () => {
     fc.assert(
       fc.property(damaged(entry.map(encode)), (bytes) => {
         const read = readEntry(new WireReader(bytes), bytes.length);
@@ -78,7 +78,7 @@ describe('entries', () => {
     );
   });
 
-  it('that no member can have written are refused', () => {
+  it('throws StorageCorruptionError for malformed entries', () => {
     const hugeTerm = [0x08, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01, 0x18, 1];
     for (const payload of [[], [0x18, 9], [0x18, 3], hugeTerm]) {
       expect(() => decodeStored(decodeEntry, Buffer.from(payload), 'it', 7)).toThrowError(

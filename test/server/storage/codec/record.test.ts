@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { CRC_BYTES, isIntact, sealRecord } from '../../../../server/storage/codec/record.js';
 
-test('a record of any length has the checksum that earlier releases gave it, also where its key is the end of a longer one', () => {
+test('sealRecord computes the same CRC-32 as earlier releases, for any payload length', () => {
   const subkey = Buffer.from('subkey');
   const key = Buffer.concat([Buffer.from('state'), subkey]);
   for (let bytes = 0; bytes <= 1_100; bytes += 1) {

@@ -56,7 +56,7 @@ function contents(table: SessionTable) {
   return [...table.all()].map(({ info, replies }) => ({ info, replies: [...replies] }));
 }
 
-test('the sessions of a restart are those that were', async () => {
+test('sessions and their cached replies are restored from disk for any batching of writes', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 120 }), async (steps) => {
       const { table, records } = await saved(steps);
@@ -68,7 +68,7 @@ test('the sessions of a restart are those that were', async () => {
   );
 });
 
-test('puts of one session that follow each other in a batch take one record', async () => {
+test('the replies to consecutive puts of a session are run-length encoded into one record', async () => {
   const steps = Array.from({ length: 1_500 }, () => ({ session: 1, isPlain: true, settledBack: 40, endsBatch: false }));
   const { records } = await saved(steps);
   const replies = records.flatMap((record) => (record.kind === 'putReply' ? [record.reply] : []));

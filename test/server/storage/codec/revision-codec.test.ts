@@ -59,8 +59,8 @@ function generated(written: PutRevision): Buffer {
   return Buffer.from(StoredKeyValue.encode(message).finish());
 }
 
-describe('records of revisions', () => {
-  it('are written as the generated code writes them, in no more bytes than was said', () => {
+describe('hand-written revision codec', () => {
+  it('encodes the same bytes as the generated protobuf codec, within the predicted size', () => {
     fc.assert(
       fc.property(write, (written) => {
         expect(encode(written)).toEqual(generated(written));
@@ -69,7 +69,7 @@ describe('records of revisions', () => {
     );
   });
 
-  it('come back as they were; of a tombstone what means anything', () => {
+  it('round-trips puts, and the key, revision and cause of tombstones', () => {
     fc.assert(
       fc.property(write, (written) => {
         const { tombstone: isGone, cause } = written;
@@ -79,7 +79,7 @@ describe('records of revisions', () => {
     );
   });
 
-  it('of a deletion tell no cause when the release noted none, or one that this release does not know', () => {
+  it('omits a missing or unknown delete cause', () => {
     const old = Buffer.from([0x0a, 1, 0x6b, 0x20, 2, 0x38, 1]);
     expect(encode(tombstone(2, 0, 'k'))).toEqual(old);
     const newer = Buffer.concat([old, Buffer.from([0x40, 99])]);

@@ -80,28 +80,28 @@ function readsBack<T>(
   );
 }
 
-describe('sessions read back as they were written', () => {
-  test('replies', () => readsBack(reply, codec.encodeReply, codec.decodeReply));
-  test('sessions', () => {
+describe('the session codec', () => {
+  test('round-trips cached replies', () => readsBack(reply, codec.encodeReply, codec.decodeReply));
+  test('round-trips sessions', () => {
     const numbers = { id: number, ttlMs: number, settled: number, applied: number, contactMs: number, user: number };
     const session = fc.record({ ...numbers, clientName: fc.string({ unit: 'grapheme' }) });
     readsBack(session, codec.encodeSession, codec.decodeSession);
   });
-  test('their clock', () => {
+  test('round-trips the session clock', () => {
     const clock = fc.record({ timeMs: number, lastId: number });
     readsBack(clock, codec.encodeSessionClock, codec.decodeSessionClock);
   });
 });
 
-test('a reply without an outcome is none', () => {
+test('decodeReply throws for a reply without a result', () => {
   expect(() => codec.decodeReply(Buffer.alloc(0))).toThrow(RangeError);
 });
 
-test('as many replies have places of their own as a session keeps', () => {
+test("the number of reply slots on disk equals the size of a session's reply cache", () => {
   expect(REPLY_SLOTS).toBe(WINDOW_REPLIES);
 });
 
-test('the reply to a plain put, written by hand, is what the generated code makes of it', () => {
+test('the hand-written encoder of put replies matches the generated protobuf codec', () => {
   const outcome = fc.constant({ ok: true, result: { kind: 'put', prevKv: undefined } } as const);
   const plain = fc.record({
     session: number,

@@ -16,7 +16,7 @@ const TRIALS = runs({ always: 20, exploring: 1000 });
 /** Evaluated once, because `firstSeed` may return a different seed on each call. */
 const FIRST_SEED = firstSeed();
 
-describe.each(ENGINES)('%s', (engine) => {
+describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) => {
   let folder: string;
 
   beforeAll(async () => {
@@ -28,7 +28,7 @@ describe.each(ENGINES)('%s', (engine) => {
     await rm(folder, { recursive: true });
   });
 
-  test.each(['killed', 'stopped'])('of a member that was %s', async (end) => {
+  test.each(['killed', 'stopped'])('fails cleanly or loses no data, for a member that was %s', async (end) => {
     const whole = await startOn(await copyOf(join(folder, end), folder), engine);
     expect(whole.lastIndex).toBeGreaterThan(360);
     let refused = 0;

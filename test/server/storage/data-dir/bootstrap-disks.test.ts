@@ -16,14 +16,14 @@ const madeAt = (...times: readonly number[]): BootstrapDisks =>
   bootstrapDisks(...times.map((ms) => datedDisk('d', ms)));
 const NOW = Date.UTC(2026, 11, 24);
 
-describe('the first number', () => {
-  it('follows from the newest disk, and is 1 as soon as one does not tell its time', () => {
+describe('the initial revision and fencing token of a new cluster', () => {
+  it("derives from the newest data directory's creation time, and is 1 if any time is unknown", () => {
     expect(firstNumberOf(madeAt(NOW, NOW - 5, 0))).toBe(firstNumberOf(madeAt(NOW)));
     expect(firstNumberOf(bootstrapDisks(datedDisk('d', NOW), '0123456789abcdef'))).toBe(1);
     expect(firstNumberOf(bootstrapDisks())).toBe(1);
   });
 
-  it('grows faster than a cluster that grants as many tokens as it can', () => {
+  it('grows faster with the clock than an older cluster can issue tokens', () => {
     const grantsInSecond = 10_000;
     const after = firstNumberOf(madeAt(NOW + 1_000)) - firstNumberOf(madeAt(NOW));
     expect(after).toBeGreaterThan(grantsInSecond * TOKENS_PER_GRANT_MAX);
@@ -33,11 +33,11 @@ describe('the first number', () => {
     ['before 1970', -5],
     ['in 1970', 0],
     ['at the end of 2025', Date.UTC(2026, 0) - 1],
-  ])('is 1 by a clock %s', (_, ms) => {
+  ])('is 1 if the clock reads a time %s', (_, ms) => {
     expect(firstNumberOf(madeAt(ms))).toBe(1);
   });
 
-  it('leaves room to count on by any clock', () => {
+  it('is monotonic and far below the safe integer limit for any clock value', () => {
     const clock = fc.integer({ min: -8.64e15, max: 8.64e15 });
     fc.assert(
       fc.property(clock, clock, (one, other) => {
@@ -50,11 +50,11 @@ describe('the first number', () => {
   });
 });
 
-describe('a small first revision', () => {
+describe("the short form of a new cluster's initial revision", () => {
   const small = (ms: number): string => datedDisk('d', ms, true);
 
   it.each([0, NOW, Date.UTC(2060, 0), 8.64e15])(
-    'has at most 14 digits at time %i, and leaves the tokens unchanged',
+    'has at most 14 digits at time %i, and does not affect fencing tokens',
     (ms) => {
       expect(String(firstRevisionOf(bootstrapDisks(small(ms))))).toMatch(/^[1-9]\d{0,13}$/);
       expect(firstNumberOf(bootstrapDisks(small(ms)))).toBe(firstNumberOf(madeAt(ms)));
@@ -67,13 +67,16 @@ describe('a small first revision', () => {
     );
   });
 
-  it.each([datedDisk('d', NOW), 'undated'])("gives way to the older releases' revision beside the disk %s", (other) => {
-    const disks = bootstrapDisks(small(NOW + 1), other);
-    expect(firstRevisionOf(disks)).toBe(firstNumberOf(disks));
-  });
+  it.each([datedDisk('d', NOW), 'undated'])(
+    'is not used if one member has the disk ID %s of an older release',
+    (other) => {
+      const disks = bootstrapDisks(small(NOW + 1), other);
+      expect(firstRevisionOf(disks)).toBe(firstNumberOf(disks));
+    },
+  );
 });
 
-it('a release that does not know dated disks finds none in the identity file', async () => {
+it('the identity file hides timestamped disk IDs from older releases', async () => {
   const file = new MemoryIdentityFile();
   const identity = { clusterId: 1n, memberId: 0n, engine: 'memory', phase: 'founding', isAlone: false } as const;
   for (const disks of [madeAt(NOW, NOW), bootstrapDisks('d1', datedDisk('d2', NOW))]) {

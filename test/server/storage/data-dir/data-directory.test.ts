@@ -30,7 +30,7 @@ const IDENTITY = {
   bootstrapDisks: new Map([[1n, 'd1']]),
 } as const;
 
-test('a missing directory is made with its parents, closed to group and others', async () => {
+test('openDataDirectory creates the directory and its parents with mode 700', async () => {
   const path = join(root, 'a', 'b', 'data');
   const directory = await openDataDirectory(path);
   expect(directory.path).toBe(path);
@@ -39,7 +39,7 @@ test('a missing directory is made with its parents, closed to group and others',
   expect(await readdir(path)).toEqual([]);
 });
 
-test('an existing directory that others may enter is closed to them', async () => {
+test('openDataDirectory removes group and other permissions from an existing directory', async () => {
   const path = join(root, 'data');
   await mkdir(path);
   for (const mode of [0o755, 0o770, 0o701]) {
@@ -52,7 +52,7 @@ test('an existing directory that others may enter is closed to them', async () =
   expect(await modeOf(path)).toBe('500');
 });
 
-test('one that cannot be closed to others is refused with its mode, and left as it is', async () => {
+test('openDataDirectory fails with PERMISSIONS and reports the mode if chmod is denied', async () => {
   const path = join(root, 'volume');
   await mkdir(path);
   await chmod(path, 0o755);
@@ -63,7 +63,7 @@ test('one that cannot be closed to others is refused with its mode, and left as 
   expect(await modeOf(path)).toBe('755');
 });
 
-test('one on a read-only file system is a failed write, whatever its mode', async () => {
+test('openDataDirectory fails with an IO error on a read-only file system', async () => {
   const readOnly = Object.assign(new Error('EROFS: read-only file system'), { code: 'EROFS' });
   const refuse = (): Promise<void> => Promise.reject(readOnly);
   const failure = await failureOf(openDataDirectory(root, refuse, refuse));
@@ -71,7 +71,7 @@ test('one on a read-only file system is a failed write, whatever its mode', asyn
   expect(failure.message).toContain(`${root} is on a read-only file system: mount it writable`);
 });
 
-test('a path to a file, through one, or to a volume that is not there is refused', async () => {
+test('openDataDirectory rejects a file, a path through a file, and a dangling symlink', async () => {
   await writeFile(join(root, 'file'), '');
   await symlink(join(root, 'volume', 'data'), join(root, 'link'));
   for (const path of [join(root, 'file'), join(root, 'file', 'data'), join(root, 'link')]) {
@@ -81,8 +81,8 @@ test('a path to a file, through one, or to a volume that is not there is refused
   }
 });
 
-describe('the identity file', () => {
-  test('is absent, then reads as written, readable by its owner only', async () => {
+describe('identity.json in the data directory', () => {
+  test('round-trips and has mode 600', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
     expect(await readIdentity(identityFile)).toBeUndefined();
     await writeIdentity(identityFile, { ...IDENTITY, phase: 'creating' });
@@ -101,7 +101,7 @@ describe('the identity file', () => {
   });
 
   test.each(['ready', 'joining'] as const)(
-    'a pending restore has a format that old builds refuse (%s)',
+    'stores a pending restore in a format that older releases reject (%s)',
     async (phase) => {
       const file = new MemoryIdentityFile();
       const pendingRestore = {
@@ -118,7 +118,7 @@ describe('the identity file', () => {
     },
   );
 
-  test('states that older releases would misread have a format that they refuse', async () => {
+  test('uses a newer format version for states that older releases would misread', async () => {
     const [peer, vote] = [
       { name: 'b', peerUrls: ['http://b:1'] },
       { name: 'a', clusterId: 0xabn },
@@ -139,7 +139,7 @@ describe('the identity file', () => {
     }
   });
 
-  test('what a crash left aside is overwritten, never read', async () => {
+  test('is not affected by a temporary file left by a crash', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
     await writeFile(join(path, 'identity.json.tmp'), 'half of an iden');
     expect(await readIdentity(identityFile)).toBeUndefined();
@@ -147,7 +147,7 @@ describe('the identity file', () => {
     expect(await readIdentity(identityFile)).toEqual(IDENTITY);
   });
 
-  test('an oversized file is neither written nor read', async () => {
+  test('is neither written nor read above 64 KiB', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
     await expect(identityFile.write(' '.repeat(65_537))).rejects.toThrow('the limit is 65536');
     await writeFile(join(path, 'identity.json'), ' '.repeat(65_537));
@@ -157,30 +157,30 @@ describe('the identity file', () => {
   const good = { formatVersion: 1, clusterId: 'abc', memberId: '1', engine: 'rocksdb', phase: 'ready' };
   const bad: readonly (readonly [string, string, string])[] = [
     ['nothing at all', '', 'IDENTITY_UNREADABLE'],
-    ['no JSON', '{', 'IDENTITY_UNREADABLE'],
-    ['no object', '7', 'IDENTITY_UNREADABLE'],
+    ['invalid JSON', '{', 'IDENTITY_UNREADABLE'],
+    ['a number', '7', 'IDENTITY_UNREADABLE'],
     ['null', 'null', 'IDENTITY_UNREADABLE'],
-    ['another format', JSON.stringify({ ...good, formatVersion: 4 }), 'FORMAT_UNKNOWN'],
-    ['no format', JSON.stringify({ ...good, formatVersion: undefined }), 'IDENTITY_UNREADABLE'],
+    ['an unknown format version', JSON.stringify({ ...good, formatVersion: 4 }), 'FORMAT_UNKNOWN'],
+    ['no format version', JSON.stringify({ ...good, formatVersion: undefined }), 'IDENTITY_UNREADABLE'],
     ['an id that is a number', JSON.stringify({ ...good, clusterId: 5 }), 'IDENTITY_UNREADABLE'],
-    ['an id that is no hexadecimal number', JSON.stringify({ ...good, memberId: '0x1' }), 'IDENTITY_UNREADABLE'],
+    ['an id that is not hexadecimal', JSON.stringify({ ...good, memberId: '0x1' }), 'IDENTITY_UNREADABLE'],
     ['an id that is too long', JSON.stringify({ ...good, memberId: '1'.repeat(17) }), 'IDENTITY_UNREADABLE'],
     ['an unknown engine', JSON.stringify({ ...good, engine: 'lmdb' }), 'IDENTITY_UNREADABLE'],
     ['an unknown phase', JSON.stringify({ ...good, phase: 'done' }), 'IDENTITY_UNREADABLE'],
   ];
 
-  test.each(bad)('%s is refused', async (_, text, code) => {
+  test.each(bad)('is rejected if it contains %s', async (_, text, code) => {
     expect(await failureOf(readIdentity(new MemoryIdentityFile(text)))).toMatchObject({ code });
   });
 
-  test('what cannot be read counts as a member, so that the start says what is wrong and not the flags', async () => {
+  test('counts as existing member data even if it is unreadable', async () => {
     const { path } = await openDataDirectory(join(root, 'data'));
     expect(holdsMember(path)).toBe(false);
     await writeFile(join(path, 'identity.json'), '{');
     expect(holdsMember(path)).toBe(true);
   });
 
-  test('the good one of these is taken', async () => {
+  test('is accepted with only the required fields', async () => {
     expect(await readIdentity(new MemoryIdentityFile(JSON.stringify(good)))).toMatchObject({ memberId: 1n });
   });
 });

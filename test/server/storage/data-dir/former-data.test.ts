@@ -11,7 +11,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
-it('sets data aside on its own disk when the data directory is a link, and deletes it there', async () => {
+it('setDataAside and deleteFormerData work on the target volume of a symlinked data directory', async () => {
   const volume = join(folder, 'volume');
   const link = join(folder, 'link');
   await mkdir(join(volume, 'data'), { recursive: true });

@@ -99,8 +99,8 @@ const calls: readonly (readonly [string, () => Promise<unknown>])[] = [
   ['next', () => engine.iterate(ALL).next(1)],
 ];
 
-describe.each(calls)('%s', (call, start) => {
-  test('is waited for by close', async () => {
+describe.each(calls)('GuardedEngine %s', (call, start) => {
+  test('delays close until it completes', async () => {
     const work = start();
     await turns();
     const closing = engine.close();
@@ -112,7 +112,7 @@ describe.each(calls)('%s', (call, start) => {
     expect(binding.calls).toEqual(['open', call, `${call} ended`, ...iterator, 'close']);
   });
 
-  test('that fails is waited for as well, and keeps its EngineError', async () => {
+  test('passes on an EngineError, and a pending close then completes', async () => {
     const cause = new EngineError('CORRUPTION', 'a bad block');
     const work = failureOf(start());
     await turns();
@@ -123,7 +123,7 @@ describe.each(calls)('%s', (call, start) => {
     expect(binding.calls.at(-1)).toBe('close');
   });
 
-  test('that fails with anything else fails with IO', async () => {
+  test('wraps any other error as an IO EngineError', async () => {
     const work = failureOf(start());
     await turns();
     const cause = new Error('strange');
@@ -132,7 +132,7 @@ describe.each(calls)('%s', (call, start) => {
   });
 });
 
-test('close waits for the batches that wait, too', async () => {
+test('GuardedEngine.close also waits for queued writes', async () => {
   const first = engine.write([put('a', '1')], SYNC);
   await turns();
   const second = engine.write([put('b', '1')], SYNC);
@@ -146,7 +146,7 @@ test('close waits for the batches that wait, too', async () => {
   expect(binding.calls.at(-1)).toBe('close');
 });
 
-test('open is called once, whatever it comes to', async () => {
+test('GuardedEngine.open cannot be called again after success or failure', async () => {
   await expectCode(engine.open(), 'INVALID_ARGUMENT');
   const failing = new GuardedEngine({
     name: 'memory',

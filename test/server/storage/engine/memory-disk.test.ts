@@ -12,7 +12,7 @@ async function opened(engine: MemoryEngine): Promise<MemoryEngine> {
   return engine;
 }
 
-describe('a power cut', () => {
+describe('a simulated power failure of MemoryDisk', () => {
   test('keeps what was synced and loses what was not', async () => {
     const engine = await opened(new MemoryEngine());
     await engine.write([put('a', '1')], SYNC);
@@ -39,7 +39,7 @@ describe('a power cut', () => {
     ]);
   });
 
-  test('a synced batch covers every earlier one', async () => {
+  test('keeps all batches before a synced one', async () => {
     const engine = await opened(new MemoryEngine());
     await engine.write([put('a', '1')], NO_SYNC);
     await engine.write([], SYNC);
@@ -48,7 +48,7 @@ describe('a power cut', () => {
     expect(await contents(await opened(engine.crash()))).toEqual(['a=1', 'b=1', 'c=1']);
   });
 
-  test('during a sync the batch may be there or not; whoever waits for it never hears again', async () => {
+  test('during fsync may keep or lose the batch, and the write never settles', async () => {
     const syncing = createDeferred<void>();
     const release = createDeferred<void>();
     const hooks = {
@@ -71,7 +71,7 @@ describe('a power cut', () => {
     expect(isSettled).toBe(false);
   });
 
-  test('before a write takes effect loses it', async () => {
+  test('loses a write that has not reached the disk', async () => {
     const writing = createDeferred<void>();
     const hooks = {
       beforeWrite: (): Promise<void> => {
@@ -85,15 +85,15 @@ describe('a power cut', () => {
     expect(await contents(await opened(engine.crash({ keepUnsynced: 9, hooks: {} })))).toEqual([]);
   });
 
-  test('the lock dies with its holder', async () => {
+  test('releases the database lock', async () => {
     const engine = await opened(new MemoryEngine());
     await expectCode(new MemoryEngine(engine.disk).open(), 'LOCKED');
     await opened(engine.crash());
   });
 });
 
-describe('faults', () => {
-  test('a failed write changes nothing and fails the engine for good', async () => {
+describe('MemoryDisk fault injection', () => {
+  test('a failed write changes nothing and fails all later writes', async () => {
     const engine = await opened(new MemoryEngine());
     engine.disk.failNextWrite(new EngineError('NO_SPACE', 'full'));
     await expectCode(engine.write([put('a', '1')], SYNC), 'NO_SPACE');

@@ -20,7 +20,7 @@ test.each([
   { what: 'a few small values', keys: 10, bytes: 10, compactions: 0 },
   { what: 'many keys', keys: 10_000, bytes: 1, compactions: 1 },
   { what: 'large values', keys: 16, bytes: 1024 * 1024, compactions: 1 },
-])('after $what the engine is asked $compactions times for the space', async ({ keys, bytes, compactions }) => {
+])('RangeCleaner runs $compactions engine compactions after deleting $what', async ({ keys, bytes, compactions }) => {
   const engine = new CountingEngine();
   await engine.open();
   const value = Buffer.alloc(bytes);

@@ -20,7 +20,7 @@ vi.mock('rocksdb', () => ({
 }));
 
 // Vitest can mock only an installed package.
-it.runIf(needsRocksdb())('RocksDB is not asked to close after it has found a full disk', async () => {
+it.runIf(needsRocksdb())('RocksdbEngine.close does not hang after a disk-full error', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-full-'));
   const engine = new RocksdbEngine(join(folder, 'rocksdb'));
   await engine.open();

@@ -13,7 +13,7 @@ function staged(): { readonly writes: WritePipeline; readonly begun: Deferred<vo
   return { writes: new WritePipeline({ write }, 2), begun };
 }
 
-it('lets the caller go on while so many writes are under way, and waits for the first of them then', async () => {
+it('WritePipeline blocks at its concurrency limit until the oldest write completes', async () => {
   const { writes, begun } = staged();
   await writes.write([]);
   await writes.write([]);
@@ -30,7 +30,7 @@ it('lets the caller go on while so many writes are under way, and waits for the 
   await writes.end();
 });
 
-it('tells of a write that has failed, again and again', async () => {
+it('WritePipeline keeps rejecting after a write has failed', async () => {
   const { writes, begun } = staged();
   await writes.write([]);
   const failure = new EngineError('IO', 'no disk');

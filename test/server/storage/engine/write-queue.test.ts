@@ -46,14 +46,14 @@ function batch(...names: readonly string[]): readonly EngineOp[] {
   return names.map((name) => ({ type: 'put', key: Buffer.from(name), value: Buffer.alloc(0) }));
 }
 
-describe('group commit', () => {
-  test('batches of one synchronous run share a write, in order', async () => {
+describe('WriteQueue group commit', () => {
+  test('batches enqueued in the same tick share one write, in order', async () => {
     const { queue, written } = instantQueue();
     await Promise.all([queue.enqueue(batch('a', 'b'), 2, false), queue.enqueue(batch('c'), 1, true)]);
     expect(written).toEqual(['a+b c synced']);
   });
 
-  test('what comes while a write is in flight waits and goes as one', async () => {
+  test('batches enqueued during a write are merged into the next write', async () => {
     const { queue, writes, started } = stagedQueue();
     const first = queue.enqueue(batch('a'), 1, true);
     (await started(1)).done.promise.catch(() => undefined);
@@ -69,7 +69,7 @@ describe('group commit', () => {
     await Promise.all(later);
   });
 
-  test('where nothing counts before the end, no batch waits for the disk, and none is written twice', async () => {
+  test('if data loss is allowed, unsynced batches are neither fsynced nor rewritten', async () => {
     const { queue, written } = instantQueue(true);
     for (const [name, bytes] of [
       ['a', 1],
@@ -80,7 +80,7 @@ describe('group commit', () => {
     expect(written).toEqual(['a', 'b', 'c synced']);
   });
 
-  test('a group ends before it grows beyond 1 MiB; a larger batch goes alone', async () => {
+  test('a group is limited to 1 MiB, and a larger batch is written alone', async () => {
     const { queue, written } = instantQueue();
     const sizes = [600_000, 400_000, 100_000, 2_000_000, 1];
     await Promise.all(sizes.map((bytes, i) => queue.enqueue(batch(`${i}`), bytes, true)));
@@ -102,14 +102,14 @@ describe('group commit', () => {
   });
 });
 
-describe('an unsynced batch is carried', () => {
-  test('into the next write, which is synced whatever it asked for', async () => {
+describe('an unsynced batch in WriteQueue', () => {
+  test('is repeated in the next write, which is always synced', async () => {
     const { queue, written } = instantQueue();
     for (const name of ['a', 'b', 'c', 'd']) await queue.enqueue(batch(name), 1, false);
     expect(written).toEqual(['a', 'a b synced', 'c', 'c d synced']);
   });
 
-  test('until a synced write, and not beyond', async () => {
+  test('is not repeated again after a synced write', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue(batch('a'), 1, false);
     await queue.enqueue(batch('b'), 1, true);
@@ -117,7 +117,7 @@ describe('an unsynced batch is carried', () => {
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
-  test('by an empty synced batch too; without anything carried that one writes nothing', async () => {
+  test('is flushed by an empty synced batch, which otherwise writes nothing', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue([], 0, true);
     await queue.enqueue(batch('a'), 1, false);
@@ -128,7 +128,7 @@ describe('an unsynced batch is carried', () => {
     expect(written).toEqual(['a', 'a synced']);
   });
 
-  test('up to 64 KiB; a larger one is synced at once', async () => {
+  test('is synced immediately if it exceeds 64 KiB', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue(batch('a'), 64 * 1024, false);
     await queue.enqueue(batch('b'), 64 * 1024 + 1, false);
@@ -136,7 +136,7 @@ describe('an unsynced batch is carried', () => {
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
-  test('whatever is lost of the unsynced writes, no batch survives without all before it', async () => {
+  test('is never lost in a crash that a later batch survives', async () => {
     // Each run: random sync flags. A crash may drop any unsynced record, and keeps all records up to a synced one.
     for (let seed = 0; seed < 64; seed += 1) {
       const records: { readonly names: readonly string[]; readonly sync: boolean }[] = [];
@@ -165,8 +165,8 @@ function expectPrefixes(records: readonly { readonly names: readonly string[]; r
   }
 }
 
-describe('a failed write', () => {
-  test('ends the lane: what waited and what comes later is refused with its code', async () => {
+describe('WriteQueue after a failed write', () => {
+  test('rejects queued and later batches with the same error code', async () => {
     const { queue, writes, started } = stagedQueue();
     const first = failureOf(queue.enqueue(batch('a'), 1, true));
     await started(1);
@@ -181,14 +181,14 @@ describe('a failed write', () => {
     expect(writes.length).toBe(1);
   });
 
-  test('that threw anything else counts as IO', async () => {
+  test('reports an unknown error as IO', async () => {
     const queue = new WriteQueue(() => Promise.reject(new Error('EIO')));
     const failure = await failureOf(queue.enqueue(batch('a'), 1, true));
     expect(failure).toMatchObject({ name: 'EngineError', code: 'IO' });
   });
 });
 
-test('a batch beyond the limit of waiting ones is refused and the others are written', async () => {
+test('WriteQueue rejects a batch beyond its limit and writes the queued ones', async () => {
   const { queue, written } = instantQueue();
   const count = engineLimits.waitingBatchesMax;
   const accepted = Array.from({ length: count }, (_, i) => queue.enqueue(batch(`${i}`), 1, false));

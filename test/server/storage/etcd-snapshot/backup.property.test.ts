@@ -60,7 +60,7 @@ async function seen(machine: StateMachine, store: MemberStore): Promise<unknown>
   };
 }
 
-it(`restores what was there in ${HISTORIES} histories`, async () => {
+it(`backup and restore preserve keys, leases and locks in ${HISTORIES} random histories`, async () => {
   for (let seed = firstSeed(), last = seed + HISTORIES; seed < last; seed += 1) {
     const random = seededRandom(seed);
     const cluster = new NodeCluster(1, { seed });

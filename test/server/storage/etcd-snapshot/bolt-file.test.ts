@@ -18,7 +18,7 @@ async function fileOf(slices: () => Slices): Promise<Buffer> {
   return file;
 }
 
-it('a file with one key is that of etcd, byte for byte', async () => {
+it('the bbolt writer produces the same bytes as etcd for one key', async () => {
   const kv = { key: 'a', value: 'b', createRevision: 2, modRevision: 2, version: 1, lease: 0n };
   const file = await fileOf(async function* () {
     yield ['key', [revisionElement({ revision: { main: 2, sub: 0 }, tombstone: false, kv })]];
@@ -29,7 +29,7 @@ it('a file with one key is that of etcd, byte for byte', async () => {
 });
 
 it.each([300, 700, 3_000, 10_000, 40_000, 300_000])(
-  'values of %i bytes leave little of the file empty',
+  'the bbolt writer wastes little space with values of %i bytes',
   async (bytes) => {
     const elements = Array.from({ length: 500 }, (_, number) => ({
       key: number64(number),
@@ -76,7 +76,7 @@ function walk(file: Buffer, id: number, seen: Map<string, number>): Page {
 }
 
 it.each([0, 1, 119, 120, 121, 122, 239, 240, 241, 15_000])(
-  'the tree of a bucket with %i pages holds together',
+  'the bbolt writer builds a valid B+tree for a bucket of %i pages',
   async (pages) => {
     // One element fills a page; some take several.
     const elements = Array.from({ length: pages }, (_, number) => ({

@@ -15,10 +15,10 @@ const readAll = (file: Buffer, bucket = 'key') =>
     page.map(({ key, value }) => ({ key: Buffer.from(key), value: Buffer.from(value) })),
   ).flat();
 
-describe('a backup', async () => {
+describe('the bbolt backup reader', async () => {
   const file = await fileOf({ key: entries, meta: [] });
 
-  it('reads back as it was written', () => {
+  it('returns the entries that were written', () => {
     const read = readAll(file);
     expect(read.map(({ key }) => key.toString('hex'))).toEqual(entries.map(({ key }) => key.toString('hex')));
     expect(read.every(({ value }, place) => value.equals(entries[place]?.value ?? Buffer.alloc(0)))).toBe(true);
@@ -26,7 +26,7 @@ describe('a backup', async () => {
     expect(readAll(file, 'nothing')).toEqual([]);
   });
 
-  it('is read by its second first page when the first one is damaged', () => {
+  it('falls back to the second meta page if the first is corrupt', () => {
     const damaged = Buffer.from(file);
     damaged.fill(0, 0, 100);
     expect(readAll(damaged)).toHaveLength(entries.length);
@@ -34,11 +34,11 @@ describe('a backup', async () => {
     expect(() => readAll(damaged)).toThrow('it is not a backup of etcd or Quorate');
   });
 
-  it('is rejected if it is truncated', () => {
+  it('rejects a truncated file', () => {
     expect(() => readAll(file.subarray(0, file.length / 2))).toThrow('it is truncated');
   });
 
-  it('is rejected if its pages form a cycle', () => {
+  it('rejects pages that form a cycle', () => {
     const damaged = Buffer.from(file);
     const branch = Array.from({ length: file.length / 4_096 }, (_, page) => page * 4_096).find(
       (at) => at > 8_192 && damaged.readUInt16LE(at + 8) === 1,
@@ -49,7 +49,7 @@ describe('a backup', async () => {
     expect(() => readAll(damaged)).toThrow('is referenced twice');
   });
 
-  it('with any other damage ends in an error that says so, or in no damage to what was read', () => {
+  it('throws only BackupError for random bit flips', () => {
     const random = seededRandom(20_261_221);
     let refused = 0;
     for (let trial = 0; trial < 1_000; trial += 1) {

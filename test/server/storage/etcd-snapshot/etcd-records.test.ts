@@ -22,7 +22,7 @@ it.each<readonly [string, StoredRevision]>([
   ['put without value and lease', { revision, tombstone: false, kv: { ...kv, value: '', lease: 0n } }],
   ['deletion', { revision, tombstone: true, kv: gone }],
   ['deletion with its cause', { revision, tombstone: true, kv: gone, cause: 'leaseExpired' }],
-])('a stored %s is that of etcd without being decoded', (_, stored) => {
+])('a stored %s converts to the same etcd record with and without decoding', (_, stored) => {
   const writer = new WireWriter();
   const write = { kind: 'putRevision', ...stored } as const;
   writer.begin(revisionSizeMax(write));
@@ -36,7 +36,7 @@ it.each<readonly [string, StoredRevision]>([
   expect(revisionFrom(read)).toEqual({ revision, stored });
 });
 
-it('what is no revision is refused', () => {
+it('revisionFrom rejects an etcd record with an invalid or mismatched revision key', () => {
   const put = revisionElement({ revision, tombstone: false, kv });
   const value = Buffer.from(put.value);
   expect(() => revisionFrom({ key: Buffer.from('short'), value })).toThrow('its key is not a revision');

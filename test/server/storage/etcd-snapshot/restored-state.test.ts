@@ -33,7 +33,7 @@ function keysOf(machine: StateMachine): readonly string[] {
 }
 
 it.each(['lease', 'authUsers', 'authRoles'])(
-  'refuses a backup with too many records in the bucket %s',
+  'restore rejects a backup with too many records in the bucket %s',
   async (name) => {
     const backup = await backupOf({ key: [put(2, 'a')] });
     const page = Array.from({ length: 1_000 }, () => ({ key: Buffer.alloc(8), value: Buffer.alloc(0) }));
@@ -47,20 +47,20 @@ it.each(['lease', 'authUsers', 'authRoles'])(
   },
 );
 
-describe('a key that was deleted', () => {
-  it('stays so when the compaction had not removed its older versions yet', async () => {
+describe('a deleted key in a restored backup', () => {
+  it('stays deleted if compaction had not yet removed its older versions', async () => {
     const backup = await backupOf({ key: [put(2, 'a'), del(3, 'a'), put(4, 'b')], meta: compacted(4) });
     expect(keysOf((await restoredFrom(backup, { bumpRevision: 0 })).machine)).toEqual(['b']);
     expect(keysOf((await restoredFrom(backup)).machine)).toEqual(['b']);
   });
 
-  it('stays so when only its deletion is left', async () => {
+  it('stays deleted if only its tombstone remains', async () => {
     const backup = await backupOf({ key: [del(3, 'a'), put(4, 'b'), del(5, 'c')], meta: compacted(2, 4) });
     expect(keysOf((await restoredFrom(backup, { bumpRevision: 0 })).machine)).toEqual(['b']);
   });
 });
 
-it('what stands before or behind the keys on the disk is written after them, so that no table spans all others', async () => {
+it('restore writes metadata after the keys, so that no table file overlaps all others', async () => {
   const lease = leaseElement({ id: 5n, ttlMs: 60_000, remainingMs: 60_000, grantedIndex: 3 });
   const backup = await backupOf({ key: [put(2, 'a'), put(3, 'b')], lease: [lease], meta: compacted(1) });
   const write = vi.spyOn(MemoryEngine.prototype, 'write');
@@ -73,13 +73,13 @@ it('what stands before or behind the keys on the disk is written after them, so 
   expect(head).toContainEqual(stateKey(1, compactedSubkey));
 });
 
-it('a lease lives for its whole time again, because its holder may have renewed it after the backup', async () => {
+it('restore resets a lease to its full TTL, because it may have been renewed after the backup', async () => {
   const lease = leaseElement({ id: 5n, ttlMs: 3_600_000, remainingMs: 60_000, grantedIndex: 3 });
   const { machine } = await restoredFrom(await backupOf({ key: [put(2, 'a')], lease: [lease] }));
   expect(machine.leases.get(5n)).toMatchObject({ ttlMs: 3_600_000, remainingMs: 0 });
 });
 
-it('fencing tokens and sessions never come again, however little the revisions go on', async () => {
+it('restore never reuses fencing tokens or session IDs, even with a small revision bump', async () => {
   const backup = await backupOf({
     key: [put(2, 'a')],
     quorate: [
@@ -96,7 +96,7 @@ it('fencing tokens and sessions never come again, however little the revisions g
   }
 });
 
-it('a cluster that is moved every day with its revisions does not come to the end of the numbers', async () => {
+it('a year of daily restores keeps fencing tokens far below the safe integer limit', async () => {
   let grants = { lastPlace: 1, lastToken: 1, changes: 1 };
   const first = Date.UTC(2027, 0);
   const days = 365;
@@ -112,7 +112,7 @@ it('a cluster that is moved every day with its revisions does not come to the en
   expect(grants.lastToken).toBeLessThan(Number.MAX_SAFE_INTEGER / 10);
 });
 
-it('a cluster whose clock was far ahead can be restored again and again', async () => {
+it('repeated restores keep increasing the revision after one with a clock far in the future', async () => {
   const first = await restoredFrom(await backupOf({ key: [put(2, 'a')] }), { nowMs: Date.UTC(2200, 0) });
   let { revision } = first;
   for (let time = 0; time < 3; time += 1) {
@@ -123,10 +123,10 @@ it('a cluster whose clock was far ahead can be restored again and again', async 
   }
 });
 
-describe('a backup of etcd', () => {
+describe('restoring an etcd snapshot', () => {
   const skipped = (main: number): LeafElement => ({ key: revisionKey({ main, sub: 0 }), value: new Uint8Array() });
 
-  it('whose revisions were skipped goes on after the last one', async () => {
+  it('continues from the last revision if the snapshot contains a revision bump', async () => {
     const key = [put(2, 'a'), put(3, 'b'), skipped(1_003), put(1_004, 'c')];
     for (const meta of [[], compacted(0, 1_003), compacted(1_003)]) {
       const { revision, machine } = await restoredFrom(await backupOf({ key, meta }), { bumpRevision: 0 });
@@ -137,12 +137,12 @@ describe('a backup of etcd', () => {
     expect([last.revision, keysOf(last.machine)]).toEqual([1_003, ['a', 'b']]);
   });
 
-  it('with changes missing in the middle is refused', async () => {
+  it('rejects a gap in the revisions', async () => {
     const backup = await backupOf({ key: [put(2, 'a'), put(4, 'b')] });
     await expect(restoredFrom(backup)).rejects.toThrow('revision 4.0 comes after 2.0');
   });
 
-  it('with a put that no cluster has made is refused', async () => {
+  it('rejects a key with an impossible version or create revision', async () => {
     const kvs = [{ version: 0 }, { createRevision: 0 }, { createRevision: 3 }];
     for (const wrong of kvs) {
       const element = revisionElement({
@@ -154,7 +154,7 @@ describe('a backup of etcd', () => {
     }
   });
 
-  it('keeps a key whose lease is gone, without the lease', async () => {
+  it('keeps a key whose lease is missing, and warns', async () => {
     const onLease = revisionElement({
       revision: { main: 2, sub: 0 },
       tombstone: false,
@@ -166,7 +166,7 @@ describe('a backup of etcd', () => {
   });
 });
 
-it('a second restore into the same directory is refused while the first one is at work', async () => {
+it('a concurrent second restore into the same directory fails with LOCKED', async () => {
   const backup = await backupOf({ key: [put(2, 'a')] });
   const identityFile = new MemoryIdentityFile();
   const clear = vi.fn<() => Promise<void>>(() => Promise.resolve());
@@ -181,7 +181,7 @@ it('a second restore into the same directory is refused while the first one is a
   expect(clear).toHaveBeenCalledTimes(1);
 });
 
-it('of two restores that begin in the same moment the first one does not end well', async () => {
+it('a restore fails with IN_USE if another restore overwrites its identity file', async () => {
   const identityFile = new MemoryIdentityFile();
   const other = { clusterId: 8n, memberId: 9n, engine: 'memory', bootstrapDisks: new Map(), isAlone: false } as const;
   const disk = new MemoryDisk({ beforeWrite: () => writeIdentity(identityFile, { ...other, phase: 'restoring' }) });

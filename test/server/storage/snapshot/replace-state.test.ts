@@ -76,32 +76,32 @@ const cases: readonly {
   readonly hardState: HardState;
 }[] = [
   {
-    name: 'of a log that ends before it, nothing is left, and in a new term the member has not voted',
+    name: 'drops a shorter log and an old vote',
     before: [voted(2, 3), entries(1, 9, 1)],
     left: [],
     hardState: hard(3, 40),
   },
   {
-    name: 'what the log has beyond it stays, and so does the vote',
+    name: 'keeps the vote and later log entries',
     before: [voted(5, 44), [...entries(1, 40, 3), ...entries(41, 45, 4)], 42],
     left: entries(41, 45, 4),
     hardState: voted(5, 44),
   },
   {
-    name: 'a log that has ended there as well goes on',
+    name: 'continues a log of equal length',
     before: [voted(3, 40), entries(1, 40, 3), 40, 20],
     left: [],
     hardState: voted(3, 40),
   },
   {
-    name: 'what contradicts it goes',
+    name: 'drops conflicting log entries',
     before: [voted(3, 3), entries(1, 45, 2)],
     left: [],
     hardState: voted(3, 40),
   },
 ];
 
-describe("replacing a diverged state with the leader's", () => {
+describe("replacing a diverged state with the leader's snapshot", () => {
   test.each(cases)('$name', async ({ before, left, hardState }) => {
     const sender = await leader();
     const { loaded, store, again } = await diverged(...before);

@@ -82,7 +82,7 @@ async function recordsByGeneration(): Promise<readonly number[]> {
   return counts;
 }
 
-describe('from one member to another', () => {
+describe('snapshot transfer between stores', () => {
   test('a role with the longest allowed name is transferred', async () => {
     const write = { kind: 'putRole', role: { name: '€'.repeat(NAME_LENGTH_MAX), permissions: [] } } as const;
     const next = stateUpTo(40, 41, 3);
@@ -109,7 +109,7 @@ describe('from one member to another', () => {
     expect((await receiver.store.readRevisions([{ main: 41, sub: 0 }]))[0]?.kv.key).toBe('k41');
   });
 
-  test('leases travel with it', async () => {
+  test('includes leases', async () => {
     const lease = { id: 7n, ttlMs: 5000, remainingMs: 300, grantedIndex: 4 };
     const writes = [{ kind: 'putLease', lease } as const];
     await sender.store.save({ entries: entries(41, 41, 3), state: { writes, applied: applied(41, 3, 41) } }, SYNC);
@@ -118,7 +118,7 @@ describe('from one member to another', () => {
     expect((await dumpState(await receiver.store.openState())).leases).toEqual([lease]);
   });
 
-  test('sessions travel with it, and their replies', async () => {
+  test('includes sessions and their cached replies', async () => {
     const writes = [session(1), session(2), sessionReply(1, 1), sessionReply(2, 1024)];
     await sender.store.save({ entries: entries(41, 41, 3), state: { writes, applied: applied(41, 3, 41) } }, SYNC);
     await receive(await allChunks(sender.store));
@@ -126,7 +126,7 @@ describe('from one member to another', () => {
     expect((await dumpState(await receiver.store.openState())).sessions).toEqual(writes);
   });
 
-  test('the log goes on after the snapshot', async () => {
+  test('the receiver can append entries after the snapshot', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
     await receiver.store.save({ entries: entries(41, 42, 3) }, SYNC);
@@ -146,7 +146,7 @@ describe('from one member to another', () => {
     expect(await recordsByGeneration()).toEqual([6, 0, 0, 0]);
   });
 
-  test('the old generation is deleted in the background after the installation', async () => {
+  test('the old state is deleted in the background after the installation', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
     let counts = await recordsByGeneration();
@@ -154,7 +154,7 @@ describe('from one member to another', () => {
     expect(counts).toEqual([0, 43, 0, 0]);
   });
 
-  test('what a close leaves of the old generation, the next start deletes', async () => {
+  test('the next startup deletes old state that remained at close', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
     await receiver.store.close();
@@ -164,7 +164,7 @@ describe('from one member to another', () => {
     expect(await recordsByGeneration()).toEqual([0, 43, 0, 0]);
   });
 
-  test('a snapshot is a cut: writes, compactions and trims meanwhile do not reach it', async () => {
+  test('a snapshot is unaffected by concurrent writes, compactions and log trims', async () => {
     const before = await dumpState(await sender.store.openState());
     const reader = await sender.store.openSnapshot();
     const chunks = [await reader.nextChunk()];
@@ -194,7 +194,7 @@ describe('from one member to another', () => {
     expect(revisions.slice(-6).map((stored) => stored.kv.value.length)).toEqual(values.map((value) => value.length));
   });
 
-  test('a compacted state travels with its compacted revision', async () => {
+  test('includes the compacted revision', async () => {
     const gone = [2, 3, 4].map((main) => ({ kind: 'deleteRevision', revision: { main, sub: 0 } }) as const);
     await sender.store.save({ maintenance: [{ kind: 'compacted', revision: 10 }, ...gone] }, SYNC);
     await receive(await allChunks(sender.store));
@@ -206,8 +206,8 @@ describe('from one member to another', () => {
   });
 });
 
-describe('order of calls', () => {
-  test('a second receiver aborts the first one', async () => {
+describe('snapshot receiver lifecycle', () => {
+  test('a second transfer aborts the first', async () => {
     const chunks = await allChunks(sender.store);
     const first = await receiver.store.receiveSnapshot();
     for (const chunk of chunks.slice(0, 2)) await first.writeChunk(chunk);
@@ -233,7 +233,7 @@ describe('order of calls', () => {
     expect(await recordsByGeneration()).toEqual([6, 0, 0, 0]);
   });
 
-  test('one that finds no room is refused before the engine hears of it, and the next one is taken', async () => {
+  test('a snapshot without disk space is rejected before any write, and a retry succeeds', async () => {
     const refusal = new SnapshotError('NO_SPACE', 'full');
     const asked: number[] = [];
     const room = async (writtenBytes: number): Promise<void> => {
@@ -261,13 +261,13 @@ describe('order of calls', () => {
     expect((await crashReceiver()).state.applied.index).toBe(40);
   });
 
-  test('another snapshot than the finished one is not installed', async () => {
+  test('installSnapshot rejects an index or term other than the received one', async () => {
     await receive(await allChunks(sender.store));
     expect((await failureOf(receiver.store.installSnapshot(meta(39, 3), hard(3, 40)))).name).toBe('InvariantError');
     expect((await failureOf(receiver.store.installSnapshot(meta(40, 2), hard(3, 40)))).name).toBe('InvariantError');
   });
 
-  test('a snapshot that would move the applied point back is not installed', async () => {
+  test('installSnapshot rejects a snapshot that is not ahead of the applied index', async () => {
     await receive(await allChunks(sender.store));
     const more = { hardState: hard(3, 40), entries: entries(10, 40, 3), state: stateUpTo(3, 40, 3) };
     await receiver.store.save(more, SYNC);
@@ -276,7 +276,7 @@ describe('order of calls', () => {
     expect((await crashReceiver()).entries.length).toBe(40);
   });
 
-  test('chunks written without waiting are taken in order', async () => {
+  test('concurrent writeChunk calls are processed in order', async () => {
     const writer = await receiver.store.receiveSnapshot();
     const chunks = await allChunks(sender.store);
     const writes = chunks.map((chunk) => writer.writeChunk(chunk));
@@ -284,7 +284,7 @@ describe('order of calls', () => {
     await Promise.all(writes);
   });
 
-  test('snapshots follow each other', async () => {
+  test('several snapshots can be installed in a row', async () => {
     for (let round = 1; round <= 3; round += 1) {
       const last = 40 + round;
       await sender.store.save({ entries: entries(last, last, 3), state: stateUpTo(last - 1, last, 3) }, SYNC);
@@ -295,7 +295,7 @@ describe('order of calls', () => {
   });
 });
 
-describe('what is refused, and changes nothing', () => {
+describe('snapshot stream validation', () => {
   const refused = async (chunks: readonly Buffer[], code: string): Promise<void> => {
     const failure = await failureOf(receive(chunks));
     expect(failure).toMatchObject({ name: 'SnapshotError', code });
@@ -303,7 +303,7 @@ describe('what is refused, and changes nothing', () => {
     expect((await crashReceiver(1000)).state.applied.index).toBe(3);
   };
 
-  test('chunks out of order, repeated, missing, or after the end', async () => {
+  test('rejects reordered, duplicate, missing and extra chunks', async () => {
     const [header, records, trailer] = await threeChunks();
     await refused([records, header, trailer], 'OUT_OF_ORDER');
     await refused([header, header, records, trailer], 'OUT_OF_ORDER');
@@ -315,7 +315,7 @@ describe('what is refused, and changes nothing', () => {
     await refused([], 'INCOMPLETE');
   });
 
-  test('a chunk of the right number and the wrong kind', async () => {
+  test('rejects a chunk with the right sequence number but the wrong type', async () => {
     const [header, records, trailer] = await threeChunks();
     await refused([reframed(records, 'records', 0)], 'OUT_OF_ORDER');
     await refused([reframed(trailer, 'trailer', 0)], 'OUT_OF_ORDER');
@@ -323,7 +323,7 @@ describe('what is refused, and changes nothing', () => {
     await refused([header, reframed(trailer, 'trailer', 1)], 'SIZE_MISMATCH');
   });
 
-  test('another cluster, and another point than the state has', async () => {
+  test('rejects a header with the wrong cluster ID, index, term or revision', async () => {
     const [, records, trailer] = await threeChunks();
     const header = { formatVersion: 1, clusterId: CLUSTER, meta: meta(40, 3), revision: 41 };
     const chunkOf = (change: object): Buffer => frameChunk('header', 0, encodeSnapshotHeader({ ...header, ...change }));
@@ -334,7 +334,7 @@ describe('what is refused, and changes nothing', () => {
     await receive([chunkOf({}), records, trailer]);
   });
 
-  test('records that are out of order, of no known table, or damaged', async () => {
+  test('rejects out-of-order, unknown and corrupt records', async () => {
     const [header, records] = await threeChunks();
     const payload = Buffer.from(openChunk(records).payload);
     await refused([header, frameChunk('records', 1, Buffer.concat([payload, payload]))], 'OUT_OF_ORDER');
@@ -346,7 +346,7 @@ describe('what is refused, and changes nothing', () => {
     await refused([header, frameChunk('records', 1, unknown)], 'MALFORMED');
   });
 
-  test('forged lengths, before anything is made of them', async () => {
+  test('rejects invalid length fields', async () => {
     const [header, records] = await threeChunks();
     await refused([Buffer.alloc(0)], 'MALFORMED');
     await refused([Buffer.alloc(17)], 'MALFORMED');
@@ -369,7 +369,7 @@ describe('what is refused, and changes nothing', () => {
     await refused([frameChunk('header', 0, Buffer.from([0x0a]))], 'MALFORMED');
   });
 
-  test('a trailer that counts otherwise', async () => {
+  test('rejects a trailer with wrong counts or a wrong checksum', async () => {
     const [header, records, trailer] = await threeChunks();
     for (let offset = 0; offset < 20; offset += 1) {
       const payload = Buffer.from(openChunk(trailer).payload);
@@ -380,7 +380,7 @@ describe('what is refused, and changes nothing', () => {
     await refused([header, records, frameChunk('trailer', 2, Buffer.alloc(3))], 'MALFORMED');
   });
 
-  test('any flipped bit and any cut of any chunk', async () => {
+  test('rejects a bit flip or truncation in any chunk', async () => {
     const chunks = await threeChunks();
     const damage = fc.record({ which: fc.nat(2), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
     await fc.assert(
@@ -393,7 +393,7 @@ describe('what is refused, and changes nothing', () => {
     await receive(chunks);
   });
 
-  test('after a refused chunk the rest of the stream is refused too', async () => {
+  test('rejects the rest of the stream after an invalid chunk', async () => {
     const [header, records, trailer] = await threeChunks();
     const writer = await receiver.store.receiveSnapshot();
     await writer.writeChunk(header);
@@ -404,7 +404,7 @@ describe('what is refused, and changes nothing', () => {
   });
 });
 
-test('a damaged record of the sender does not travel', async () => {
+test('reading a snapshot fails on the sender if a stored record is corrupt', async () => {
   const key = await someStateKey(sender.engine);
   await sender.engine.write([{ type: 'put', key, value: Buffer.from('damaged') }], NO_SYNC);
   expect((await failureOf(allChunks(sender.store))).name).toBe('StorageCorruptionError');

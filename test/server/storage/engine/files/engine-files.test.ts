@@ -16,7 +16,7 @@ import { pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, SYNC } from '../../member-kit.js';
 import { needsLinux } from '../../../../harness/requirements.js';
 
-test('a place that the disk cannot read any more is damage, other failures are not', () => {
+test('readFailure treats EIO as corruption, but not EACCES', () => {
   const failure = (code: string): Error => Object.assign(new Error(code), { code });
   const expected = { code: 'CORRUPTION', message: '/data/1.log is damaged: the disk cannot read it (EIO)' };
   expect(readFailure('/data/1.log', failure('EIO'))).toMatchObject(expected);
@@ -39,7 +39,7 @@ function fragment(type: number, fields: number): Buffer {
   return bytes;
 }
 
-describe.each(ENGINES)('%s', (name) => {
+describe.each(ENGINES)('the files of %s', (name) => {
   let folder: string;
   let location: string;
 
@@ -96,7 +96,7 @@ describe.each(ENGINES)('%s', (name) => {
     return failure.message;
   };
 
-  test('the mark says what the engine wrote last, whatever is written and however often it is opened', async () => {
+  test('the sync marker file matches the last WAL sequence number after random writes and reopens', async () => {
     const random = streamOf(1, name);
     const logs: string[] = [];
     for (let life = 0; life < 4; life += 1) {
@@ -122,7 +122,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(new Set(logs).size).toBe(4);
   });
 
-  test('a log that was full goes on in the next file', async () => {
+  test('no write is lost when the WAL rolls over to a new file', async () => {
     const MIB = 1024 * 1024;
     await during(async (engine) => {
       for (let key = 0; key < 70; key += 1) await engine.write([put(`large ${key}`, MIB)], SYNC);
@@ -131,7 +131,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await keys()).toBe(71);
   });
 
-  test.runIf(needsLinux())('what was written before a write found no space is there afterwards', async () => {
+  test.runIf(needsLinux())('writes before a disk-full error survive a reopen', async () => {
     for (const bytes of [300, 100_000, 3_000_000]) {
       const path = join(folder, `${bytes}`);
       let written = 0;
@@ -160,7 +160,7 @@ describe.each(ENGINES)('%s', (name) => {
     }
   });
 
-  test('a directory of an older release has no mark, and one that is damaged counts as none', async () => {
+  test('a missing or corrupt sync marker file is ignored', async () => {
     await fill();
     await writeFile(join(location, 'synced'), '0000000000009999 00000000\n');
     expect(await keys()).toBe(60);
@@ -168,7 +168,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await keys()).toBe(60);
   });
 
-  test('the end of the log missing is found by the mark', async () => {
+  test('a truncated or missing WAL is reported as corruption', async () => {
     await fill();
     const log = await file(/\.log$/);
     const bytes = await readFile(log);
@@ -180,7 +180,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await refusal()).toContain('the log files (*.log) are missing');
   });
 
-  test('a table that is missing, cut or changed is named', async () => {
+  test('a missing, truncated or modified table file is reported by name', async () => {
     await fill();
     const table = await file(/\.(ldb|sst)$/);
     const bytes = await readFile(table);
@@ -196,7 +196,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await refusal()).toMatch(/the table file \d+ is missing/);
   });
 
-  test('a table that changes while the engine works is found, and one that the engine itself takes away is not', async () => {
+  test('checkFiles detects table corruption at run time, and ignores tables deleted by compaction', async () => {
     await fill();
     const checked = (engine: Engine, meanwhile = async (): Promise<void> => undefined): Promise<void> =>
       engine.checkFiles(meanwhile);
@@ -224,7 +224,7 @@ describe.each(ENGINES)('%s', (name) => {
     });
   });
 
-  test('a manifest, and the file that names it, are refused with any flipped bit and when they are gone', async () => {
+  test('a missing or bit-flipped MANIFEST or CURRENT file is reported as corruption', async () => {
     await fill();
     for (const path of [join(location, 'CURRENT'), await file(/^MANIFEST/)]) {
       const bytes = await readFile(path);
@@ -322,7 +322,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(new Set(lastReadIn).size).toBe(3);
   });
 
-  test('files that another process changes are no damage: the directory is in use', async () => {
+  test('a directory in use fails with LOCKED, not CORRUPTION, even if a file is missing', async () => {
     await during(async (engine) => {
       await engine.write([put('held')], SYNC);
       await rm(await file(/\.log$/));
@@ -330,7 +330,7 @@ describe.each(ENGINES)('%s', (name) => {
     });
   });
 
-  test('what a crash leaves of a first start is no damage', async () => {
+  test('the leftovers of a crash during the first open are not corruption', async () => {
     await during(async () => undefined);
     const manifest = await file(/^MANIFEST/);
     const copy = join(folder, 'copy');

@@ -46,7 +46,7 @@ function textOf(bytes: Buffer): string {
   return bytes.toString('latin1');
 }
 
-describe.each(ENGINES)('%s', (name) => {
+describe.each(ENGINES)('reading the table files of %s directly after open', (name) => {
   let location: string;
   let engine: Engine;
 
@@ -63,7 +63,7 @@ describe.each(ENGINES)('%s', (name) => {
     await rm(location, { recursive: true });
   });
 
-  test('what was written in several lives reads back in any range', async () => {
+  test('returns the written data for any range, across several reopens', async () => {
     const random = streamOf(1, name);
     const expected = new Map<string, string>();
     const keys = Array.from({ length: 400 }, () => drawKey(random));
@@ -102,7 +102,7 @@ describe.each(ENGINES)('%s', (name) => {
     }
   });
 
-  test('a write since the opening is seen', async () => {
+  test('does not hide a later write from new iterators', async () => {
     const key = Buffer.from('k');
     await engine.write([{ type: 'put', key, value: Buffer.from('old') }], NO_SYNC);
     await engine.close();
@@ -113,7 +113,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await drain(engine.iterate(everyKey), 10)).toEqual([[key, Buffer.from('new')]]);
   });
 
-  test('a table that was damaged since the opening is refused, not read', async () => {
+  test('fails with CORRUPTION for a table that was modified after open', async () => {
     await engine.write(drawBulk(streamOf(1, name)), NO_SYNC);
     await engine.close();
     await open();

@@ -52,7 +52,7 @@ async function contentsOf(reader: TableMerge, atATime = 7): Promise<Contents> {
   return contents;
 }
 
-describe.each(ENGINES)('%s', (name) => {
+describe.each(ENGINES)('reading the files of a running %s', (name) => {
   let location: string;
   let engine: Engine;
 
@@ -69,7 +69,7 @@ describe.each(ENGINES)('%s', (name) => {
   const open = (readers: number): Promise<readonly TableMerge[]> =>
     openLiveFiles({ path: location, range: everyKey, readers, loadedValue: (stored) => stored });
 
-  test('beside writes and new tables, two readers see one moment, with all that was written before', async () => {
+  test('gives two readers the same up-to-date snapshot during writes and compaction', async () => {
     const random = streamOf(1, name);
     const states: Contents[] = [new Map()];
     let written = 0;
@@ -101,7 +101,7 @@ describe.each(ENGINES)('%s', (name) => {
     }
   });
 
-  test('what was in a log comes from its table when the engine has deleted the log just before', async () => {
+  test('finds data in a table file if its WAL was just deleted', async () => {
     await engine.write([{ type: 'put', key: COUNT, value: Buffer.from('1') }], NO_SYNC);
     const folder = new EngineFolder(location);
     const [log] = (await folder.names()).logs.keys();
@@ -116,7 +116,7 @@ describe.each(ENGINES)('%s', (name) => {
     expect(reader && (await contentsOf(reader))).toEqual(new Map([[COUNT.toString(), '1']]));
   });
 
-  test('an answer stays as it is while the next one is read, also where memory is used again', async () => {
+  test('keeps one page of results valid while the next is read, despite buffer reuse', async () => {
     const keys = Array.from({ length: 400 }, (_, number) => Buffer.from(`key ${1_000 + number}`));
     const valueOf = (key: Buffer): Buffer => Buffer.concat([key, randomBytes(20_000)]);
     for (const key of keys) await engine.write([{ type: 'put', key, value: valueOf(key) }], NO_SYNC);
@@ -127,7 +127,7 @@ describe.each(ENGINES)('%s', (name) => {
     for (const [key, value] of contents) expect(value.slice(0, key.length)).toBe(key);
   });
 
-  test('a log that was damaged is refused, not read', async () => {
+  test('fails with CORRUPTION for a corrupt WAL', async () => {
     const random = streamOf(1, name);
     for (let number = 1; number < 100; number += 1) await engine.write(drawWrite(random, number), NO_SYNC);
     const log = (await readdir(location)).find((file) => file.endsWith('.log')) ?? 'none';

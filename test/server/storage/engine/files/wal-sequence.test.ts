@@ -101,17 +101,17 @@ function changed(file: Buffer, change: (copy: Buffer) => void): Buffer {
 describe.each([
   ['within a block', 300],
   ['over several blocks', 70_000],
-])('the last write, %s', (_, bytes) => {
+])('WAL verification with the last write %s', (_, bytes) => {
   const log = logOf(writes(1, 5, bytes));
   const lastAt = logOf(writes(1, 4, bytes)).length;
   const step = Math.ceil((log.length - lastAt) / 50);
   const places = Array.from({ length: 50 }, (__, place) => lastAt + place * step).filter((at) => at < log.length);
 
-  test('a whole log is read to its end', async () => {
+  test('reads an intact WAL to its end', async () => {
     expect(await follow({ files: [log], synced: 50 })).toBe(50);
   });
 
-  test('may be cut anywhere by a crash, but not once it was synced', async () => {
+  test('accepts a truncated write only if it was not synced', async () => {
     for (const at of places) {
       const files = [log.subarray(0, at)];
       expect(await follow({ files, synced: 40 }), `cut at ${at}`).toBe(40);
@@ -121,7 +121,7 @@ describe.each([
     }
   });
 
-  test('may have sectors that were never written, and zeros behind it', async () => {
+  test('accepts trailing zeros, and zeroed sectors only if the write was not synced', async () => {
     for (const at of places) {
       const sector = at - (at % 512);
       const files = [changed(log, (copy) => copy.subarray(Math.max(sector, lastAt), sector + 512).fill(0))];
@@ -131,7 +131,7 @@ describe.each([
     expect(await follow({ files: [Buffer.concat([log, Buffer.alloc(100_000)])], synced: 50 })).toBe(50);
   });
 
-  test('with a flipped bit is damage, whatever the mark says', async () => {
+  test('reports a bit flip as corruption, even in an unsynced write', async () => {
     for (const at of [...places, ...Array.from({ length: HEADER_BYTES }, (__, place) => lastAt + place)]) {
       for (const bit of [0, 3, 7]) {
         const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(at) ^ (1 << bit), at))];
@@ -144,7 +144,7 @@ describe.each([
 });
 
 test.each([1, 2, 3, 4, 5, 6, 7])(
-  'the sector with the first %i bytes of the last write may be the lost one',
+  'WAL verification accepts a lost sector with the first %i bytes of an unsynced last write',
   async (first) => {
     const before = logOf(writes(1, 3)).length + logOf(writes(4, 4, 0)).length;
     const log = logOf([...writes(1, 3), ...writes(4, 4, 4096 - first - before), ...writes(5, 5)]);
@@ -155,10 +155,10 @@ test.each([1, 2, 3, 4, 5, 6, 7])(
   },
 );
 
-describe('a write that is missing before others', () => {
+describe('a write missing in the middle of the WAL', () => {
   const repeating = { first: 51, operations: 21, repeated: 10 };
 
-  test('is harmless when the next one repeats it', async () => {
+  test('is accepted if a write in a later block repeats it', async () => {
     const log = logOf([...writes(1, 5), repeating, { first: 72, operations: 1 }]);
     const lostAt = logOf(writes(1, 4)).length;
     const whole = logOf(writes(1, 5)).length;
@@ -172,7 +172,7 @@ describe('a write that is missing before others', () => {
     expect(await follow({ files: [changed(early, (copy) => copy.fill(0, 0, BLOCK_BYTES))], synced: 6 })).toBe(6);
   });
 
-  test('is harmless at the end of a log file when the next file repeats it', async () => {
+  test('is accepted at the end of a file if the next file repeats it', async () => {
     const first = logOf(writes(1, 5));
     const cut = first.subarray(0, -20);
     expect(await follow({ files: [cut, logOf([{ ...repeating, first: 51 }])], synced: 71 })).toBe(71);
@@ -184,7 +184,7 @@ describe('a write that is missing before others', () => {
     );
   });
 
-  test('is damage when nothing repeats it, also without a trace in the files', async () => {
+  test('is detected by its sequence numbers if no later write repeats it', async () => {
     const missing = 'writes are missing before byte 0 of 2.log';
     const files = [logOf(writes(1, 4)), logOf(writes(6, 7))];
     expect(await follow({ files })).toBe(missing);
@@ -194,11 +194,11 @@ describe('a write that is missing before others', () => {
   });
 });
 
-describe.each([300, 70_000])('a write of %i bytes that failed', (bytes) => {
+describe.each([300, 70_000])('WAL verification after a failed write of %i bytes', (bytes) => {
   const log = logOf(writes(1, 4, bytes));
   const failed = logOf(writes(1, 5, bytes)).subarray(log.length);
 
-  test('may stand once more behind its beginning', async () => {
+  test('accepts a partial record followed by its retry only if the failure was recorded', async () => {
     for (const written of [1, 6, 7, 200, 4096, 32 * 1024].filter((one) => one < failed.length)) {
       const files = [Buffer.concat([log, failed.subarray(0, written), failed])];
       expect(await follow({ files, synced: 40 }), `${written} bytes`).toContain('1.log is damaged');
@@ -207,13 +207,13 @@ describe.each([300, 70_000])('a write of %i bytes that failed', (bytes) => {
     }
   });
 
-  test('excuses no damage before it', async () => {
+  test('still reports corruption in earlier records', async () => {
     const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(log.length - 9) ^ 1, log.length - 9))];
     expect(await follow({ files, synced: 40, last: 40 })).toContain('1.log is damaged');
   });
 });
 
-test('without any write, what the manifest knows counts', async () => {
+test("WAL verification uses the manifest's sequence number for an empty WAL", async () => {
   expect(await follow({ files: [Buffer.alloc(0)], before: 40, synced: 40 })).toBe(40);
   expect(await follow({ files: [Buffer.alloc(0)], before: 40, synced: 41 })).toContain('at the end of 1.log');
 });
