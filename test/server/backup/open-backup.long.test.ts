@@ -19,11 +19,11 @@ const ENTRIES = 2_000;
 /** Writes a store and opens it a second time, which flushes the engine's write-ahead log to table files. */
 async function makeState(engine: (typeof ENGINES)[number], location: string): Promise<void> {
   const identityFile = new MemoryIdentityFile();
-  for (const life of [1, 2]) {
+  for (const boot of [1, 2]) {
     const store = await openStore(createEngine(engine, location), { identityFile });
     await store.load();
     const state = stateUpTo(0, ENTRIES, 1);
-    if (life === 1) await store.save({ hardState: hard(1, ENTRIES), entries: entries(1, ENTRIES, 1), state }, NO_SYNC);
+    if (boot === 1) await store.save({ hardState: hard(1, ENTRIES), entries: entries(1, ENTRIES, 1), state }, NO_SYNC);
     await store.close();
   }
 }

@@ -85,7 +85,7 @@ describe('SortedKeys', () => {
       keys.delete(next);
       for (let at = 0; at < 400; at += 1) keys.set(`a${seen.length}-${at}`, 0);
     }
-    // Six slices ended before a key, which went; what was put behind the scan was not seen.
+    // The key after each of six pages was deleted. Keys inserted before the scan position are not returned.
     expect(seen).toEqual(
       Array.from({ length: 2_000 }, (_, at) => `k${at + 1_000}`).filter((_, at) => (at + 1) % 301 !== 0),
     );

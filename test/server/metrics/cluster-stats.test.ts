@@ -30,7 +30,7 @@ function apply(command: Command, stamp?: Stamp): Applied {
   return applied;
 }
 
-function acquire(attempt: string, wish: Partial<GrantAcquireCommand> = {}): GrantAcquireCommand {
+function acquire(attempt: string, overrides: Partial<GrantAcquireCommand> = {}): GrantAcquireCommand {
   return {
     kind: 'grantAcquire',
     attempt,
@@ -46,7 +46,7 @@ function acquire(attempt: string, wish: Partial<GrantAcquireCommand> = {}): Gran
     metadata: '',
     value: '',
     mayWait: true,
-    ...wish,
+    ...overrides,
   };
 }
 

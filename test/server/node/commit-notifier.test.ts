@@ -8,47 +8,47 @@ import { VirtualClock } from './virtual-clock.js';
 function build() {
   const clock = new VirtualClock();
   const raft = { commitIndex: 0, hasCommitUpdates: false };
-  let turns = 0;
-  const notifier = new CommitNotifier({ raft, clock, schedule: () => void (turns += 1) });
+  let iterations = 0;
+  const notifier = new CommitNotifier({ raft, clock, schedule: () => void (iterations += 1) });
   const commit = (index: number): void => {
     Object.assign(raft, { commitIndex: index, hasCommitUpdates: true });
     notifier.update();
   };
-  return { clock, raft, notifier, commit, turns: () => turns };
+  return { clock, raft, notifier, commit, iterations: () => iterations };
 }
 
 describe('CommitNotifier', () => {
   it('schedules one commit index update if no append has carried it in time', async () => {
-    const { clock, notifier, commit, turns } = build();
+    const { clock, notifier, commit, iterations } = build();
     commit(5);
-    expect([notifier.mayWait, turns()]).toEqual([true, 0]);
+    expect([notifier.mayWait, iterations()]).toEqual([true, 0]);
     await clock.advance(LIMITS.commitNotifyMs);
-    expect([notifier.mayWait, turns()]).toEqual([false, 1]);
+    expect([notifier.mayWait, iterations()]).toEqual([false, 1]);
     notifier.update();
     expect(notifier.mayWait).toBe(true);
   });
 
   it('schedules nothing if an append has carried the commit index', async () => {
-    const { clock, raft, notifier, commit, turns } = build();
+    const { clock, raft, notifier, commit, iterations } = build();
     commit(5);
     raft.hasCommitUpdates = false;
     await clock.advance(LIMITS.commitNotifyMs);
-    expect([notifier.mayWait, turns(), clock.pendingTimers]).toEqual([true, 0, 0]);
+    expect([notifier.mayWait, iterations(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });
 
   it('restarts its timer on each commit, and while the update is still unsent', async () => {
-    const { clock, notifier, commit, turns } = build();
+    const { clock, notifier, commit, iterations } = build();
     commit(5);
     await clock.advance(LIMITS.commitNotifyMs / 2);
     commit(6);
     await clock.advance(LIMITS.commitNotifyMs / 2);
-    expect(turns()).toBe(0);
+    expect(iterations()).toBe(0);
     await clock.advance(LIMITS.commitNotifyMs / 2);
-    expect(turns()).toBe(1);
+    expect(iterations()).toBe(1);
     // The loop iteration ran, but the commit update is still unsent.
     notifier.update();
     await clock.advance(LIMITS.commitNotifyMs);
-    expect(turns()).toBe(2);
+    expect(iterations()).toBe(2);
   });
 
   it('cancels its timer on stop', () => {

@@ -41,7 +41,7 @@ async function deleteInEveryWay({ kv, leases, node }: RunningMember): Promise<vo
 }
 
 /** Returns the received deletions in order, with their causes. Also asserts that no put has a cause. */
-function told(watching: Watching): readonly string[] {
+function receivedDeletions(watching: Watching): readonly string[] {
   expect(watching.events().filter(({ type, cause }) => type === 'put' && cause !== undefined)).toEqual([]);
   const deleted = watching.events().filter(({ type }) => type === 'delete');
   expect(deleted.map(({ prevKv }) => prevKv?.value)).toEqual(deleted.map(() => 'v'));
@@ -67,8 +67,8 @@ describe('the cause field of a watch delete event', () => {
     for (const watching of live) watching.create(everything(0));
     await deleteInEveryWay(leader);
     await cluster.quiet();
-    for (const watching of live) expect(told(watching)).toEqual(deletions);
-    for (const member of cluster.running) expect(told(await caughtUp(member))).toEqual(deletions);
+    for (const watching of live) expect(receivedDeletions(watching)).toEqual(deletions);
+    for (const member of cluster.running) expect(receivedDeletions(await caughtUp(member))).toEqual(deletions);
     for (const id of cluster.ids) {
       // Flush the state, because a replay after the restart would put the events back in memory.
       await cluster.run(cluster.member(id).node.written());
@@ -76,7 +76,7 @@ describe('the cause field of a watch delete event', () => {
       const again = await cluster.start(id);
       await cluster.untilLeader();
       await cluster.until(() => again.node.isServing);
-      expect(told(await caughtUp(again))).toEqual(deletions);
+      expect(receivedDeletions(await caughtUp(again))).toEqual(deletions);
     }
   });
 
@@ -102,7 +102,7 @@ describe('the cause field of a watch delete event', () => {
     await cluster.quiet();
     expect(installs).toBe(1);
     await cluster.until(() => watching.revisions().at(-1) === leader.node.machine.revision);
-    expect(told(watching)).toEqual(deletions);
-    expect(told(await caughtUp(behind))).toEqual(deletions);
+    expect(receivedDeletions(watching)).toEqual(deletions);
+    expect(receivedDeletions(await caughtUp(behind))).toEqual(deletions);
   });
 });

@@ -10,8 +10,8 @@ it("a forwarded write is retried if the leader's rejection is lost", async () =>
   await cluster.startAll();
   const leader = await cluster.untilLeader();
   await cluster.quiet();
-  const [asking, away] = cluster.followers();
-  if (asking === undefined || away === undefined) throw new Error('no followers');
+  const [proposer, isolated] = cluster.followers();
+  if (proposer === undefined || isolated === undefined) throw new Error('no followers');
   let lost = 0;
   cluster.network = ({ message }) => {
     if (message.kind !== 'forwardResult' || message.refused.length === 0 || lost > 0) return [1];
@@ -19,8 +19,8 @@ it("a forwarded write is retried if the leader's rejection is lost", async () =>
     return [];
   };
   // The leader accepts no proposals until it abandons the leadership transfer.
-  cluster.isolate(away.node.id);
-  leader.node.transferLeadership(away.node.id);
-  await cluster.run(asking.kv.put(put('k', 'v')));
+  cluster.isolate(isolated.node.id);
+  leader.node.transferLeadership(isolated.node.id);
+  await cluster.run(proposer.kv.put(put('k', 'v')));
   expect(lost).toBe(1);
 });

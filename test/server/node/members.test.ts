@@ -74,14 +74,14 @@ describe('a membership change', () => {
     const removals = [one, other].map((member) => change(member, { change: 'remove', id: 5n, peerUrls: [] }));
     cluster.heal();
     cluster.isolate(leader.node.id);
-    const told = removals.map((removal) =>
+    const outcomes = removals.map((removal) =>
       removal.then(
         ({ outcome }) => outcome.ok,
         ({ code }) => code,
       ),
     );
     // Either request may win.
-    expect(new Set(await cluster.run(Promise.all(told)))).toEqual(new Set([true, 'MEMBER_NOT_FOUND']));
+    expect(new Set(await cluster.run(Promise.all(outcomes)))).toEqual(new Set([true, 'MEMBER_NOT_FOUND']));
   });
 });
 
@@ -95,9 +95,9 @@ describe('an idle member', () => {
     const ready = vi.spyOn(Raft.prototype, 'ready');
     await cluster.clock.advance(1000);
     // Per second: ten iterations for the leader's heartbeats, ten at each follower, and twenty for the responses.
-    const turns = ready.mock.calls.length;
+    const iterations = ready.mock.calls.length;
     ready.mockRestore();
-    expect(turns).toBeGreaterThanOrEqual(40);
-    expect(turns).toBeLessThan(60);
+    expect(iterations).toBeGreaterThanOrEqual(40);
+    expect(iterations).toBeLessThan(60);
   });
 });

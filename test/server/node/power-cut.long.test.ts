@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { firstSeed, runs } from '../../harness/seed.js';
 import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
-import { cutPoints, powerCutRun, togetherScript } from './power-cut.js';
+import { cutPoints, powerCutRun, clusterScript } from './power-cut.js';
 
 /** The number of random cut points, in addition to the sample of power-cut.test.ts. `npm run explore` runs all points. */
 const POINTS = runs({ always: 12, exploring: Infinity });
@@ -10,7 +10,7 @@ describe('a three-member cluster', () => {
   for (const scope of ['one', 'all'] as const) {
     const who = scope === 'one' ? 'one member' : 'all members';
     it(`keeps acknowledged writes after a power failure of ${who} at random crash points`, async () => {
-      const options = { members: 3, script: togetherScript };
+      const options = { members: 3, script: clusterScript };
       const points = cutPoints(await powerCutRun(options), scope);
       console.info(`three members, ${who}: ${points.length} points`);
       expect(points.length).toBeGreaterThan(300);

@@ -3,16 +3,16 @@ import type { Engine } from '../../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import {
-  aloneScript,
+  singleMemberScript,
   type CutPoint,
   cutPoints,
   type PowerCutOptions,
   powerCutRun,
-  togetherScript,
+  clusterScript,
 } from './power-cut.js';
 
-const alone: PowerCutOptions = { members: 1, script: aloneScript };
-const together: PowerCutOptions = { members: 3, script: togetherScript };
+const singleMember: PowerCutOptions = { members: 1, script: singleMemberScript };
+const threeMembers: PowerCutOptions = { members: 3, script: clusterScript };
 
 /** Runs with a power failure at each of `points`, and returns the problems found, at most `countMax`. */
 async function problemsAt(
@@ -35,24 +35,24 @@ function every<T>(count: number, items: readonly T[]): readonly T[] {
 
 describe('a power failure', () => {
   it('loses no acknowledged write of a single member, at any crash point', async () => {
-    const whole = await powerCutRun(alone);
+    const whole = await powerCutRun(singleMember);
     expect(whole).toMatchObject({ problems: [], acknowledged: 54 });
     expect(whole.trims).toBeGreaterThan(10);
     const points = cutPoints(whole, 'one');
     console.info(`one member: ${points.length} points`);
     expect(points.length).toBeGreaterThan(90);
-    expect(await problemsAt(alone, points)).toEqual([]);
+    expect(await problemsAt(singleMember, points)).toEqual([]);
   });
 
   it('of one or all of three members loses no acknowledged write, at sampled crash points', async () => {
-    const whole = await powerCutRun(together);
+    const whole = await powerCutRun(threeMembers);
     expect(whole).toMatchObject({ problems: [], acknowledged: 54, installed: 2 });
     // The same requests give the same history, whatever the cluster size and whether or not snapshots are sent.
-    expect(whole.hash).toBe((await powerCutRun(alone)).hash);
+    expect(whole.hash).toBe((await powerCutRun(singleMember)).hash);
     const points = [...every(11, cutPoints(whole, 'one')), ...every(17, cutPoints(whole, 'all'))];
     console.info(`three members: ${points.length} points`);
     expect(points.length).toBeGreaterThan(40);
-    expect(await problemsAt(together, points)).toEqual([]);
+    expect(await problemsAt(threeMembers, points)).toEqual([]);
   });
 });
 
@@ -74,7 +74,7 @@ class SyncSkippingEngine extends MemoryEngine {
 
 describe('the power failure checker', () => {
   it('detects data loss when the disk ignores fsync', async () => {
-    const lying: PowerCutOptions = { ...alone, diskOf: (hooks) => new LyingDisk(hooks) };
+    const lying: PowerCutOptions = { ...singleMember, diskOf: (hooks) => new LyingDisk(hooks) };
     const whole = await powerCutRun(lying);
     expect(whole.problems).toEqual([]);
     const points = cutPoints(whole, 'one').filter(({ keep }) => keep === 0);
@@ -83,7 +83,7 @@ describe('the power failure checker', () => {
   });
 
   it('detects data loss when the engine never calls fsync', async () => {
-    const skipping: PowerCutOptions = { ...alone, engineOn: (disk) => new SyncSkippingEngine(disk) };
+    const skipping: PowerCutOptions = { ...singleMember, engineOn: (disk) => new SyncSkippingEngine(disk) };
     const whole = await powerCutRun(skipping);
     expect(whole.problems).toEqual([]);
     const problems = await problemsAt(skipping, cutPoints(whole, 'one'));
@@ -91,7 +91,7 @@ describe('the power failure checker', () => {
   });
 
   it('detects an engine whose batches are not atomic', async () => {
-    const tearing: PowerCutOptions = { ...alone, engineOn: (disk) => new TearingEngine(disk) };
+    const tearing: PowerCutOptions = { ...singleMember, engineOn: (disk) => new TearingEngine(disk) };
     const whole = await powerCutRun(tearing);
     expect(whole.problems).toEqual([]);
     expect(await problemsAt(tearing, cutPoints(whole, 'one'), 1)).not.toEqual([]);

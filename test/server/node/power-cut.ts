@@ -79,9 +79,9 @@ function busy(round: string, revision: number): readonly Step[] {
 const ending: readonly Step[] = [burst(compact(15), counted('n', 3)), burst(del('k0', 'k4')), burst(counted('n', 4))];
 
 /** The script for one member: puts, transactions, deletes, rejected writes, compactions and log trims. */
-export const aloneScript: readonly Step[] = [...opening, ...busy('x', 6), ...ending, ...busy('y', 30)];
+export const singleMemberScript: readonly Step[] = [...opening, ...busy('x', 6), ...ending, ...busy('y', 30)];
 /** The script for several members. It also makes a follower catch up by snapshot twice. */
-export const togetherScript: readonly Step[] = [
+export const clusterScript: readonly Step[] = [
   ...opening,
   { kind: 'cutOff' },
   ...busy('x', 6),

@@ -39,13 +39,13 @@ async function versionOf(member: RunningMember, key: string): Promise<number> {
 }
 
 /** Proposes a put and records every outcome, so that tests can check that there is exactly one. */
-function proposeCounted(member: RunningMember, key: string): { readonly answers: readonly string[] } {
-  const answers: string[] = [];
+function proposeCounted(member: RunningMember, key: string): { readonly outcomes: readonly string[] } {
+  const outcomes: string[] = [];
   member.node.propose(put(key, 'v'), cluster.clock.now() + 7000, {
-    applied: () => void answers.push('applied'),
-    failed: ({ code }) => void answers.push(code),
+    applied: () => void outcomes.push('applied'),
+    failed: ({ code }) => void outcomes.push(code),
   });
-  return { answers };
+  return { outcomes };
 }
 
 describe('a leader whose disk takes longer than an election timeout', () => {
@@ -123,20 +123,20 @@ describe('a RaftNode cluster', () => {
     cluster = new NodeCluster(1);
     await cluster.start(1n);
     let leader = await cluster.untilLeader();
-    for (let life = 1; life <= 5; life += 1) {
-      await cluster.run(leader.kv.put(put('k', `${life}`)));
+    for (let boot = 1; boot <= 5; boot += 1) {
+      await cluster.run(leader.kv.put(put('k', `${boot}`)));
       expect(await cluster.run(codeOf(leader.kv.put(put('', 'x'))))).toBe('EMPTY_KEY');
       expect(await cluster.run(codeOf(leader.kv.compact(compact(1000), false)))).toBe('FUTURE_REVISION');
       const { appliedIndex } = leader.node.status();
-      if (life % 2 === 0) await cluster.stop(1n);
+      if (boot % 2 === 0) await cluster.stop(1n);
       else cluster.crash(1n);
       await cluster.start(1n);
       leader = await cluster.untilLeader();
       await cluster.quiet();
       // Only the new leader's no-op entry was added.
       expect(leader.node.status().appliedIndex).toBe(appliedIndex + 1);
-      expect(await versionOf(leader, 'k')).toBe(life);
-      expect(leader.node.machine.revision).toBe(life + 1);
+      expect(await versionOf(leader, 'k')).toBe(boot);
+      expect(leader.node.machine.revision).toBe(boot + 1);
     }
   });
 
@@ -198,7 +198,7 @@ describe('in-flight writes during a leader change', () => {
     const before = cluster.clock.now();
     await cluster.quiet();
     expect(cluster.clock.now() - before).toBeLessThan(1000);
-    expect(lost.map(({ answers }) => answers)).toEqual(lost.map(() => ['PROPOSAL_DROPPED']));
+    expect(lost.map(({ outcomes }) => outcomes)).toEqual(lost.map(() => ['PROPOSAL_DROPPED']));
     for (let i = 0; i < 10; i += 1) expect(await versionOf(one, `lost${i}`)).toBe(0);
   });
 
@@ -210,7 +210,7 @@ describe('in-flight writes during a leader change', () => {
     await cluster.until(() => cluster.leader() !== leader && cluster.leader() !== undefined);
     cluster.heal();
     await cluster.quiet();
-    expect(kept.map(({ answers }) => answers)).toEqual(kept.map(() => ['applied']));
+    expect(kept.map(({ outcomes }) => outcomes)).toEqual(kept.map(() => ['applied']));
     for (let i = 0; i < 10; i += 1) expect(await versionOf(one, `kept${i}`)).toBe(1);
   });
 
@@ -224,8 +224,8 @@ describe('in-flight writes during a leader change', () => {
       })),
     );
     await cluster.clock.advance(50);
-    await cluster.until(() => forwarded.every(({ answers }) => answers.length > 0), 5000);
-    expect(forwarded.map(({ answers }) => answers)).toEqual(forwarded.map(() => ['applied']));
+    await cluster.until(() => forwarded.every(({ outcomes }) => outcomes.length > 0), 5000);
+    expect(forwarded.map(({ outcomes }) => outcomes)).toEqual(forwarded.map(() => ['applied']));
     for (const { key } of forwarded) expect(await versionOf(one, key)).toBe(1);
   });
 
@@ -236,8 +236,8 @@ describe('in-flight writes during a leader change', () => {
     cluster.network = ({ from, message }) => (from === leader.node.id && message.kind === 'forwardResult' ? [] : [1]);
     await cluster.clock.advance(2);
     cluster.crash(leader.node.id);
-    await cluster.until(() => forwarded.every(({ answers }) => answers.length > 0), 5000);
-    expect(forwarded.map(({ answers }) => answers)).toEqual(forwarded.map(() => ['applied']));
+    await cluster.until(() => forwarded.every(({ outcomes }) => outcomes.length > 0), 5000);
+    expect(forwarded.map(({ outcomes }) => outcomes)).toEqual(forwarded.map(() => ['applied']));
     for (let i = 0; i < 10; i += 1) expect(await versionOf(one, `f${i}`)).toBe(1);
   });
 
@@ -250,9 +250,9 @@ describe('in-flight writes during a leader change', () => {
       return [];
     };
     const before = cluster.clock.now();
-    const { answers } = proposeCounted(one, 'k');
-    await cluster.until(() => answers.length > 0, 5000);
-    expect([lost, answers]).toEqual([3, ['applied']]);
+    const { outcomes } = proposeCounted(one, 'k');
+    await cluster.until(() => outcomes.length > 0, 5000);
+    expect([lost, outcomes]).toEqual([3, ['applied']]);
     expect(cluster.clock.now() - before).toBeLessThan(2000);
     expect(await versionOf(one, 'k')).toBe(1);
   });
@@ -280,7 +280,7 @@ describe('in-flight writes during a leader change', () => {
     const waiting = proposeCounted(leader, 'waiting');
     const read = codeOf(leader.kv.range(get('placed')));
     await cluster.clock.advance(7100);
-    expect([placed.answers, waiting.answers]).toEqual([['OUTCOME_UNKNOWN'], ['DEADLINE_EXCEEDED']]);
+    expect([placed.outcomes, waiting.outcomes]).toEqual([['OUTCOME_UNKNOWN'], ['DEADLINE_EXCEEDED']]);
     expect(await read).toBe('TIMEOUT');
     // Serializable reads need no quorum and still work.
     expect(await cluster.run(codeOf(leader.kv.range(getAll({ serializable: true }))))).toBeUndefined();
@@ -318,10 +318,10 @@ describe('a linearizable read', () => {
     const { leader, one } = await three();
     await cluster.run(leader.kv.put(put('k', 'old')));
     cluster.isolate(leader.node.id);
-    const answers: (string | undefined)[] = [];
+    const outcomes: (string | undefined)[] = [];
     const read = (): void => {
       leader.kv.range(get('k')).then(
-        ({ kvs }) => void answers.push(kvs[0]?.value),
+        ({ kvs }) => void outcomes.push(kvs[0]?.value),
         () => undefined,
       );
     };
@@ -336,12 +336,12 @@ describe('a linearizable read', () => {
       read();
       await cluster.clock.advance(40);
     }
-    expect(answers).toEqual([]);
+    expect(outcomes).toEqual([]);
     cluster.heal();
     await cluster.clock.advance(1500);
     // The new leader confirms the reads whose deadline had not passed.
-    expect(answers.length).toBeGreaterThan(20);
-    expect(new Set(answers)).toEqual(new Set(['new']));
+    expect(outcomes.length).toBeGreaterThan(20);
+    expect(new Set(outcomes)).toEqual(new Set(['new']));
   });
 
   it('returns no stale value from a leader that was replaced while paused', async () => {
@@ -381,14 +381,14 @@ describe('a linearizable read', () => {
 
   it('shares one ReadIndex request with thousands of concurrent reads', async () => {
     const { one } = await three();
-    let questions = 0;
+    let readIndexRequests = 0;
     cluster.network = ({ message }) => {
-      if (message.kind === 'raft' && message.message.type === 'readIndexRequest') questions += 1;
+      if (message.kind === 'raft' && message.message.type === 'readIndexRequest') readIndexRequests += 1;
       return [1];
     };
     const reads = Array.from({ length: 5000 }, () => one.kv.range(get('k')));
     await cluster.run(Promise.all(reads));
-    expect(questions).toBe(1);
+    expect(readIndexRequests).toBe(1);
   });
 });
 

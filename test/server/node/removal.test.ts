@@ -15,10 +15,10 @@ async function startThree() {
 
 it('MemberRemove fails with UNHEALTHY_CLUSTER if the remaining members would lack a quorum', async () => {
   const { cluster, leader } = await startThree();
-  const [deadForGood = 0n, down = 0n] = cluster.followers().map(({ node }) => node.id);
+  const [neverRestarted = 0n, down = 0n] = cluster.followers().map(({ node }) => node.id);
   cluster.crash(down);
   await cluster.clock.advance(5_000);
-  cluster.crash(deadForGood);
+  cluster.crash(neverRestarted);
   await cluster.clock.advance(300);
   const removal = leader.kv.admin.changeMember({ change: 'remove', id: down, peerUrls: [] }, AS_MEMBER);
   await expect(cluster.run(removal)).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER' });

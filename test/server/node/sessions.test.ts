@@ -72,9 +72,9 @@ describe('an exactly-once session write', () => {
   it('returns the same response to a retry on any member, after a leader change and a restart', async () => {
     const leader = await start(3);
     await register(leader);
-    const told: string[] = [];
+    const received: string[] = [];
     for (const [place, command] of everyKind.entries()) {
-      told.push(content(await write(cluster.running[place % 3] ?? leader, command, place + 1)));
+      received.push(content(await write(cluster.running[place % 3] ?? leader, command, place + 1)));
     }
     const { revision } = leader.node.machine;
     cluster.crash(leader.node.id);
@@ -83,7 +83,7 @@ describe('an exactly-once session write', () => {
     await cluster.quiet();
     for (const member of cluster.running) {
       for (const [place, command] of everyKind.entries()) {
-        expect(content(await write(member, command, place + 1))).toBe(told[place]);
+        expect(content(await write(member, command, place + 1))).toBe(received[place]);
       }
     }
     expect(cluster.running.map(({ node }) => node.machine.revision)).toEqual([revision, revision, revision]);
@@ -95,14 +95,14 @@ describe('an exactly-once session write', () => {
     const [laggard] = cluster.followers();
     if (laggard === undefined) throw new Error('no follower');
     cluster.isolate(laggard.node.id);
-    const told: string[] = [];
-    for (const [place, command] of everyKind.entries()) told.push(content(await write(leader, command, place + 1)));
+    const received: string[] = [];
+    for (const [place, command] of everyKind.entries()) received.push(content(await write(leader, command, place + 1)));
     for (let i = 0; i < 60; i += 1) await cluster.run(leader.kv.put(put('k', String(i))));
     cluster.heal();
     await cluster.quiet();
     expect(laggard.node.machine.sessions.get(1)).toMatchObject({ applied: everyKind.length });
     for (const [place, command] of everyKind.entries()) {
-      expect(content(await write(laggard, command, place + 1))).toBe(told[place]);
+      expect(content(await write(laggard, command, place + 1))).toBe(received[place]);
     }
   });
 
@@ -140,8 +140,8 @@ describe('an exactly-once session write', () => {
     expect(await write(leader, VOID, 1)).toEqual({ kind: 'void' });
     expect(await write(leader, put('a', '1'), 1)).toEqual({ kind: 'void' });
     expect(await value(leader, 'a')).toBeUndefined();
-    const told = await write(leader, put('a', '2'), 2);
-    expect(content(await write(leader, VOID, 2))).toBe(content(told));
+    const received = await write(leader, put('a', '2'), 2);
+    expect(content(await write(leader, VOID, 2))).toBe(content(received));
   });
 
   it('is never applied if it is canceled while there is no leader', async () => {
@@ -152,9 +152,9 @@ describe('an exactly-once session write', () => {
     if (follower === undefined) throw new Error('no follower');
     cluster.isolate(follower.node.id);
     await cluster.until(() => follower.node.leader === 0n);
-    const asked = follower.sessions.write({ command: put('a', '1'), stamp: { session: 1, sequence: 1, settled: 0 } });
-    const code = codeOf(asked.answer);
-    asked.abandon();
+    const pending = follower.sessions.write({ command: put('a', '1'), stamp: { session: 1, sequence: 1, settled: 0 } });
+    const code = codeOf(pending.answer);
+    pending.abandon();
     expect(await cluster.run(code)).toBe('CANCELED');
     cluster.heal();
     await cluster.quiet();
@@ -188,8 +188,8 @@ describe('an exactly-once session write', () => {
     await register(leader);
     for (let i = 1; i <= 5; i += 1) await write(leader, put('a', String(i)), i);
     const stamp = { session: 1, sequence: 6, settled: 0 };
-    const asked = leader.sessions.write({ command: compact(5), stamp, physical: true });
-    expect(await cluster.run(asked.answer)).toMatchObject({ kind: 'compact', header: { revision: 6 } });
+    const pending = leader.sessions.write({ command: compact(5), stamp, physical: true });
+    expect(await cluster.run(pending.answer)).toMatchObject({ kind: 'compact', header: { revision: 6 } });
     expect((await leader.store.readRevisions([{ main: 3, sub: 0 }]))[0]).toBeUndefined();
   });
 
@@ -369,23 +369,23 @@ describe('onLeadershipChange', () => {
     const leader = await start(3);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error('no follower');
-    const told: string[] = [];
-    const forget = follower.sessions.onLeadershipChange(({ leader: id, term, members }) => {
-      told.push(`${id}/${term} ${members.map(({ clientUrls }) => clientUrls.join()).join(' ')}`);
+    const received: string[] = [];
+    const unsubscribe = follower.sessions.onLeadershipChange(({ leader: id, term, members }) => {
+      received.push(`${id}/${term} ${members.map(({ clientUrls }) => clientUrls.join()).join(' ')}`);
     });
     await cluster.run(leader.kv.admin.publish('leader', ['http://leader']));
     await cluster.quiet();
-    expect(told.at(-1)).toContain('http://leader');
+    expect(received.at(-1)).toContain('http://leader');
     cluster.crash(leader.node.id);
     const next = await cluster.untilLeader();
     await cluster.quiet();
-    expect(told.some((line) => line.startsWith('0/'))).toBe(true);
-    expect(told.at(-1)).toMatch(new RegExp(`^${next.node.id}/${next.node.core.term} `));
+    expect(received.some((line) => line.startsWith('0/'))).toBe(true);
+    expect(received.at(-1)).toMatch(new RegExp(`^${next.node.id}/${next.node.core.term} `));
     expect(follower.sessions.leadership).toMatchObject({ leader: next.node.id, term: next.node.core.term });
-    forget();
-    const before = told.length;
+    unsubscribe();
+    const before = received.length;
     await cluster.run(next.kv.admin.publish('next', ['http://next']));
     await cluster.quiet();
-    expect(told).toHaveLength(before);
+    expect(received).toHaveLength(before);
   });
 });

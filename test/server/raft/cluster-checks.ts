@@ -151,7 +151,7 @@ export class ClusterChecks {
   }
 
   #checkCommit(log: LogTerms, now: RaftStatus, from: LogIndex): void {
-    const isNews = now.commitIndex > this.committedIndex;
+    const isNewCommit = now.commitIndex > this.committedIndex;
     for (let index = from; index <= now.commitIndex; index += 1) {
       const term = log.termAt(index);
       assert(term !== undefined, 'a committed entry is missing', { id: now.id, index });
@@ -164,7 +164,7 @@ export class ClusterChecks {
       });
       if (known === undefined) this.#commit({ index, term }, now.term);
     }
-    if (isNews) this.#checkDurable(now, { index: now.commitIndex, term: log.termAt(now.commitIndex) ?? 0 });
+    if (isNewCommit) this.#checkDurable(now, { index: now.commitIndex, term: log.termAt(now.commitIndex) ?? 0 });
   }
 
   #commit(id: EntryId, inTerm: Term): void {

@@ -1,65 +1,65 @@
 /** Elections after the transport has reported the leader's exit. */
 import { describe, expect, test } from 'vitest';
 import { TEST_SETTINGS } from './raft-cluster.js';
-import { Scene } from './scene.js';
+import { ScriptedCluster } from './scripted-cluster.js';
 
 const { electionTicks } = TEST_SETTINGS;
-const three = (more = '') => new Scene(`cluster voters=(1 2 3)\nelect 1\nrun 1\n${more}`);
-const tick = (scene: Scene, id: bigint, times: number) => {
-  for (let count = 0; count < times; count += 1) scene.cluster.tick(id);
-  scene.cluster.pumpAll();
+const three = (more = '') => new ScriptedCluster(`cluster voters=(1 2 3)\nelect 1\nrun 1\n${more}`);
+const tick = (scenario: ScriptedCluster, id: bigint, times: number) => {
+  for (let count = 0; count < times; count += 1) scenario.cluster.tick(id);
+  scenario.cluster.pumpAll();
 };
 
 describe("early election after the leader's process exits", () => {
   test('the voter with the lowest ID leads one tick later', () => {
-    const scene = three('crash 1\nexited 2 1\nexited 3 1\nrun 1');
-    expect(scene.roles()).toEqual(['leader/2', 'follower/2']);
+    const scenario = three('crash 1\nexited 2 1\nexited 3 1\nrun 1');
+    expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
   test('the next voter leads two ticks later if the first lacks an entry', () => {
-    const scene = three('quiet propose 1 a\ndrop to=2\nquiet deliver to=3\ncrash 1\nexited 2 1\nexited 3 1\nrun 2');
-    expect(scene.roles()).toEqual(['preCandidate/1', 'follower/1']);
-    scene.run('run 1');
-    expect(scene.roles()).toEqual(['follower/2', 'leader/2']);
+    const scenario = three('quiet propose 1 a\ndrop to=2\nquiet deliver to=3\ncrash 1\nexited 2 1\nexited 3 1\nrun 2');
+    expect(scenario.roles()).toEqual(['preCandidate/1', 'follower/1']);
+    scenario.run('run 1');
+    expect(scenario.roles()).toEqual(['follower/2', 'leader/2']);
   });
 
   test('simultaneous pre-votes do not split the vote', () => {
-    const scene = three('crash 1\nexited 2 1\nexited 3 1');
-    tick(scene, 3n, 3);
-    tick(scene, 2n, 1);
-    expect(scene.roles()).toEqual(['preCandidate/1', 'preCandidate/1']);
-    scene.run('quiet stabilize');
-    expect(scene.roles()).toEqual(['leader/2', 'follower/2']);
+    const scenario = three('crash 1\nexited 2 1\nexited 3 1');
+    tick(scenario, 3n, 3);
+    tick(scenario, 2n, 1);
+    expect(scenario.roles()).toEqual(['preCandidate/1', 'preCandidate/1']);
+    scenario.run('quiet stabilize');
+    expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
   test('a voter that misses the exit, as an older release does, delays the election only by its own timeout', () => {
-    const scene = three('quiet propose 1 a\ndrop to=3\nquiet deliver to=2\ncrash 1\nexited 2 1');
-    scene.run(`run ${electionTicks + 4}`);
-    expect(scene.roles()).toEqual(['leader/2', 'follower/2']);
+    const scenario = three('quiet propose 1 a\ndrop to=3\nquiet deliver to=2\ncrash 1\nexited 2 1');
+    scenario.run(`run ${electionTicks + 4}`);
+    expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
   test('a member without a quorum returns to one pre-vote per election timeout', () => {
-    const scene = three(`crash 1\ncrash 3\nexited 2 1\nrun ${2 * electionTicks}`);
-    tick(scene, 2n, electionTicks);
-    expect(scene.inFlight('voteRequest').filter(({ to }) => to === 3n)).toHaveLength(1);
+    const scenario = three(`crash 1\ncrash 3\nexited 2 1\nrun ${2 * electionTicks}`);
+    tick(scenario, 2n, electionTicks);
+    expect(scenario.inFlight('voteRequest').filter(({ to }) => to === 3n)).toHaveLength(1);
   });
 });
 
 describe('a healthy leader', () => {
   test('stays leader if one follower keeps falsely reporting its exit', () => {
-    const scene = three();
+    const scenario = three();
     for (let round = 0; round < 3 * electionTicks; round += 1) {
-      scene.run('exited 2 1');
-      tick(scene, 2n, 1);
-      scene.run('quiet stabilize\nrun 1');
+      scenario.run('exited 2 1');
+      tick(scenario, 2n, 1);
+      scenario.run('quiet stabilize\nrun 1');
     }
-    expect(scene.status(1n)).toMatchObject({ role: 'leader', term: 1 });
+    expect(scenario.status(1n)).toMatchObject({ role: 'leader', term: 1 });
   });
 
   test('accepts proposals again at once if the target of a leadership transfer exits', () => {
-    const scene = three('crash 3\ntransfer 1 3\nexited 1 3\nexited 2 3');
-    expect(scene.cluster.propose(1n, new Uint8Array(1)).ok).toBe(true);
-    expect(scene.status(1n).peers.find(({ id }) => id === 3n)?.recentActive).toBe(false);
-    expect(scene.status(2n).leader).toBe(1n);
+    const scenario = three('crash 3\ntransfer 1 3\nexited 1 3\nexited 2 3');
+    expect(scenario.cluster.propose(1n, new Uint8Array(1)).ok).toBe(true);
+    expect(scenario.status(1n).peers.find(({ id }) => id === 3n)?.recentActive).toBe(false);
+    expect(scenario.status(2n).leader).toBe(1n);
   });
 });

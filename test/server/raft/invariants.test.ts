@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { checkState, checkStep } from '../../../server/raft/invariants.js';
 import type { PeerStatus } from '../../../server/raft/progress.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
-import { Scene } from './scene.js';
+import { ScriptedCluster } from './scripted-cluster.js';
 import { statusWith } from './statuses.js';
 
 function peer(id: bigint, match: number): PeerStatus {
@@ -42,16 +42,18 @@ describe('checkStep (Raft invariants)', () => {
 
 describe('checkState (Raft invariants)', () => {
   test('returns the status of a valid member in any role', () => {
-    const scene = new Scene('cluster voters=(1 2 3) learners=(4)\nelect 1\ncampaign 3');
-    const roles = scene.cluster.ids.map((id) => checkState(scene.cluster.raft(id)).role);
+    const scenario = new ScriptedCluster('cluster voters=(1 2 3) learners=(4)\nelect 1\ncampaign 3');
+    const roles = scenario.cluster.ids.map((id) => checkState(scenario.cluster.raft(id)).role);
     expect(roles).toEqual(['leader', 'follower', 'preCandidate', 'follower']);
   });
 
   test('rejects a configuration without voters', () => {
-    expect(() => new Scene('cluster voters=() learners=(1)')).toThrow('a configuration has voters');
+    expect(() => new ScriptedCluster('cluster voters=() learners=(1)')).toThrow('a configuration has voters');
   });
 
   test('rejects a member that is both voter and learner', () => {
-    expect(() => new Scene('cluster voters=(1 2) learners=(2)')).toThrow('no member is both voter and learner');
+    expect(() => new ScriptedCluster('cluster voters=(1 2) learners=(2)')).toThrow(
+      'no member is both voter and learner',
+    );
   });
 });

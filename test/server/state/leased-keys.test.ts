@@ -4,9 +4,9 @@ import { LeasedKeys } from '../../../server/state/lease/leased-keys.js';
 
 it('LeasedKeys attaches at most LEASE_KEYS_MAX keys to a lease', () => {
   const keys = new LeasedKeys();
-  let hung = 0;
-  for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.attach(`k${number}`, 5n)) hung += 1;
-  expect(hung).toBe(LEASE_KEYS_MAX);
+  let attached = 0;
+  for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.attach(`k${number}`, 5n)) attached += 1;
+  expect(attached).toBe(LEASE_KEYS_MAX);
   expect([keys.attach('one', 5n), keys.attach('k7', 5n)]).toEqual([false, true]);
   expect([keys.attach('k7', 0n), keys.attach('one', 5n), keys.attach('k7', 5n)]).toEqual([true, true, false]);
 });

@@ -115,7 +115,7 @@ class Run {
       this.count('too old');
       return;
     }
-    deepStrictEqual(lowest >= compactedRevision, true, 'a reply is told that cannot be read any more');
+    deepStrictEqual(lowest >= compactedRevision, true, 'a reply was replayed from a compacted revision');
     deepStrictEqual(applied.outcome, expected.outcome);
     deepStrictEqual(this.read(applied), expected.reads);
   }

@@ -36,11 +36,11 @@ describe('StateMachine Put', () => {
 
   it('returns prevKv only on request, but always includes it in the watch event', () => {
     const real = machineAfter(put('a', '1'));
-    const silent = real.apply(put('a', '2'));
-    expect(silent.outcome).toEqual({ ok: true, result: { kind: 'put', prevKv: undefined } });
-    expect(silent.events[0]?.prevKv).toEqual(kv('a', '1', 2, 2, 1));
-    const asked = real.apply(put('a', '3', { prevKv: true }));
-    expect(asked.outcome).toEqual({ ok: true, result: { kind: 'put', prevKv: kv('a', '2', 2, 3, 2) } });
+    const withoutPrevKv = real.apply(put('a', '2'));
+    expect(withoutPrevKv.outcome).toEqual({ ok: true, result: { kind: 'put', prevKv: undefined } });
+    expect(withoutPrevKv.events[0]?.prevKv).toEqual(kv('a', '1', 2, 2, 1));
+    const withPrevKv = real.apply(put('a', '3', { prevKv: true }));
+    expect(withPrevKv.outcome).toEqual({ ok: true, result: { kind: 'put', prevKv: kv('a', '2', 2, 3, 2) } });
   });
 
   it('resets the version and create revision of a deleted key', () => {

@@ -34,13 +34,13 @@ it('CallStats.totals reports calls, server errors and total duration per method'
 
 it('CallStats.onSlow notifies each listener of calls that reach its threshold', () => {
   const calls = new CallStats();
-  const heard: string[] = [];
-  calls.onSlow(100, (call) => heard.push(`${call.name} ${call.ms} ${call.origin.address()}`));
-  calls.onSlow(1_000, ({ name }) => heard.push(`very slow: ${name}`));
+  const reported: string[] = [];
+  calls.onSlow(100, (call) => reported.push(`${call.name} ${call.ms} ${call.origin.address()}`));
+  calls.onSlow(1_000, ({ name }) => reported.push(`very slow: ${name}`));
   const read = calls.request('read');
   read.end(0, 99, false, 0, origin);
   read.end(0, 100, false, 0, origin);
   read.end(0, 1_000, false, 0, origin);
   read.end(0, 5_000, true, 0, origin);
-  expect(heard).toEqual(['read 100 127.0.0.1:4', 'read 1000 127.0.0.1:4', 'very slow: read']);
+  expect(reported).toEqual(['read 100 127.0.0.1:4', 'read 1000 127.0.0.1:4', 'very slow: read']);
 });

@@ -6,16 +6,16 @@ import { VirtualClock } from '../node/virtual-clock.js';
 
 describe('Histogram', () => {
   it('counts a value in the first bucket that covers it', () => {
-    const distribution = new Histogram([1, 2, 4]);
-    for (const value of [0, 1, 1.5, 4, 5]) distribution.add(value);
-    expect(distribution.counts).toEqual([2, 1, 1, 1]);
-    expect([distribution.count, distribution.sum]).toEqual([5, 11.5]);
+    const histogram = new Histogram([1, 2, 4]);
+    for (const value of [0, 1, 1.5, 4, 5]) histogram.add(value);
+    expect(histogram.counts).toEqual([2, 1, 1, 1]);
+    expect([histogram.count, histogram.sum]).toEqual([5, 11.5]);
   });
 
   it('returns the number of values above a bound', () => {
-    const distribution = new Histogram([1, 2, 4]);
-    for (const value of [1, 2, 3, 9]) distribution.add(value);
-    expect(distribution.above(2)).toBe(2);
+    const histogram = new Histogram([1, 2, 4]);
+    for (const value of [1, 2, 3, 9]) histogram.add(value);
+    expect(histogram.above(2)).toBe(2);
   });
 
   it('has exponential bounds without floating-point noise', () => {

@@ -61,7 +61,7 @@ async function find(on: MemoryDisk): Promise<MemberDump> {
 }
 
 /** Applies the corrupting operations, and returns the error of the next startup. */
-async function damaged(...ops: readonly EngineOp[]): Promise<StorageCorruptionError> {
+async function startupErrorAfter(...ops: readonly EngineOp[]): Promise<StorageCorruptionError> {
   const copy = new MemoryDisk({}, disk.table.clone());
   copy.table.apply(ops);
   const failure = await failureOf(find(copy));
@@ -75,20 +75,20 @@ function remove(key: Buffer): EngineOp {
 
 describe('Raft log verification at startup', () => {
   test.each([4, 5, 7, 8])('reports the missing entry %i by its index', async (index) => {
-    const failure = await damaged(remove(logKey(1, index)));
+    const failure = await startupErrorAfter(remove(logKey(1, index)));
     expect(failure.index).toBe(index);
     expect(failure.message).toContain(`log entry ${index} is missing`);
   });
 
   test('reports the first index of a gap of several entries', async () => {
-    const failure = await damaged(...[5, 6, 7].map((index) => remove(logKey(1, index))));
+    const failure = await startupErrorAfter(...[5, 6, 7].map((index) => remove(logKey(1, index))));
     expect(failure.index).toBe(5);
   });
 
   test('rejects a log that ends before the commit or applied index', async () => {
-    const failure = await damaged(...[6, 7, 8, 9].map((index) => remove(logKey(1, index))));
+    const failure = await startupErrorAfter(...[6, 7, 8, 9].map((index) => remove(logKey(1, index))));
     expect(failure.message).toMatch(/the log ends at 5/);
-    const committed = await damaged(hardStateOp(hard(2, 10)));
+    const committed = await startupErrorAfter(hardStateOp(hard(2, 10)));
     expect(committed.message).toContain('entry 10 is committed, but the log ends at 9');
     expect(committed.index).toBe(10);
   });
@@ -97,7 +97,7 @@ describe('Raft log verification at startup', () => {
     for (const index of [4, 6, 9]) {
       const record = Buffer.from(disk.table.get(byteStringFrom(logKey(1, index))) ?? Buffer.alloc(0));
       record.writeUInt8(record.readUInt8(7) ^ 0x40, 7);
-      const failure = await damaged({ type: 'put', key: logKey(1, index), value: record });
+      const failure = await startupErrorAfter({ type: 'put', key: logKey(1, index), value: record });
       expect(failure.index).toBe(index);
       expect(failure.message).toContain(`log entry ${index} is corrupt`);
     }
@@ -105,27 +105,27 @@ describe('Raft log verification at startup', () => {
 
   test('rejects an entry stored under another index, even with a valid checksum', async () => {
     const other = disk.table.get(byteStringFrom(logKey(1, 6))) ?? Buffer.alloc(0);
-    expect((await damaged({ type: 'put', key: logKey(1, 7), value: other })).index).toBe(7);
+    expect((await startupErrorAfter({ type: 'put', key: logKey(1, 7), value: other })).index).toBe(7);
     const forged = metaPut(logKey(1, 7), Buffer.from(other.subarray(4)));
-    expect((await damaged(forged)).message).toContain('it holds entry 6');
+    expect((await startupErrorAfter(forged)).message).toContain('it holds entry 6');
   });
 
   test('rejects a decreasing term', async () => {
-    expect((await damaged(entryOp(1, entry(8, 1)))).message).toContain('log entry 8 has term 1');
-    expect((await damaged(metaPut(logKey(1, 9), Buffer.from([0xff, 0xff])))).index).toBe(9);
+    expect((await startupErrorAfter(entryOp(1, entry(8, 1)))).message).toContain('log entry 8 has term 1');
+    expect((await startupErrorAfter(metaPut(logKey(1, 9), Buffer.from([0xff, 0xff])))).index).toBe(9);
   });
 
   test('rejects a log with a newer term than the hard state, because a vote may be lost', async () => {
-    expect((await damaged(hardStateOp(hard(1, 6)))).message).toContain('the log ends in term 2');
+    expect((await startupErrorAfter(hardStateOp(hard(1, 6)))).message).toContain('the log ends in term 2');
   });
 
   test('rejects an applied index or term that does not match the log', async () => {
     const at = (index: number, term: number): EngineOp =>
       statePut(1, appliedSubkey, encodeApplied(applied(index, term, 7)));
-    expect((await damaged(at(2, 1))).message).toContain('the log begins after 3');
-    expect((await damaged(at(10, 2))).message).toContain('the log ends at 9');
-    expect((await damaged(at(6, 1))).message).toContain('term 1 of index 6');
-    expect((await damaged(at(3, 2))).message).toContain('term 2 of index 3');
+    expect((await startupErrorAfter(at(2, 1))).message).toContain('the log begins after 3');
+    expect((await startupErrorAfter(at(10, 2))).message).toContain('the log ends at 9');
+    expect((await startupErrorAfter(at(6, 1))).message).toContain('term 1 of index 6');
+    expect((await startupErrorAfter(at(3, 2))).message).toContain('term 2 of index 3');
   });
 });
 
@@ -133,7 +133,7 @@ describe('verification of the stored state', () => {
   const revision = (main: number, sub = 0): Buffer => stateKey(1, revisionSubkey({ main, sub }));
 
   test.each([4, 5, 6, 7])('reports the missing uncompacted revision %i', async (main) => {
-    const failure = await damaged(remove(revision(main)));
+    const failure = await startupErrorAfter(remove(revision(main)));
     expect(failure.message).toContain(`revision ${main} is missing`);
   });
 
@@ -149,29 +149,35 @@ describe('verification of the stored state', () => {
 
   test('rejects a gap in sub-revisions, and revisions beyond the applied one', async () => {
     const put = (main: number, sub: number): EngineOp => stateOp(1, putRevision(main, sub));
-    expect((await damaged(put(5, 2))).message).toContain('revision 6 is missing');
-    expect((await damaged(remove(revision(5)), put(5, 1))).message).toContain('revision 5 is missing');
-    expect((await damaged(put(8, 0))).message).toContain('revision 8 is stored, but the state is at 7');
-    expect((await damaged(stateOp(1, { kind: 'compacted', revision: 8 }))).message).toContain('compacted at 8');
+    expect((await startupErrorAfter(put(5, 2))).message).toContain('revision 6 is missing');
+    expect((await startupErrorAfter(remove(revision(5)), put(5, 1))).message).toContain('revision 5 is missing');
+    expect((await startupErrorAfter(put(8, 0))).message).toContain('revision 8 is stored, but the state is at 7');
+    expect((await startupErrorAfter(stateOp(1, { kind: 'compacted', revision: 8 }))).message).toContain(
+      'compacted at 8',
+    );
   });
 
   test('rejects a missing applied index record', async () => {
-    expect((await damaged(remove(stateKey(1, appliedSubkey)))).message).toContain('the applied point is missing');
+    expect((await startupErrorAfter(remove(stateKey(1, appliedSubkey)))).message).toContain(
+      'the applied point is missing',
+    );
   });
 
   test('detects a lost compaction record once a revision has been deleted', async () => {
-    const failure = await damaged(remove(stateKey(1, compactedSubkey)), remove(revision(2)));
+    const failure = await startupErrorAfter(remove(stateKey(1, compactedSubkey)), remove(revision(2)));
     expect(failure.message).toContain('revision 2 is missing');
   });
 
   test('rejects a record under an unknown key or the wrong revision', async () => {
     const strange = Buffer.from([3, 1]);
-    expect((await damaged(statePut(1, strange, Buffer.from([0xff])))).message).toContain('corrupt');
-    expect((await damaged(statePut(1, Buffer.from([4, 1]), Buffer.alloc(0)))).message).toContain('unknown key');
-    const other = disk.table.get(byteStringFrom(revision(5))) ?? Buffer.alloc(0);
-    expect((await damaged(statePut(1, revisionSubkey({ main: 6, sub: 0 }), other.subarray(4)))).message).toContain(
-      'it holds revision 5',
+    expect((await startupErrorAfter(statePut(1, strange, Buffer.from([0xff])))).message).toContain('corrupt');
+    expect((await startupErrorAfter(statePut(1, Buffer.from([4, 1]), Buffer.alloc(0)))).message).toContain(
+      'unknown key',
     );
+    const other = disk.table.get(byteStringFrom(revision(5))) ?? Buffer.alloc(0);
+    expect(
+      (await startupErrorAfter(statePut(1, revisionSubkey({ main: 6, sub: 0 }), other.subarray(4)))).message,
+    ).toContain('it holds revision 5');
   });
 
   test('rejects a session or reply stored under the wrong key', async () => {
@@ -179,16 +185,20 @@ describe('verification of the stored state', () => {
       const record = disk.table.get(byteStringFrom(stateKey(1, from))) ?? Buffer.alloc(0);
       return statePut(1, subkey, record.subarray(4));
     };
-    expect((await damaged(placed(sessionSubkey(2), sessionSubkey(1)))).message).toContain('stored under the wrong key');
-    expect((await damaged(placed(replySubkey(1, 2), replySubkey(1, 1)))).message).toContain(
+    expect((await startupErrorAfter(placed(sessionSubkey(2), sessionSubkey(1)))).message).toContain(
       'stored under the wrong key',
     );
-    expect((await damaged(statePut(1, sessionClockSubkey, Buffer.from([0xff])))).message).toContain('corrupt');
+    expect((await startupErrorAfter(placed(replySubkey(1, 2), replySubkey(1, 1)))).message).toContain(
+      'stored under the wrong key',
+    );
+    expect((await startupErrorAfter(statePut(1, sessionClockSubkey, Buffer.from([0xff])))).message).toContain(
+      'corrupt',
+    );
   });
 
   test('readRevisions rejects a corrupt record and calls onCorruption', async () => {
     const found: Error[] = [];
-    const onCorruption = (damage: Error): unknown => found.push(damage);
+    const onCorruption = (corruption: Error): unknown => found.push(corruption);
     const store = await openStore(new MemoryEngine(disk), { identityFile, onCorruption });
     await store.load();
     disk.table.apply([{ type: 'put', key: revision(5), value: Buffer.from('damage') }]);
@@ -199,15 +209,15 @@ describe('verification of the stored state', () => {
 
 test('startup detects a bit flip or truncation in any stored record', async () => {
   const records = disk.table.entries('\0', '\xff');
-  const damage = fc.record({ which: fc.nat(), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
+  const corruption = fc.record({ which: fc.nat(), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
   await fc.assert(
-    fc.asyncProperty(damage, async ({ which, at, bit, isCut }) => {
+    fc.asyncProperty(corruption, async ({ which, at, bit, isCut }) => {
       const [key, record] = records[which % records.length] ?? ['', Buffer.alloc(1)];
       const offset = at % record.length;
       const flipped = Buffer.from(record);
       flipped.writeUInt8(record.readUInt8(offset) ^ (1 << bit), offset);
       const value = isCut ? record.subarray(0, offset) : flipped;
-      await damaged({ type: 'put', key: Buffer.from(key, 'latin1'), value });
+      await startupErrorAfter({ type: 'put', key: Buffer.from(key, 'latin1'), value });
     }),
     { numRuns: 500, seed: 7 },
   );

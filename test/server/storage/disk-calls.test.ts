@@ -58,8 +58,8 @@ it('DiskCalls reports the age of a pending read', async () => {
 
 it('DiskCalls reports the duration and sync flag of each successful write', async () => {
   let now = 0;
-  const heard: string[] = [];
-  const calls = new DiskCalls({ now: () => now }, (ms, isSynced) => heard.push(`${ms} ${isSynced}`));
+  const reported: string[] = [];
+  const calls = new DiskCalls({ now: () => now }, (ms, isSynced) => reported.push(`${ms} ${isSynced}`));
   const slow = createDeferred<void>();
   const write = calls.write(slow.promise, true);
   now = 30;
@@ -67,5 +67,5 @@ it('DiskCalls reports the duration and sync flag of each successful write', asyn
   await write;
   await calls.write(Promise.resolve(), false);
   await expect(calls.write(Promise.reject(new Error('full')), true)).rejects.toThrow('full');
-  expect(heard).toEqual(['30 true', '0 false']);
+  expect(reported).toEqual(['30 true', '0 false']);
 });

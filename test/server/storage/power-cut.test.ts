@@ -27,7 +27,7 @@ import { CuttableIdentityFile, PowerCut } from './power-cut.js';
 interface Step {
   readonly run: (store: MemberStore) => Promise<void>;
   /** Whether this step and all earlier ones must be durable once it resolves. */
-  readonly promises: boolean;
+  readonly isDurable: boolean;
 }
 
 let snapshotChunks: readonly Buffer[];
@@ -60,31 +60,31 @@ const compaction = [
 ];
 
 const steps: readonly Step[] = [
-  { promises: true, run: (store) => store.save({ hardState: hard(1), entries: entries(1, 6, 1) }, SYNC) },
-  { promises: false, run: (store) => store.save({ hardState: hard(1, 3) }, NO_SYNC) },
-  { promises: false, run: (store) => store.save({ state: stateUpTo(0, 3, 1) }, NO_SYNC) },
-  { promises: true, run: (store) => store.save({ hardState: hard(2, 3), entries: entries(5, 5, 2) }, SYNC) },
-  { promises: false, run: (store) => store.save({ state: stateUpTo(3, 5, 2) }, NO_SYNC) },
-  { promises: true, run: (store) => store.save({ maintenance: compaction, trimTo: meta(3, 1) }, SYNC) },
-  { promises: false, run: (store) => receive(store, snapshotChunks) },
-  { promises: false, run: (store) => store.save({ hardState: hard(3, 5), entries: entries(6, 7, 3) }, NO_SYNC) },
-  { promises: true, run: (store) => store.installSnapshot(meta(40, 3), hard(4, 40)) },
-  { promises: false, run: (store) => store.save({ entries: entries(41, 45, 3) }, NO_SYNC) },
-  { promises: false, run: (store) => store.save({ state: stateUpTo(40, 43, 3), hardState: hard(4, 43) }, NO_SYNC) },
+  { isDurable: true, run: (store) => store.save({ hardState: hard(1), entries: entries(1, 6, 1) }, SYNC) },
+  { isDurable: false, run: (store) => store.save({ hardState: hard(1, 3) }, NO_SYNC) },
+  { isDurable: false, run: (store) => store.save({ state: stateUpTo(0, 3, 1) }, NO_SYNC) },
+  { isDurable: true, run: (store) => store.save({ hardState: hard(2, 3), entries: entries(5, 5, 2) }, SYNC) },
+  { isDurable: false, run: (store) => store.save({ state: stateUpTo(3, 5, 2) }, NO_SYNC) },
+  { isDurable: true, run: (store) => store.save({ maintenance: compaction, trimTo: meta(3, 1) }, SYNC) },
+  { isDurable: false, run: (store) => receive(store, snapshotChunks) },
+  { isDurable: false, run: (store) => store.save({ hardState: hard(3, 5), entries: entries(6, 7, 3) }, NO_SYNC) },
+  { isDurable: true, run: (store) => store.installSnapshot(meta(40, 3), hard(4, 40)) },
+  { isDurable: false, run: (store) => store.save({ entries: entries(41, 45, 3) }, NO_SYNC) },
+  { isDurable: false, run: (store) => store.save({ state: stateUpTo(40, 43, 3), hardState: hard(4, 43) }, NO_SYNC) },
   {
-    promises: false,
+    isDurable: false,
     run: async (store) => (await store.receiveSnapshot()).writeChunk(laterChunks[0] ?? Buffer.alloc(0)),
   },
-  { promises: true, run: (store) => store.save({ hardState: hard(5, 43) }, SYNC) },
-  { promises: true, run: (store) => store.save({ trimTo: meta(43, 3) }, SYNC) },
-  { promises: false, run: (store) => receive(store, laterChunks) },
-  { promises: true, run: (store) => store.installSnapshot(meta(60, 3), hard(6, 60)) },
-  { promises: true, run: (store) => store.save({ hardState: hard(7, 60), entries: entries(61, 61, 7) }, SYNC) },
-  { promises: true, run: (store) => store.save({ entries: entries(62, 64, 7) }, SYNC) },
-  { promises: true, run: (store) => store.markDiverged(60) },
-  { promises: false, run: (store) => receive(store, othersChunks) },
+  { isDurable: true, run: (store) => store.save({ hardState: hard(5, 43) }, SYNC) },
+  { isDurable: true, run: (store) => store.save({ trimTo: meta(43, 3) }, SYNC) },
+  { isDurable: false, run: (store) => receive(store, laterChunks) },
+  { isDurable: true, run: (store) => store.installSnapshot(meta(60, 3), hard(6, 60)) },
+  { isDurable: true, run: (store) => store.save({ hardState: hard(7, 60), entries: entries(61, 61, 7) }, SYNC) },
+  { isDurable: true, run: (store) => store.save({ entries: entries(62, 64, 7) }, SYNC) },
+  { isDurable: true, run: (store) => store.markDiverged(60) },
+  { isDurable: false, run: (store) => receive(store, othersChunks) },
   {
-    promises: true,
+    isDurable: true,
     run: async (store) => {
       const log = { hardState: hard(7, 60), logStart: meta(60, 3), entries: entries(61, 64, 7) };
       await store.replaceState({ clusterId: CLUSTER, memberId: MEMBER, boot: 1, applied: applied(60, 3), ...log });
@@ -105,11 +105,11 @@ async function expectedDumps(): Promise<readonly MemberDump[]> {
   const identityFile = new MemoryIdentityFile();
   const store = await openStore(engine, { identityFile });
   await store.load();
-  const look = async (): Promise<MemberDump> => find(copyOf(engine.disk), await identityFile.read());
-  const dumps = [await look()];
+  const currentDump = async (): Promise<MemberDump> => find(copyOf(engine.disk), await identityFile.read());
+  const dumps = [await currentDump()];
   for (const { run } of steps) {
     await run(store);
-    dumps.push(await look());
+    dumps.push(await currentDump());
   }
   return dumps;
 }
@@ -119,31 +119,31 @@ function copyOf(disk: MemoryDisk): MemoryDisk {
   return new MemoryDisk({}, disk.table.clone());
 }
 
-interface CutLife {
+interface CrashedRun {
   readonly ending: 'cut' | 'ended';
   readonly disk: MemoryDisk;
   readonly identity: string | undefined;
   /** The number of steps that were started. */
   readonly begun: number;
-  readonly promised: number;
+  readonly durableSteps: number;
 }
 
-async function liveUntil(at: number): Promise<CutLife> {
+async function runUntilCrash(at: number): Promise<CrashedRun> {
   const cut = new PowerCut(at);
   const disk = new MemoryDisk(cut.hooks);
   const identityFile = new CuttableIdentityFile(cut);
   let begun = 0;
-  let promised = 0;
+  let durableSteps = 0;
   const ending = await cut.during(async () => {
     const store = await openStore(new MemoryEngine(disk), { identityFile });
     await store.load();
-    for (const { run, promises } of steps) {
+    for (const { run, isDurable } of steps) {
       begun += 1;
       await run(store);
-      if (promises) promised = begun;
+      if (isDurable) durableSteps = begun;
     }
   });
-  return { ending, disk, identity: identityFile.text, begun, promised };
+  return { ending, disk, identity: identityFile.text, begun, durableSteps };
 }
 
 describe('MemberStore with a power failure at every crash point', () => {
@@ -151,12 +151,12 @@ describe('MemberStore with a power failure at every crash point', () => {
     const expected = await expectedDumps();
     let cuts = 0;
     for (let at = 0; ; at += 1) {
-      const life = await liveUntil(at);
-      if (life.ending === 'ended') break;
-      for (let keep = 0; keep <= life.disk.unsyncedBatches; keep += 1) {
+      const crashed = await runUntilCrash(at);
+      if (crashed.ending === 'ended') break;
+      for (let keep = 0; keep <= crashed.disk.unsyncedBatches; keep += 1) {
         cuts += 1;
-        const found = await find(life.disk.crash({ keepUnsynced: keep, hooks: {} }), life.identity);
-        const candidates = expected.slice(life.promised, life.begun + 1);
+        const found = await find(crashed.disk.crash({ keepUnsynced: keep, hooks: {} }), crashed.identity);
+        const candidates = expected.slice(crashed.durableSteps, crashed.begun + 1);
         expect(candidates, `moment ${at}, ${keep} unsynced batches kept`).toContainEqual(found);
       }
     }
@@ -167,9 +167,9 @@ describe('MemberStore with a power failure at every crash point', () => {
     const expected = await expectedDumps();
     let cuts = 0;
     for (let at = FIRST_BOOT_MOMENTS; ; at += 1) {
-      const life = await liveUntil(at);
-      if (life.ending === 'ended') break;
-      for (const keep of [0, life.disk.unsyncedBatches]) cuts += await cutEveryRestart(life, keep, expected);
+      const crashed = await runUntilCrash(at);
+      if (crashed.ending === 'ended') break;
+      for (const keep of [0, crashed.disk.unsyncedBatches]) cuts += await cutEveryRestart(crashed, keep, expected);
     }
     expect(cuts).toBeGreaterThan(100);
   });
@@ -181,17 +181,17 @@ describe('MemberStore with a power failure at every crash point', () => {
   });
 });
 
-async function cutEveryRestart(life: CutLife, keep: number, expected: readonly MemberDump[]): Promise<number> {
+async function cutEveryRestart(crashed: CrashedRun, keep: number, expected: readonly MemberDump[]): Promise<number> {
   for (let at = 0; ; at += 1) {
     const cut = new PowerCut(at);
-    const disk = life.disk.crash({ keepUnsynced: keep, hooks: cut.hooks });
-    const identityFile = new CuttableIdentityFile(cut, life.identity);
+    const disk = crashed.disk.crash({ keepUnsynced: keep, hooks: cut.hooks });
+    const identityFile = new CuttableIdentityFile(cut, crashed.identity);
     const ending = await cut.during(async () => {
       const store = await openStore(new MemoryEngine(disk), { identityFile });
       await store.load();
     });
     const found = await find(disk.crash({ keepUnsynced: at % 3, hooks: {} }), identityFile.text);
-    expect(expected.slice(life.promised, life.begun + 1), `restart moment ${at}`).toContainEqual(found);
+    expect(expected.slice(crashed.durableSteps, crashed.begun + 1), `restart moment ${at}`).toContainEqual(found);
     if (ending === 'ended') return at;
   }
 }

@@ -44,10 +44,10 @@ it('Scrubber verifies all files within a minute, and repeats until stopped', asy
 });
 
 it('Scrubber reports corruption as fatal, and retries after other errors', async () => {
-  const damage = new EngineError('CORRUPTION', '8.sst is damaged');
-  const { clock, seen } = setup((round) => (round === 3 ? damage : new EngineError('IO', 'too many open files')));
+  const corruption = new EngineError('CORRUPTION', '8.sst is damaged');
+  const { clock, seen } = setup((round) => (round === 3 ? corruption : new EngineError('IO', 'too many open files')));
   await clock.advance(2 * 60_000);
   expect(seen.failures).toEqual([]);
   await clock.advance(10 * 60_000);
-  expect(seen).toMatchObject({ rounds: 3, failures: [damage] });
+  expect(seen).toMatchObject({ rounds: 3, failures: [corruption] });
 });

@@ -40,8 +40,16 @@ const [member] = MEMBERS;
 if (member === undefined) throw new Error('no member');
 const lease = { id: -5n, ttlMs: 9000, remainingMs: 0, grantedIndex: 4 };
 const session = { id: 3, clientName: 'c', ttlMs: 300_000, settled: 0, applied: 0, contactMs: 5, user: 0 };
-const wish = { attempt: 'a', names: ['n'], owner: 'o', lease: -5n, mode: 'exclusive', weight: 1, capacity: 0 } as const;
-const grant = { ...wish, priority: 0, lockDelayMs: 0, tokens: 1, metadata: '', value: '', place: 7, isFirst: false };
+const request = {
+  attempt: 'a',
+  names: ['n'],
+  owner: 'o',
+  lease: -5n,
+  mode: 'exclusive',
+  weight: 1,
+  capacity: 0,
+} as const;
+const grant = { ...request, priority: 0, lockDelayMs: 0, tokens: 1, metadata: '', value: '', place: 7, isFirst: false };
 
 /** One write of each kind, or several if they are hashed differently. */
 const WRITES: readonly StateWrite[] = [
@@ -72,7 +80,7 @@ const WRITES: readonly StateWrite[] = [
 ];
 
 /** The hash term of each write. Changing one would make members of different releases report divergence. */
-const COUNTED: readonly (readonly [StateWrite['kind'], number])[] = [
+const RELEASED_HASHES: readonly (readonly [StateWrite['kind'], number])[] = [
   ['putRevision', 3_994_195_780],
   ['putRevision', 249_927_568],
   ['deleteRevision', 2_663_089_364],
@@ -126,7 +134,7 @@ async function apply(store: MemberStore, written: readonly (readonly StateWrite[
   }
 }
 
-async function sumOf(written: readonly (readonly StateWrite[])[], perBatch = 1): Promise<number> {
+async function hashOf(written: readonly (readonly StateWrite[])[], perBatch = 1): Promise<number> {
   const store = await open(newDisk(), written.length);
   await apply(store, written, perBatch);
   return store.hashes.latest.sum;
@@ -167,22 +175,22 @@ describe('the incremental state hash', () => {
         { kind: 'grantClock', clock: { lastPlace: 2, lastToken: 1, changes: 3 } },
       ],
     ];
-    for (const [a, b] of pairs) expect(await sumOf([[a]])).not.toBe(await sumOf([[b]]));
+    for (const [a, b] of pairs) expect(await hashOf([[a]])).not.toBe(await hashOf([[b]]));
   });
 
   it('ignores error message texts, which may change between releases', async () => {
-    expect(await sumOf([[reply(1, refusal('lease 7'))]])).toBe(
-      await sumOf([[reply(1, refusal('there is no lease 7'))]]),
+    expect(await hashOf([[reply(1, refusal('lease 7'))]])).toBe(
+      await hashOf([[reply(1, refusal('there is no lease 7'))]]),
     );
   });
 
   it('ignores member names and the order of peer URLs, but not member removal', async () => {
     const other = { ...member, name: 'else', peerUrls: ['http://b', 'http://a'] };
     const one = { ...member, peerUrls: ['http://a', 'http://b'] };
-    expect(await sumOf([[{ kind: 'member', member: other }]])).toBe(await sumOf([[{ kind: 'member', member: one }]]));
+    expect(await hashOf([[{ kind: 'member', member: other }]])).toBe(await hashOf([[{ kind: 'member', member: one }]]));
     const removed = { ...other, isRemoved: true } as const;
-    expect(await sumOf([[{ kind: 'member', member: removed }]])).not.toBe(
-      await sumOf([[{ kind: 'member', member: one }]]),
+    expect(await hashOf([[{ kind: 'member', member: removed }]])).not.toBe(
+      await hashOf([[{ kind: 'member', member: one }]]),
     );
   });
 
@@ -206,8 +214,8 @@ describe('the incremental state hash', () => {
   });
 
   it('has the same value for each kind of write as in the last release', async () => {
-    const sums = await Promise.all(each.map(async (written) => [written[0]?.kind, await sumOf([written])]));
-    expect(sums).toEqual(COUNTED);
+    const sums = await Promise.all(each.map(async (written) => [written[0]?.kind, await hashOf([written])]));
+    expect(sums).toEqual(RELEASED_HASHES);
   });
 
   it('is transferred with a snapshot', async () => {

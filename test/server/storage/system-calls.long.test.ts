@@ -14,7 +14,7 @@ import {
   untilServing,
 } from '../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
-import { orderOf, TRACED_CALLS } from './system-calls.js';
+import { checkSyncOrder, TRACED_CALLS } from './system-calls.js';
 
 /** The number of concurrent writes, so that they share batches and fsyncs. */
 const AT_ONCE = 8;
@@ -45,9 +45,9 @@ describe.runIf(requirePeer('quorate', 'strace'))('a member under strace', () => 
   };
 
   /** Writes values with requests whose responses contain the written value. */
-  const write = async (client: Client, life: number): Promise<void> => {
+  const write = async (client: Client, boot: number): Promise<void> => {
     for (let round = 0; round < ROUNDS; round += 1) {
-      const values = Array.from({ length: AT_ONCE }, (_, place) => `value-${life}${round}${place}-end`);
+      const values = Array.from({ length: AT_ONCE }, (_, place) => `value-${boot}${round}${place}-end`);
       await Promise.all(
         values.map((value, place) =>
           client
@@ -62,11 +62,11 @@ describe.runIf(requirePeer('quorate', 'strace'))('a member under strace', () => 
   it.each(['rocksdb', 'classic-level'])(
     'fsyncs every write before it responds, also after a SIGKILL and restart: %s',
     async (engine) => {
-      for (const [life, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
-        const trace = join(root, `trace-${life}`);
+      for (const [boot, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
+        const trace = join(root, `trace-${boot}`);
         const member = await start(trace, engine);
         const client = await connect(spec.endpoint);
-        await write(client, life);
+        await write(client, boot);
         await client.close();
         member.signal(signal);
         await member.exited;
@@ -74,7 +74,11 @@ describe.runIf(requirePeer('quorate', 'strace'))('a member under strace', () => 
           const text = await readFile(trace, 'utf8');
           return new RegExp(`^${member.pid} +\\+{3} `, 'm').test(text) ? text : undefined;
         });
-        const { problems, answered } = orderOf(whole.split('\n'), spec.dataDir, new RegExp(`value-${life}\\d+-end`));
+        const { problems, answered } = checkSyncOrder(
+          whole.split('\n'),
+          spec.dataDir,
+          new RegExp(`value-${boot}\\d+-end`),
+        );
         expect(problems).toEqual([]);
         expect(answered.size).toBe(AT_ONCE * ROUNDS);
       }

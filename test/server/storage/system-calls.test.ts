@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { orderOf } from './system-calls.js';
+import { checkSyncOrder } from './system-calls.js';
 
 // strace pads short process IDs with spaces.
 const OPENED = '7     openat(AT_FDCWD</>, "/data/db/4.log", O_WRONLY|O_CREAT, 0644) = 22</data/db/4.log>';
@@ -8,22 +8,24 @@ const WRITTEN = String.raw`7     write(22</data/db/4.log>, "\1\10value-1\30", 12
 const SYNCED = '7     fdatasync(22</data/db/4.log>) = 0';
 const SENT = String.raw`5     writev(27<TCP:[127.0.0.1:2379->127.0.0.1:4000]>, [{iov_base="\0value-1", iov_len=8}], 1) = 8`;
 
-const problemsOf = (...trace: readonly string[]): readonly string[] => orderOf(trace, '/data', /value-\d+/).problems;
+const problemsOf = (...trace: readonly string[]): readonly string[] =>
+  checkSyncOrder(trace, '/data', /value-\d+/).problems;
 
 describe('the strace durability checker', () => {
   it('accepts a response after the fsync of the file and its directory', () => {
     expect(problemsOf(OPENED, NAMED, WRITTEN, SYNCED, SENT)).toEqual([]);
-    expect(orderOf([OPENED, NAMED, WRITTEN, SYNCED, SENT], '/data', /value-\d+/).answered).toEqual(
+    expect(checkSyncOrder([OPENED, NAMED, WRITTEN, SYNCED, SENT], '/data', /value-\d+/).answered).toEqual(
       new Set(['value-1']),
     );
   });
 
   it('reports a response that is sent before fsync', () => {
     const early = ['value-1 is answered before it is synced'];
-    const said = (...trace: readonly string[]): readonly string[] => problemsOf(...trace).map((one) => one.slice(8));
-    expect(said(OPENED, NAMED, WRITTEN, SENT, SYNCED)).toEqual(early);
-    expect(said(OPENED, WRITTEN, SYNCED, SENT, NAMED)).toEqual(early);
-    expect(said(OPENED, NAMED, SYNCED, WRITTEN, SENT)).toEqual(early);
+    const messagesOf = (...trace: readonly string[]): readonly string[] =>
+      problemsOf(...trace).map((one) => one.slice(8));
+    expect(messagesOf(OPENED, NAMED, WRITTEN, SENT, SYNCED)).toEqual(early);
+    expect(messagesOf(OPENED, WRITTEN, SYNCED, SENT, NAMED)).toEqual(early);
+    expect(messagesOf(OPENED, NAMED, SYNCED, WRITTEN, SENT)).toEqual(early);
   });
 
   it('counts an fsync only after it returns, and only for earlier writes', () => {

@@ -31,10 +31,10 @@ const CALL = /^(\d+) +(\w+)\((.*)$/;
 const RESUMED = /^(\d+) +<\.\.\. \w+ resumed>/;
 const UNFINISHED = ' <unfinished ...>';
 /** The engine's info logs, which recovery does not read. */
-const NOTES = /^LOG/;
+const INFO_LOGS = /^LOG/;
 
 /** Checks a trace. `folder` is the data directory, and `value` matches the values that the test wrote. */
-export function orderOf(trace: Iterable<string>, folder: string, value: RegExp): Order {
+export function checkSyncOrder(trace: Iterable<string>, folder: string, value: RegExp): Order {
   const order = new OrderReader(folder, value);
   let place = 0;
   for (const line of trace) order.read(line, (place += 1));
@@ -124,7 +124,7 @@ class OrderReader implements Order {
     const [from = '', to = ''] = pathsIn(args);
     const file = this.#files.get(from);
     if (file === undefined) return;
-    if (file.isDirty && !NOTES.test(basename(from))) this.#say(place, `${from} is renamed before it is synced`);
+    if (file.isDirty && !INFO_LOGS.test(basename(from))) this.#report(place, `${from} is renamed before it is synced`);
     this.#files.delete(from);
     this.#files.set(to, { ...file, isNamed: false });
   }
@@ -134,7 +134,7 @@ class OrderReader implements Order {
     this.#files.delete(path);
     if (!path.endsWith('.log')) return;
     for (const [other, { isDirty }] of this.#files) {
-      if (isDirty && /\.(sst|ldb)$|MANIFEST/.test(other)) this.#say(place, `${path} goes before ${other} is synced`);
+      if (isDirty && /\.(sst|ldb)$|MANIFEST/.test(other)) this.#report(place, `${path} goes before ${other} is synced`);
     }
   }
 
@@ -142,11 +142,11 @@ class OrderReader implements Order {
     for (const [shown] of args.matchAll(this.#value)) {
       this.answered.add(shown);
       const isKept = [...this.#files.values()].some(({ synced, isNamed }) => isNamed && synced.has(shown));
-      if (!isKept) this.#say(place, `${shown} is answered before it is synced`);
+      if (!isKept) this.#report(place, `${shown} is answered before it is synced`);
     }
   }
 
-  #say(place: number, what: string): void {
+  #report(place: number, what: string): void {
     this.problems.push(`line ${place}: ${what}`);
   }
 }

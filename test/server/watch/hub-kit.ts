@@ -23,7 +23,7 @@ export function spec(key: string, rest: Partial<WatchSpec> = {}): WatchSpec {
 
 export const silentReader = { readable: (): void => undefined, ended: (): void => undefined };
 
-export class HubKit {
+export class HubFixture {
   readonly machine = StateMachine.create({ members: [] });
   readonly hub: WatchHub;
   readonly events: Event[] = [];

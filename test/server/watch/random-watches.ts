@@ -8,7 +8,7 @@ import type { WatchOutput, WatchSpec } from '../../../server/watch/watch-output.
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
 import type { WatchHistory, WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.js';
 import { KvGenerator } from '../state/kv-generator.js';
-import { HubKit } from './hub-kit.js';
+import { HubFixture } from './hub-kit.js';
 
 const KEYS = ['\0', 'a', 'a\0', 'a\xff', 'b', 'c', 'd', '\xff', '\xff\xff'];
 const ENDS = ['', '', '\0', 'b', 'c', 'c', '\xff', '\xff\xff'];
@@ -29,7 +29,7 @@ const TIGHT: WatchLimits = {
   watchedKeyBytesMax: 10_000,
 };
 
-interface Story {
+interface WatcherLog {
   readonly name: string;
   readonly spec: WatchSpec;
   readonly responses: RecordedResponse[];
@@ -40,7 +40,7 @@ interface Reader {
   readonly stream: WatchStream;
   /** Create requests that have no response yet, in order. */
   readonly pending: { readonly spec: WatchSpec; readonly id: bigint }[];
-  readonly byId: Map<bigint, Story>;
+  readonly byId: Map<bigint, WatcherLog>;
 }
 
 export interface RandomWatchesResult {
@@ -58,25 +58,25 @@ export function randomWatches(seed: number, steps: number, limits: Partial<Watch
 
 class RandomWatches {
   readonly #random: Random;
-  readonly #kit: HubKit;
+  readonly #fixture: HubFixture;
   readonly #generator: KvGenerator;
   readonly #readers = new Set<Reader>();
-  readonly #stories: Story[] = [];
+  readonly #logs: WatcherLog[] = [];
   readonly #counts: Record<string, number> = {};
   #mostBytes = 0;
 
   constructor(random: Random, limits: WatchLimits) {
     this.#random = random;
-    this.#kit = new HubKit(limits);
+    this.#fixture = new HubFixture(limits);
     this.#generator = new KvGenerator(random);
   }
 
   run(steps: number): RandomWatchesResult {
     for (let step = 0; step < steps; step += 1) this.#step();
     this.#drain();
-    const { machine, hub, events } = this.#kit;
+    const { machine, hub, events } = this.#fixture;
     const demandedUpTo = machine.revision;
-    const records = this.#stories.map(({ isOver, ...story }) => (isOver ? story : { ...story, demandedUpTo }));
+    const records = this.#logs.map(({ isOver, ...log }) => (isOver ? log : { ...log, demandedUpTo }));
     for (const { stream } of this.#readers) stream.close();
     return {
       history: { events, compactedRevision: machine.compactedRevision },
@@ -91,48 +91,48 @@ class RandomWatches {
     const roll = this.#random.below(100);
     if (roll < 45) this.#command();
     else if (roll < 60) this.#read(this.#random.below(6));
-    else if (roll < 72) this.#kit.feedOnce();
+    else if (roll < 72) this.#fixture.feedOnce();
     else if (roll < 82) this.#create();
     else if (roll < 88) this.#cancel();
     else if (roll < 91) this.#reader()?.stream.requestProgress();
     else if (roll < 94) this.#reader()?.stream.notifyProgress();
     else if (roll < 96) this.#openOrClose();
     else if (roll < 97) this.#replaceState();
-    else this.#kit.hub.takeReadable();
+    else this.#fixture.hub.takeReadable();
     for (const { stream } of this.#readers) this.#mostBytes = Math.max(this.#mostBytes, stream.queued.bytes);
   }
 
   #command(): void {
-    this.#generator.revision = this.#kit.machine.revision;
-    this.#kit.apply(this.#generator.command());
+    this.#generator.revision = this.#fixture.machine.revision;
+    this.#fixture.apply(this.#generator.command());
   }
 
   /** Simulates a snapshot install: the state jumps several revisions ahead without publishing events. */
   #replaceState(): void {
     for (let count = this.#random.below(12); count > 0; count -= 1) {
-      this.#generator.revision = this.#kit.machine.revision;
-      this.#kit.applyUnseen(this.#generator.command());
+      this.#generator.revision = this.#fixture.machine.revision;
+      this.#fixture.applyUnseen(this.#generator.command());
     }
-    this.#kit.hub.reload(this.#kit.machine.revision);
+    this.#fixture.hub.reload(this.#fixture.machine.revision);
     this.#count('reload');
   }
 
   #openOrClose(): void {
     const reader = this.#reader();
     if (this.#readers.size < 4 || reader === undefined) {
-      this.#readers.add({ stream: this.#kit.open(), pending: [], byId: new Map() });
+      this.#readers.add({ stream: this.#fixture.open(), pending: [], byId: new Map() });
       return;
     }
     if (this.#random.below(2) === 0) return;
     reader.stream.close();
-    for (const story of reader.byId.values()) story.isOver = true;
+    for (const log of reader.byId.values()) log.isOver = true;
     this.#readers.delete(reader);
   }
 
   #create(): void {
     const reader = this.#reader();
     if (reader === undefined) return this.#openOrClose();
-    const { machine } = this.#kit;
+    const { machine } = this.#fixture;
     const roll = this.#random.below(10);
     const past = Math.max(1, machine.revision - this.#random.below(15));
     const startRevision =
@@ -163,11 +163,11 @@ class RandomWatches {
     for (let taken = 0; taken < count; taken += 1) {
       const output = reader?.stream.take();
       if (reader === undefined || output === undefined) return;
-      this.#hear(reader, output);
+      this.#receive(reader, output);
     }
   }
 
-  #hear(reader: Reader, output: WatchOutput): void {
+  #receive(reader: Reader, output: WatchOutput): void {
     this.#count(output.kind);
     switch (output.kind) {
       case 'created':
@@ -178,16 +178,16 @@ class RandomWatches {
         return;
       case 'events':
         if (output.events.length > 1) this.#count('largeBatch');
-        return this.#tell(reader, output.watchId, { ...output });
+        return this.#record(reader, output.watchId, { ...output });
       case 'progress':
-        if (output.watchId !== -1n || reader.byId.has(-1n)) return this.#tell(reader, output.watchId, { ...output });
-        for (const id of reader.byId.keys()) this.#tell(reader, id, { ...output });
+        if (output.watchId !== -1n || reader.byId.has(-1n)) return this.#record(reader, output.watchId, { ...output });
+        for (const id of reader.byId.keys()) this.#record(reader, id, { ...output });
         return;
       case 'canceled': {
         if (output.compactRevision > 0) this.#count('compacted');
-        this.#tell(reader, output.watchId, { ...output });
-        const story = reader.byId.get(output.watchId);
-        if (story !== undefined) story.isOver = true;
+        this.#record(reader, output.watchId, { ...output });
+        const log = reader.byId.get(output.watchId);
+        if (log !== undefined) log.isOver = true;
         reader.byId.delete(output.watchId);
         return;
       }
@@ -196,27 +196,27 @@ class RandomWatches {
 
   #begin(reader: Reader, id: bigint, revision: number): void {
     const pending = reader.pending.shift();
-    if (pending === undefined || reader.byId.has(id)) throw new Error(`${id} was created, and nobody asked`);
-    if (pending.id !== 0n && pending.id !== id) throw new Error(`${id} was created, ${pending.id} was asked for`);
-    const story: Story = { name: `w${this.#stories.length}`, spec: pending.spec, responses: [], isOver: false };
-    story.responses.push({ kind: 'created', revision });
-    this.#stories.push(story);
-    reader.byId.set(id, story);
+    if (pending === undefined || reader.byId.has(id)) throw new Error(`${id} was created without a request`);
+    if (pending.id !== 0n && pending.id !== id) throw new Error(`${id} was created, ${pending.id} was requested`);
+    const log: WatcherLog = { name: `w${this.#logs.length}`, spec: pending.spec, responses: [], isOver: false };
+    log.responses.push({ kind: 'created', revision });
+    this.#logs.push(log);
+    reader.byId.set(id, log);
   }
 
-  #tell(reader: Reader, id: bigint, responses: RecordedResponse): void {
-    const story = reader.byId.get(id);
-    if (story === undefined) throw new Error(`${responses.kind} for ${id}, which is not there`);
-    story.responses.push(responses);
+  #record(reader: Reader, id: bigint, responses: RecordedResponse): void {
+    const log = reader.byId.get(id);
+    if (log === undefined) throw new Error(`${responses.kind} for ${id}, which is not there`);
+    log.responses.push(responses);
   }
 
   /** Reads all streams and feeds all lagging watchers until no work is left. */
   #drain(): void {
     for (let isBusy = true; isBusy; ) {
-      isBusy = this.#kit.feedOnce();
+      isBusy = this.#fixture.feedOnce();
       for (const reader of this.#readers) {
         for (let output = reader.stream.take(); output !== undefined; output = reader.stream.take()) {
-          this.#hear(reader, output);
+          this.#receive(reader, output);
           isBusy = true;
         }
       }

@@ -4,7 +4,7 @@ import { HeapAccount } from '../../../server/lib/heap-account.js';
 import type { WatchOutput } from '../../../server/watch/watch-output.js';
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
 import { compact, del, put, txn } from '../state/commands.js';
-import { HubKit, silentReader, spec } from './hub-kit.js';
+import { HubFixture, silentReader, spec } from './hub-kit.js';
 
 function read(stream: WatchStream): WatchOutput[] {
   const outputs: WatchOutput[] = [];
@@ -21,30 +21,30 @@ function brief(outputs: readonly WatchOutput[]): string[] {
   });
 }
 
-function catchUp(kit: HubKit): void {
-  while (kit.feedOnce(1000));
+function catchUp(fixture: HubFixture): void {
+  while (fixture.feedOnce(1000));
 }
 
 describe('a watch without a start revision', () => {
   it('receives exactly the events after the revision in its created response', () => {
-    const kit = new HubKit();
-    kit.apply(put('a', '1'));
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    fixture.apply(put('a', '1'));
+    const stream = fixture.open();
     stream.create(spec('a'));
-    kit.apply(put('a', '2'));
-    kit.apply(put('b', '2'));
+    fixture.apply(put('a', '2'));
+    fixture.apply(put('b', '2'));
     const first = brief(read(stream));
-    kit.apply(put('a', '3'));
+    fixture.apply(put('a', '3'));
     expect([first, brief(read(stream))]).toEqual([['created 0 @2', 'events 0 @3 3'], ['events 0 @5 5']]);
   });
 
   it('shares event objects with other watchers instead of copying them', () => {
-    const kit = new HubKit();
-    const streams = [kit.open(), kit.open()];
+    const fixture = new HubFixture();
+    const streams = [fixture.open(), fixture.open()];
     for (const stream of streams)
       for (let count = 0; count < 3; count += 1) stream.create(spec('a', { rangeEnd: '\0' }));
-    kit.apply(put('a', '1'));
-    kit.apply(put('b', '1'));
+    fixture.apply(put('a', '1'));
+    fixture.apply(put('b', '1'));
     const received = streams.flatMap(read).flatMap((output) => (output.kind === 'events' ? [output.events] : []));
     expect([received.length, new Set(received).size, new Set(received.flat()).size]).toEqual([6, 1, 2]);
   });
@@ -52,28 +52,28 @@ describe('a watch without a start revision', () => {
 
 describe('queued watch responses', () => {
   it('are merged per watcher and carry the revision of the last event', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     for (const end of ['\0', '', '\0']) stream.create(spec('a', { rangeEnd: end }));
     read(stream);
     for (const command of [put('a', '1'), put('b', '1'), txn([put('c', '1'), put('a', '2')]), put('c', '2')]) {
-      kit.apply(command);
+      fixture.apply(command);
     }
     expect(brief(read(stream))).toEqual(['events 1 @4 2,4', 'events 0 @5 2,3,4,4,5', 'events 2 @5 2,3,4,4,5']);
-    kit.apply(put('a', '3'));
+    fixture.apply(put('a', '3'));
     expect(brief(read(stream))).toEqual(['events 1 @6 6', 'events 0 @6 6', 'events 2 @6 6']);
   });
 
   it('are not merged across progress or created responses', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     stream.create(spec('a'));
-    kit.apply(put('a', '1'));
+    fixture.apply(put('a', '1'));
     stream.requestProgress();
-    kit.apply(put('a', '2'));
-    kit.apply(put('a', '3'));
+    fixture.apply(put('a', '2'));
+    fixture.apply(put('a', '3'));
     stream.create(spec('b'));
-    kit.apply(put('a', '4'));
+    fixture.apply(put('a', '4'));
     expect(brief(read(stream))).toEqual([
       'created 0 @1',
       'events 0 @2 2',
@@ -85,18 +85,18 @@ describe('queued watch responses', () => {
   });
 
   it('are merged only up to the event and byte limits', () => {
-    const revisions = (kit: HubKit, value: string): string[] => {
-      const stream = kit.open();
+    const revisions = (fixture: HubFixture, value: string): string[] => {
+      const stream = fixture.open();
       stream.create(spec('a'));
-      for (let count = 0; count < 7; count += 1) kit.apply(put('a', value));
+      for (let count = 0; count < 7; count += 1) fixture.apply(put('a', value));
       return brief(read(stream)).slice(1);
     };
-    expect(revisions(new HubKit({ mergedEventsMax: 3 }), '')).toEqual([
+    expect(revisions(new HubFixture({ mergedEventsMax: 3 }), '')).toEqual([
       'events 0 @4 2,3,4',
       'events 0 @7 5,6,7',
       'events 0 @8 8',
     ]);
-    expect(revisions(new HubKit({ mergedBytesMax: 500 }), 'x'.repeat(100))).toEqual([
+    expect(revisions(new HubFixture({ mergedBytesMax: 500 }), 'x'.repeat(100))).toEqual([
       'events 0 @3 2,3',
       'events 0 @5 4,5',
       'events 0 @7 6,7',
@@ -105,11 +105,11 @@ describe('queued watch responses', () => {
   });
 
   it('count toward the queued bytes until they are read', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     for (const prevKv of [false, true]) stream.create(spec('a', { prevKv }));
     read(stream);
-    for (let count = 0; count < 3; count += 1) kit.apply(put('a', 'x'.repeat(1_000)));
+    for (let count = 0; count < 3; count += 1) fixture.apply(put('a', 'x'.repeat(1_000)));
     expect(stream.queued).toEqual({ outputs: 2, bytes: 2 * 64 + 6 * (96 + 1_001) + 2 * 1_001 });
     read(stream);
     expect(stream.queued).toEqual({ outputs: 0, bytes: 0 });
@@ -118,19 +118,19 @@ describe('queued watch responses', () => {
 
 describe('a watch from a future revision', () => {
   it('gets no events or progress before its start, and catches up after a snapshot skips past it', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     stream.create(spec('a', { startRevision: 4, progressNotify: true }));
-    kit.apply(put('a', '2'));
+    fixture.apply(put('a', '2'));
     stream.requestProgress();
     stream.notifyProgress();
-    kit.apply(put('a', '3'));
+    fixture.apply(put('a', '3'));
     expect(brief(read(stream))).toEqual(['created 0 @1']);
-    kit.applyUnseen(put('a', '4'));
-    kit.applyUnseen(put('a', '5'));
-    kit.hub.reload(5);
+    fixture.applyUnseen(put('a', '4'));
+    fixture.applyUnseen(put('a', '5'));
+    fixture.hub.reload(5);
     expect(brief(read(stream))).toEqual([]);
-    catchUp(kit);
+    catchUp(fixture);
     stream.requestProgress();
     expect(brief(read(stream))).toEqual(['events 0 @5 4,5', 'progress -1 @5']);
   });
@@ -138,15 +138,15 @@ describe('a watch from a future revision', () => {
 
 describe('a watch from a past revision', () => {
   it('receives history first, in batches whose header revision shows the progress', () => {
-    const kit = new HubKit({ recentRevisionsMax: 1, sliceRevisionsMax: 2 });
-    for (let count = 0; count < 5; count += 1) kit.apply(put('a', 'x'));
-    const stream = kit.open();
+    const fixture = new HubFixture({ recentRevisionsMax: 1, sliceRevisionsMax: 2 });
+    for (let count = 0; count < 5; count += 1) fixture.apply(put('a', 'x'));
+    const stream = fixture.open();
     stream.create(spec('a', { startRevision: 2 }));
     stream.requestProgress();
-    kit.feedOnce(2);
+    fixture.feedOnce(2);
     const first = brief(read(stream));
-    kit.apply(put('a', 'y'));
-    catchUp(kit);
+    fixture.apply(put('a', 'y'));
+    catchUp(fixture);
     stream.requestProgress();
     expect([first, brief(read(stream))]).toEqual([
       ['created 0 @1', 'events 0 @3 2,3'],
@@ -155,49 +155,49 @@ describe('a watch from a past revision', () => {
   });
 
   it('is canceled if it starts before the compacted revision, but not exactly at it', () => {
-    const kit = new HubKit();
-    for (const command of [put('a', '1'), put('a', '2'), del('a'), put('b', '1')]) kit.apply(command);
-    kit.apply(compact(4));
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    for (const command of [put('a', '1'), put('a', '2'), del('a'), put('b', '1')]) fixture.apply(command);
+    fixture.apply(compact(4));
+    const stream = fixture.open();
     stream.create(spec('a', { startRevision: 3 }));
     stream.create(spec('a', { startRevision: 4 }));
-    catchUp(kit);
+    catchUp(fixture);
     const outputs = read(stream);
     expect(brief(outputs)).toEqual(['created 0 @2', 'created 1 @3', 'canceled 0 @0', 'events 1 @4 4']);
     expect(outputs.find(({ kind }) => kind === 'canceled')).toMatchObject({ compactRevision: 4 });
   });
 
   it('does not starve watchers that are less far behind', () => {
-    const kit = new HubKit({ recentRevisionsMax: 1 });
-    for (let count = 0; count < 100; count += 1) kit.apply(put('a', 'x'));
-    const [far, near] = [kit.open(), kit.open()];
+    const fixture = new HubFixture({ recentRevisionsMax: 1 });
+    for (let count = 0; count < 100; count += 1) fixture.apply(put('a', 'x'));
+    const [far, near] = [fixture.open(), fixture.open()];
     far.create(spec('a', { startRevision: 2 }));
     near.create(spec('a', { startRevision: 99 }));
-    for (let slices = 0; slices < 4; slices += 1) kit.feedOnce(3);
+    for (let slices = 0; slices < 4; slices += 1) fixture.feedOnce(3);
     expect(brief(read(near))).toEqual(['created 0 @98', 'events 0 @101 99,100,101']);
   });
 });
 
 describe('the watch events of a Txn', () => {
   it("arrive in one response, with the watcher's filters applied", () => {
-    const kit = new HubKit();
-    kit.apply(put('a', '1'));
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    fixture.apply(put('a', '1'));
+    const stream = fixture.open();
     stream.create(spec('a', { rangeEnd: '\0' }));
     stream.create(spec('a', { rangeEnd: '\0', noDelete: true }));
     stream.create(spec('a', { rangeEnd: '\0', noDelete: true, noPut: true }));
-    kit.apply(txn([put('c', '1'), put('b', '1'), del('a')]));
+    fixture.apply(txn([put('c', '1'), put('b', '1'), del('a')]));
     expect(brief(read(stream)).slice(3)).toEqual(['events 0 @3 3,3,3', 'events 1 @3 3,3']);
-    kit.apply(del('b'));
+    fixture.apply(del('b'));
     expect(brief(read(stream))).toEqual(['events 0 @4 4']);
   });
 
   it('carry the value from before the whole transaction as prevKv', () => {
-    const kit = new HubKit();
-    kit.apply(put('k', 'old'));
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    fixture.apply(put('k', 'old'));
+    const stream = fixture.open();
     stream.create(spec('k', { prevKv: true }));
-    kit.apply(txn([txn([put('k', 'between')]), del('a', '\0')]));
+    fixture.apply(txn([txn([put('k', 'between')]), del('a', '\0')]));
     const received = read(stream).flatMap((output) => (output.kind === 'events' ? output.events : []));
     expect(received.map(({ type, prevKv }) => [type, prevKv?.value])).toEqual([
       ['put', 'old'],
@@ -208,13 +208,13 @@ describe('the watch events of a Txn', () => {
 
 describe('a watch stream with a stalled reader', () => {
   it('has a bounded buffer and loses no events', () => {
-    const kit = new HubKit({ streamBytesMax: 10_000, recentRevisionsMax: 50 });
-    const [slow, quick] = [kit.open(), kit.open()];
+    const fixture = new HubFixture({ streamBytesMax: 10_000, recentRevisionsMax: 50 });
+    const [slow, quick] = [fixture.open(), fixture.open()];
     for (const stream of [slow, quick]) stream.create(spec('a'));
     const seen = { slow: 0, quick: 0 };
     for (let count = 0; count < 2_000; count += 1) {
-      kit.apply(put('a', 'x'.repeat(1_000)));
-      kit.feedOnce(100);
+      fixture.apply(put('a', 'x'.repeat(1_000)));
+      fixture.feedOnce(100);
       seen.quick += brief(read(quick)).filter((line) => line.startsWith('events')).length;
       expect(slow.queued.bytes).toBeLessThan(12_500);
     }
@@ -224,17 +224,17 @@ describe('a watch stream with a stalled reader', () => {
       for (const output of read(slow)) {
         if (output.kind === 'events') received.push(...output.events.map(({ revision }) => revision.main));
       }
-    } while (kit.feedOnce(7));
+    } while (fixture.feedOnce(7));
     for (const output of read(slow))
       if (output.kind === 'events') received.push(...output.events.map(({ revision }) => revision.main));
     expect(received).toEqual(Array.from({ length: 2_000 }, (_, at) => at + 2));
   });
 
   it('gets no progress notifications while it is behind', () => {
-    const kit = new HubKit({ streamBatchesMax: 2 });
-    const stream = kit.open();
+    const fixture = new HubFixture({ streamBatchesMax: 2 });
+    const stream = fixture.open();
     stream.create(spec('a', { progressNotify: true }));
-    for (let count = 0; count < 3; count += 1) kit.apply(put('a', 'x'));
+    for (let count = 0; count < 3; count += 1) fixture.apply(put('a', 'x'));
     stream.requestProgress();
     stream.notifyProgress();
     expect(brief(read(stream))).toEqual(['created 0 @1', 'events 0 @2 2']);
@@ -243,14 +243,14 @@ describe('a watch stream with a stalled reader', () => {
 
 describe('watch progress notifications', () => {
   it('are sent only to idle, synced watchers with progressNotify', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     stream.requestProgress();
     stream.create(spec('a', { progressNotify: true }));
     stream.create(spec('b', { progressNotify: true }));
     stream.create(spec('c'));
     stream.notifyProgress();
-    kit.apply(put('a', 'x'));
+    fixture.apply(put('a', 'x'));
     stream.notifyProgress();
     stream.notifyProgress();
     expect(brief(read(stream)).slice(3)).toEqual([
@@ -264,10 +264,10 @@ describe('watch progress notifications', () => {
   });
 
   it('on request follow the queued events, and are skipped while a watcher is behind', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     stream.create(spec('a'));
-    kit.apply(put('a', 'x'));
+    fixture.apply(put('a', 'x'));
     stream.requestProgress();
     stream.create(spec('a', { startRevision: 1 }));
     stream.requestProgress();
@@ -277,8 +277,8 @@ describe('watch progress notifications', () => {
 
 describe('watch IDs', () => {
   it('are assigned from 0 or chosen by the client, and duplicates are rejected', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     stream.create(spec('a'), 1n);
     stream.create(spec('a'));
     stream.create(spec('a'));
@@ -301,19 +301,19 @@ describe('watch IDs', () => {
 
 describe('WatchHub cleanup', () => {
   it('retains nothing after watchers are canceled or their stream is closed', () => {
-    const kit = new HubKit();
-    const stream = kit.open();
+    const fixture = new HubFixture();
+    const stream = fixture.open();
     for (let count = 0; count < 10_000; count += 1) {
       stream.create(spec('a', { rangeEnd: count % 2 === 0 ? '' : 'b', startRevision: count % 3 }), 5n);
       stream.cancel(5n);
       read(stream);
     }
-    expect([stream.watchers, kit.hub.watchers, kit.hub.isEmpty]).toEqual([0, 0, true]);
+    expect([stream.watchers, fixture.hub.watchers, fixture.hub.isEmpty]).toEqual([0, 0, true]);
     stream.create(spec('a'));
     stream.close();
     stream.close();
-    kit.apply(put('a', 'x'));
-    expect([kit.hub.isEmpty, kit.hub.streams.length, stream.take()]).toEqual([true, 0, undefined]);
+    fixture.apply(put('a', 'x'));
+    expect([fixture.hub.isEmpty, fixture.hub.streams.length, stream.take()]).toEqual([true, 0, undefined]);
   });
 });
 

@@ -29,7 +29,7 @@ async function start(
 }
 
 /** Makes the member apply a different value in place of `value`, so that its state diverges. */
-function misread({ node }: RunningMember, value = 'right'): void {
+function injectDivergence({ node }: RunningMember, value = 'right'): void {
   const { machine } = node;
   const apply = machine.apply.bind(machine);
   const wrong = (command: Command): Command =>
@@ -63,8 +63,8 @@ describe('state hash check with identical members', () => {
     await nextCheck();
     expect(cluster.fatals).toEqual([]);
     const { index } = leader.store.hashes;
-    const sums = cluster.running.map(({ store }) => store.hashes.at(index));
-    expect(sums).toEqual([leader.store.hashes.latest, leader.store.hashes.latest, leader.store.hashes.latest]);
+    const stateHashes = cluster.running.map(({ store }) => store.hashes.at(index));
+    expect(stateHashes).toEqual([leader.store.hashes.latest, leader.store.hashes.latest, leader.store.hashes.latest]);
   });
 });
 
@@ -74,7 +74,7 @@ describe('a member whose state hash differs from the majority', () => {
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
     await nextCheck();
-    misread(wrong);
+    injectDivergence(wrong);
     await write(leader);
     await nextCheck();
     expect(cluster.fatals).toMatchObject([{ id: wrong.node.id, cause: 'stateDiffers' }]);
@@ -88,7 +88,7 @@ describe('a member whose state hash differs from the majority', () => {
 
   it('is detected immediately after a compaction', async () => {
     const { leader, followers } = await start(3);
-    for (const one of followers.slice(0, 1)) misread(one);
+    for (const one of followers.slice(0, 1)) injectDivergence(one);
     await write(leader);
     await cluster.run(leader.kv.compact(compact(2), false));
     await cluster.clock.advance(500);
@@ -100,7 +100,7 @@ describe('a member whose state hash differs from the majority', () => {
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
     cluster.isolate(wrong.node.id);
-    misread(wrong);
+    injectDivergence(wrong);
     await write(leader);
     await cluster.clock.advance(2 * LIMITS.lazyWriteMs);
     cluster.heal();
@@ -110,7 +110,7 @@ describe('a member whose state hash differs from the majority', () => {
 
   it('stops and is replaced by a new leader if it was the leader', async () => {
     const { leader, followers } = await start(3);
-    misread(leader);
+    injectDivergence(leader);
     await write(leader);
     await nextCheck();
     expect(stopped()).toEqual([leader.node.id]);
@@ -124,7 +124,7 @@ describe('a member whose state hash differs from the majority', () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
-    misread(wrong);
+    injectDivergence(wrong);
     await write(leader);
     await nextCheck();
     const { index } = leader.store.hashes;
@@ -139,7 +139,7 @@ describe('a member whose state hash differs from the majority', () => {
     if (wrong === undefined) throw new Error('no follower');
     const random = seededRandom(7);
     cluster.network = ({ message }) => (message.kind === 'stateCheck' && random.below(3) === 0 ? [] : [1]);
-    misread(wrong);
+    injectDivergence(wrong);
     await write(leader);
     await nextCheck();
     await cluster.clock.advance(9 * LIMITS.stateCheckRepeatMs);
@@ -152,20 +152,20 @@ describe('a diverged member that misses the hash mismatch notification', () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
-    const refuted = new Set<number>();
+    const mismatchIndexes = new Set<number>();
     cluster.network = ({ message }) => {
       if (message.kind !== 'stateCheck' || message.purpose !== 'refute') return [1];
-      refuted.add(message.index);
-      return refuted.size < 3 ? [] : [1];
+      mismatchIndexes.add(message.index);
+      return mismatchIndexes.size < 3 ? [] : [1];
     };
-    misread(wrong);
+    injectDivergence(wrong);
     await write(leader);
     await nextCheck();
     for (const value of ['a', 'b', 'c']) {
       await write(leader, value);
       await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
     }
-    expect(refuted.size).toBe(3);
+    expect(mismatchIndexes.size).toBe(3);
     expect(stopped()).toEqual([wrong.node.id]);
   });
 });
@@ -173,7 +173,7 @@ describe('a diverged member that misses the hash mismatch notification', () => {
 describe('a state hash mismatch without a majority', () => {
   it('stops both members of a two-member cluster', async () => {
     const { leader } = await start(2);
-    misread(leader);
+    injectDivergence(leader);
     await write(leader);
     await nextCheck();
     expect(stopped()).toEqual([1n, 2n]);
@@ -181,32 +181,32 @@ describe('a state hash mismatch without a majority', () => {
 
   it.each([0, 1])('is resolved by a third member that restarts in time, after %i more writes', async (writes) => {
     const { leader, followers } = await start(3);
-    const [wrong, away] = followers;
-    if (wrong === undefined || away === undefined) throw new Error('no followers');
-    cluster.crash(away.node.id);
-    misread(wrong);
+    const [wrong, offline] = followers;
+    if (wrong === undefined || offline === undefined) throw new Error('no followers');
+    cluster.crash(offline.node.id);
+    injectDivergence(wrong);
     await write(leader);
     await nextCheck();
     expect(stopped()).toEqual([]);
     if (writes > 0) await write(leader, 'later');
-    await cluster.start(away.node.id);
+    await cluster.start(offline.node.id);
     await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
     expect(stopped()).toEqual([wrong.node.id]);
   });
 
   it('is resolved by a third member that catches up from a newer snapshot', async () => {
     const { leader, followers } = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 2 });
-    const [wrong, away] = followers;
-    if (wrong === undefined || away === undefined) throw new Error('no followers');
-    cluster.crash(away.node.id);
+    const [wrong, offline] = followers;
+    if (wrong === undefined || offline === undefined) throw new Error('no followers');
+    cluster.crash(offline.node.id);
     await cluster.clock.advance(5_000);
-    misread(wrong);
+    injectDivergence(wrong);
     for (let count = 0; count < 30; count += 1) await write(leader);
     await nextCheck();
     const later = createDeferred<void>();
     const open = leader.store.openSnapshot.bind(leader.store);
     leader.store.openSnapshot = () => later.promise.then(open);
-    const { store } = await cluster.start(away.node.id);
+    const { store } = await cluster.start(offline.node.id);
     await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
     await write(leader, 'later');
     await cluster.clock.advance(LIMITS.stateCheckRepeatMs);
@@ -218,10 +218,10 @@ describe('a state hash mismatch without a majority', () => {
 
   it('stops both members after a timeout if the third stays down', async () => {
     const { leader, followers } = await start(3);
-    const [wrong, away] = followers;
-    if (wrong === undefined || away === undefined) throw new Error('no followers');
-    cluster.crash(away.node.id);
-    misread(wrong);
+    const [wrong, offline] = followers;
+    if (wrong === undefined || offline === undefined) throw new Error('no followers');
+    cluster.crash(offline.node.id);
+    injectDivergence(wrong);
     await write(leader);
     await nextCheck();
     await cluster.clock.advance(LIMITS.stateTieTimeoutMs);
@@ -240,7 +240,7 @@ describe('a member whose state an older release wrote', () => {
     await nextCheck();
     expect(cluster.fatals).toEqual([]);
     expect(updated.store.hashes.latest).toEqual(leader.store.hashes.latest);
-    misread(updated);
+    injectDivergence(updated);
     await write(leader);
     await nextCheck();
     expect(stopped()).toEqual([updated.node.id]);
@@ -249,18 +249,18 @@ describe('a member whose state an older release wrote', () => {
 
 describe('a member that has just joined', () => {
   it('has its state hash checked only after the leader has hashed all committed entries', () => {
-    const sums = new StateHashes();
+    const stateHashes = new StateHashes();
     const entries = (count: number) => Array.from({ length: count }, () => ({ writes: 0, revision: 1 }));
-    sums.add([], entries(2), 2);
-    const asked: [bigint, number][] = [];
+    stateHashes.add([], entries(2), 2);
+    const checkRequests: [bigint, number][] = [];
     const raft = { id: 1n, role: 'leader', term: 1, leader: 1n, conf: { voters: [1n, 2n], learners: [] } } as const;
     const comparison = new HashCheck({
       raft: { ...raft, commitIndex: 5, isConfKnown: true },
       transport: {
         levelOf: () => 1,
-        send: (to, message) => void (message.kind === 'stateCheck' && asked.push([to, message.index])),
+        send: (to, message) => void (message.kind === 'stateCheck' && checkRequests.push([to, message.index])),
       },
-      store: { hashes: sums, markDiverged: () => Promise.resolve() },
+      store: { hashes: stateHashes, markDiverged: () => Promise.resolve() },
       clock: { now: () => 0 },
       logger: silentLogger,
       options: {},
@@ -268,9 +268,9 @@ describe('a member that has just joined', () => {
       stop: () => undefined,
     });
     for (const now of [0, 1, 2 * LIMITS.stateCheckRepeatMs, 2 * LIMITS.stateCheckMs]) comparison.tick(now);
-    expect(asked).toEqual([]);
-    sums.add([], entries(3), 5);
+    expect(checkRequests).toEqual([]);
+    stateHashes.add([], entries(3), 5);
     comparison.tick(2 * LIMITS.stateCheckMs + 1);
-    expect(asked).toEqual([[2n, 5]]);
+    expect(checkRequests).toEqual([[2n, 5]]);
   });
 });

@@ -108,8 +108,8 @@ describe('log command codec', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         const result = decode(bytes);
-        const isTold = result instanceof InvariantError || result instanceof NewerReleaseError;
-        expect(isTold || !(result instanceof Error)).toBe(true);
+        const isTypedError = result instanceof InvariantError || result instanceof NewerReleaseError;
+        expect(isTypedError || !(result instanceof Error)).toBe(true);
       }),
       { numRuns: 2000 },
     );

@@ -60,10 +60,10 @@ describe('LeaseTimeToLive', () => {
   it('returns the TTL and keys of the same lease when its ID is reused concurrently', async () => {
     const leader = await start(1);
     await granted(leader, 1n, 60n);
-    const ask = leader.node.requestLease.bind(leader.node);
+    const requestLease = leader.node.requestLease.bind(leader.node);
     let asked = 0;
-    leader.node.requestLease = (question, deadline, waiter) =>
-      ask(question, deadline, {
+    leader.node.requestLease = (request, deadline, waiter) =>
+      requestLease(request, deadline, {
         ...waiter,
         answered: (time) => {
           asked += 1;
@@ -259,11 +259,11 @@ describe('leases across leader changes', () => {
     await cluster.clock.advance(1000);
     cluster.crash(leader.node.id);
     await newLeader(leader);
-    const office = cluster.clock.now();
+    const electedAt = cluster.clock.now();
     const end = await endOf(1n);
     expect(end - renewedAt).toBeGreaterThanOrEqual(5000);
-    expect(end - office).toBeGreaterThanOrEqual(4990);
-    expect(end - office).toBeLessThan(5000 + LATE_MS);
+    expect(end - electedAt).toBeGreaterThanOrEqual(4990);
+    expect(end - electedAt).toBeLessThan(5000 + LATE_MS);
   });
 
   it('the TTL restarts only after the new leader has applied an entry of its own term', async () => {
@@ -300,10 +300,10 @@ describe('leases across leader changes', () => {
       await cluster.until(() => cluster.leader()?.node.id !== old.node.id && cluster.leader() !== undefined);
       leader = cluster.leader() ?? old;
     }
-    const life = (await endOf(1n)) - from;
+    const lifetimeMs = (await endOf(1n)) - from;
     expect(changes).toBeGreaterThan(5);
-    expect(life).toBeGreaterThanOrEqual(20_000);
-    expect(life).toBeLessThan(45_000);
+    expect(lifetimeMs).toBeGreaterThanOrEqual(20_000);
+    expect(lifetimeMs).toBeLessThan(45_000);
   });
 
   it('a renewal just before a leader crash keeps the full TTL despite an earlier checkpoint', async () => {
@@ -355,15 +355,15 @@ describe('leases across leader changes', () => {
     const leader = await start(3);
     await granted(leader, 1n, 3n);
     const paused = follower();
-    const heard: (readonly [ttl: bigint, at: number])[] = [];
-    void paused.leases.keepAlive(1n).then(({ ttl }) => heard.push([ttl, cluster.clock.now()]));
+    const responses: (readonly [ttl: bigint, at: number])[] = [];
+    void paused.leases.keepAlive(1n).then(({ ttl }) => responses.push([ttl, cluster.clock.now()]));
     await cluster.clock.settle();
     cluster.pause(paused.node.id);
     await cluster.clock.advance(5000);
     expect(exists(leader, 1n)).toBe(false);
     cluster.resume(paused.node.id);
-    await cluster.until(() => heard.length > 0);
-    expect(heard[0]?.[0]).toBe(0n);
+    await cluster.until(() => responses.length > 0);
+    expect(responses[0]?.[0]).toBe(0n);
   });
 
   it('no lease expires while the whole cluster is down', async () => {
@@ -376,10 +376,10 @@ describe('leases across leader changes', () => {
     await cluster.startAll();
     const next = await cluster.untilLeader();
     await cluster.until(() => next.node.timedLease(1n) !== undefined);
-    const office = cluster.clock.now();
+    const electedAt = cluster.clock.now();
     const end = await endOf(1n);
-    expect(end - office).toBeGreaterThanOrEqual(2990);
-    expect(end - office).toBeLessThan(3000 + LATE_MS);
+    expect(end - electedAt).toBeGreaterThanOrEqual(2990);
+    expect(end - electedAt).toBeLessThan(3000 + LATE_MS);
   });
 });
 

@@ -51,7 +51,7 @@ async function* stream(chunks: readonly Buffer[]): AsyncGenerator<Buffer> {
 }
 
 /** Delivers a snapshot of `from` to `to`, as a transport would. */
-async function handOver(from: RunningMember, to: RunningMember): Promise<number> {
+async function sendSnapshotTo(from: RunningMember, to: RunningMember): Promise<number> {
   const chunks = stream(await chunksOf(from));
   return to.node.receiveSnapshot({ from: from.node.id, term: from.node.core.term, chunks });
 }
@@ -113,10 +113,10 @@ describe('receiving a snapshot', () => {
       };
       cluster.probe(laggard.node.id).beforeWrite = hold;
       cluster.probe(laggard.node.id).beforeSync = hold;
-      const first = outcomeOf(handOver(leader, laggard));
+      const first = outcomeOf(sendSnapshotTo(leader, laggard));
       void first.then(() => reached.resolve(false));
       if (!(await cluster.run(reached.promise))) break;
-      const second = outcomeOf(handOver(leader, laggard));
+      const second = outcomeOf(sendSnapshotTo(leader, laggard));
       await cluster.clock.settle();
       held.resolve();
       const outcomes = [await cluster.run(first), await cluster.run(second)];
@@ -134,7 +134,7 @@ describe('receiving a snapshot', () => {
   it('accepts a newer snapshot after a slow install has finished', async () => {
     const { leader, laggard } = await withLaggard();
     const held = createDeferred<void>();
-    const first = outcomeOf(handOver(leader, laggard));
+    const first = outcomeOf(sendSnapshotTo(leader, laggard));
     // Block the batch that installs the snapshot.
     cluster.probe(laggard.node.id).beforeWrite = (sync) => (sync ? held.promise : undefined);
     await cluster.clock.advance(5);
@@ -143,16 +143,16 @@ describe('receiving a snapshot', () => {
     held.resolve();
     expect(await cluster.run(first)).toBe('installed');
     await writeSome(leader, 30);
-    expect(await cluster.run(outcomeOf(handOver(leader, laggard)))).toBe('installed');
+    expect(await cluster.run(outcomeOf(sendSnapshotTo(leader, laggard)))).toBe('installed');
     cluster.heal();
     await expectEqualStates();
   });
 
   it('acknowledges a duplicate snapshot immediately', async () => {
     const { leader, laggard } = await withLaggard();
-    const index = await cluster.run(handOver(leader, laggard));
+    const index = await cluster.run(sendSnapshotTo(leader, laggard));
     expect(laggard.node.status().startIndex).toBe(index);
-    expect(await cluster.run(handOver(leader, laggard), 1000)).toBe(index);
+    expect(await cluster.run(sendSnapshotTo(leader, laggard), 1000)).toBe(index);
     expect(laggard.node.isServing).toBe(true);
     cluster.heal();
     await expectEqualStates();
@@ -163,7 +163,7 @@ describe('receiving a snapshot', () => {
     const old = await chunksOf(leader);
     const { term } = leader.node.core;
     await writeSome(leader, 10);
-    const index = await cluster.run(handOver(leader, laggard));
+    const index = await cluster.run(sendSnapshotTo(leader, laggard));
     const again = laggard.node.receiveSnapshot({ from: leader.node.id, term, chunks: stream(old) });
     expect(await cluster.run(again, 1000)).toBe(index);
     cluster.heal();
@@ -185,22 +185,22 @@ describe('receiving a snapshot', () => {
 
   it('is retried after the stream breaks', async () => {
     const { laggard } = await withLaggard();
-    let damaged = 0;
+    let brokenStreams = 0;
     cluster.onChunk = (_from, to, sequence) => {
-      if (to !== laggard.node.id || sequence !== 1 || damaged === 2) return;
-      damaged += 1;
+      if (to !== laggard.node.id || sequence !== 1 || brokenStreams === 2) return;
+      brokenStreams += 1;
       throw new Error('the stream broke');
     };
     cluster.heal();
     await expectEqualStates();
-    expect(damaged).toBe(2);
+    expect(brokenStreams).toBe(2);
   });
 
   it('fails if the member stops during the install', async () => {
     const { leader, laggard } = await withLaggard();
     const held = createDeferred<void>();
     cluster.probe(laggard.node.id).beforeWrite = (sync) => (sync ? held.promise : undefined);
-    const work = outcomeOf(handOver(leader, laggard));
+    const work = outcomeOf(sendSnapshotTo(leader, laggard));
     await cluster.clock.settle();
     const stopped = laggard.node.stop();
     await cluster.clock.advance(1500);
@@ -220,7 +220,7 @@ describe('a member whose disk fails while it receives a snapshot', () => {
     it(`stops after an error ${where}, and catches up after a restart`, async () => {
       const { leader, laggard } = await withLaggard();
       breakDisk(laggard);
-      expect(await cluster.run(outcomeOf(handOver(leader, laggard)))).not.toBe('installed');
+      expect(await cluster.run(outcomeOf(sendSnapshotTo(leader, laggard)))).not.toBe('installed');
       expect(cluster.fatals.splice(0)).toMatchObject([{ id: laggard.node.id, cause: 'storage' }]);
       await cluster.stop(laggard.node.id);
       cluster.crash(laggard.node.id);
@@ -304,7 +304,7 @@ describe('a member that cannot rebuild its state from a snapshot', () => {
     it(`stops and fails the transfer ${why}`, async () => {
       const { leader, laggard } = await withLaggard();
       cluster.onRebuild = () => Promise.reject(error);
-      const work = outcomeOf(handOver(leader, laggard));
+      const work = outcomeOf(sendSnapshotTo(leader, laggard));
       expect(await cluster.run(work)).toContain('STOPPED');
       expect(cluster.fatals.splice(0)).toMatchObject([{ id: laggard.node.id, cause }]);
       await cluster.stop(laggard.node.id);

@@ -10,7 +10,7 @@ import { CLUSTER_TIME_PERIOD_MS } from '../../../../server/state/session/session
 import type { ClusterTimeCommand, Command } from '../../../../server/state/model/command.js';
 import { sessionOpen } from '../../state/commands.js';
 
-class Rig {
+class ClusterTimeFixture {
   readonly machine = StateMachine.create({ members: [] });
   readonly proposed: ClusterTimeCommand[] = [];
   readonly raft = { role: 'leader' as 'leader' | 'follower', term: 3, proposeOwn: () => this.#propose() };
@@ -62,75 +62,75 @@ const PERIOD = CLUSTER_TIME_PERIOD_MS;
 
 describe('ClusterTime (the replicated clock)', () => {
   it('advances by at most one period per proposal, with one proposal in flight', () => {
-    const rig = new Rig();
-    rig.tick(1_000, 1_000 + PERIOD - 100);
-    expect(rig.proposed).toEqual([]);
-    rig.tick(1_000 + PERIOD, 1_000 + 3 * PERIOD);
-    expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
-    rig.apply();
-    rig.tick(1_100 + 3 * PERIOD, 1_100 + 3 * PERIOD);
-    rig.apply();
+    const fixture = new ClusterTimeFixture();
+    fixture.tick(1_000, 1_000 + PERIOD - 100);
+    expect(fixture.proposed).toEqual([]);
+    fixture.tick(1_000 + PERIOD, 1_000 + 3 * PERIOD);
+    expect(fixture.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
+    fixture.apply();
+    fixture.tick(1_100 + 3 * PERIOD, 1_100 + 3 * PERIOD);
+    fixture.apply();
     // Time that passed while the first command was in flight counts for at most one period.
-    expect(rig.timeMs).toBe(2 * PERIOD);
+    expect(fixture.timeMs).toBe(2 * PERIOD);
   });
 
   it('does not advance until the first session is opened', () => {
-    const rig = new Rig(0);
-    rig.tick(0, 5 * PERIOD);
-    expect(rig.proposed).toEqual([]);
-    rig.machine.apply(sessionOpen('', 30_000), 3);
-    rig.tick(5 * PERIOD, 6 * PERIOD - 100);
-    expect(rig.proposed).toEqual([]);
-    rig.tick(6 * PERIOD, 6 * PERIOD);
-    expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
+    const fixture = new ClusterTimeFixture(0);
+    fixture.tick(0, 5 * PERIOD);
+    expect(fixture.proposed).toEqual([]);
+    fixture.machine.apply(sessionOpen('', 30_000), 3);
+    fixture.tick(5 * PERIOD, 6 * PERIOD - 100);
+    expect(fixture.proposed).toEqual([]);
+    fixture.tick(6 * PERIOD, 6 * PERIOD);
+    expect(fixture.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
   });
 
   it('is advanced only by a leader that has applied an entry of its own term', () => {
-    const rig = new Rig();
-    rig.raft.role = 'follower';
-    rig.tick(0, 2 * PERIOD);
-    rig.raft.role = 'leader';
-    rig.applied = { index: 5, term: 2 };
-    rig.tick(2 * PERIOD, 4 * PERIOD);
-    expect(rig.proposed).toEqual([]);
-    rig.applied = { index: 6, term: 3 };
-    rig.tick(4 * PERIOD, 5 * PERIOD - 100);
-    expect(rig.proposed).toEqual([]);
-    rig.tick(5 * PERIOD, 5 * PERIOD);
-    expect(rig.proposed).toHaveLength(1);
+    const fixture = new ClusterTimeFixture();
+    fixture.raft.role = 'follower';
+    fixture.tick(0, 2 * PERIOD);
+    fixture.raft.role = 'leader';
+    fixture.applied = { index: 5, term: 2 };
+    fixture.tick(2 * PERIOD, 4 * PERIOD);
+    expect(fixture.proposed).toEqual([]);
+    fixture.applied = { index: 6, term: 3 };
+    fixture.tick(4 * PERIOD, 5 * PERIOD - 100);
+    expect(fixture.proposed).toEqual([]);
+    fixture.tick(5 * PERIOD, 5 * PERIOD);
+    expect(fixture.proposed).toHaveLength(1);
   });
 
   it('does not count time that elapsed in an earlier term', () => {
-    const rig = new Rig();
-    rig.tick(0, PERIOD - 100);
-    rig.raft.term = 5;
-    rig.applied = { index: 9, term: 5 };
-    rig.tick(PERIOD, 2 * PERIOD - 100);
-    expect(rig.proposed).toEqual([]);
-    rig.tick(2 * PERIOD, 2 * PERIOD);
-    expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 5, ms: PERIOD }]);
+    const fixture = new ClusterTimeFixture();
+    fixture.tick(0, PERIOD - 100);
+    fixture.raft.term = 5;
+    fixture.applied = { index: 9, term: 5 };
+    fixture.tick(PERIOD, 2 * PERIOD - 100);
+    expect(fixture.proposed).toEqual([]);
+    fixture.tick(2 * PERIOD, 2 * PERIOD);
+    expect(fixture.proposed).toEqual([{ kind: 'clusterTime', term: 5, ms: PERIOD }]);
   });
 
   it('catches up by at most one period after its proposals were rejected', () => {
-    const rig = new Rig();
-    rig.takesProposals = false;
-    rig.tick(0, 3 * PERIOD);
-    rig.takesProposals = true;
-    rig.tick(3 * PERIOD + 100, 3 * PERIOD + 100);
-    expect(rig.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
+    const fixture = new ClusterTimeFixture();
+    fixture.takesProposals = false;
+    fixture.tick(0, 3 * PERIOD);
+    fixture.takesProposals = true;
+    fixture.tick(3 * PERIOD + 100, 3 * PERIOD + 100);
+    expect(fixture.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
   });
 
   it('proposes again immediately while expired sessions remain', () => {
-    const rig = new Rig();
-    const sessions = { ...rig.machine.sessions, size: 2, timeMs: 70_000, hasOverdue: true };
+    const fixture = new ClusterTimeFixture();
+    const sessions = { ...fixture.machine.sessions, size: 2, timeMs: 70_000, hasOverdue: true };
     const proposed: Command[] = [];
     const time = new ClusterTime({
       raft: { role: 'leader', term: 3, proposeOwn: () => ({ ok: true, id: { term: 3, index: 6 } }) },
       state: () => ({
         machine: {
           sessions: Object.assign(sessions, { get: () => undefined, all: () => [].values() }),
-          grants: rig.machine.grants,
-          auth: rig.machine.auth,
+          grants: fixture.machine.grants,
+          auth: fixture.machine.auth,
           level: 0,
         },
         applied: { index: 5, term: 3 },

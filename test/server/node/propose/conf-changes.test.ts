@@ -21,37 +21,40 @@ function changes() {
     proposeConfChange: () => proposed,
     status: () => ({ peers: [{ id: 5n, match: 1 }], lastIndex: 1 }) as never,
   };
-  const asked = new ConfChanges({
+  const confChanges = new ConfChanges({
     raft,
     transport: { levelOf: () => LEVEL },
     machine: () => machine,
   });
-  const ask = (command: Omit<ChangeMemberCommand, 'kind' | 'peerUrls'>) =>
-    asked.append(encodeCommand(ID, { kind: 'changeMember', peerUrls: [], ...command }), LEVEL);
-  return Object.assign(ask, { machine });
+  const request = (command: Omit<ChangeMemberCommand, 'kind' | 'peerUrls'>) =>
+    confChanges.append(encodeCommand(ID, { kind: 'changeMember', peerUrls: [], ...command }), LEVEL);
+  return Object.assign(request, { machine });
 }
 
 describe('membership change validation', () => {
   it.each(['add', 'addLearner'] as const)('rejects %s with the ID of a removed member', (change) => {
-    const ask = changes();
+    const request = changes();
     const detail = 'member 4 was removed, and its id cannot be reused';
-    expect(ask({ change, id: 4n })).toMatchObject({ reason: 'refused', refusal: { code: 'MEMBER_NOT_FOUND', detail } });
-    expect(ask({ change, id: 5n })).toMatchObject({ ok: true });
+    expect(request({ change, id: 4n })).toMatchObject({
+      reason: 'refused',
+      refusal: { code: 'MEMBER_NOT_FOUND', detail },
+    });
+    expect(request({ change, id: 5n })).toMatchObject({ ok: true });
   });
 
   it('returns MEMBER_NOT_FOUND for promoting, removing or updating a removed member', () => {
-    const ask = changes();
+    const request = changes();
     for (const change of ['promote', 'remove', 'update'] as const) {
-      expect(ask({ change, id: 4n })).toMatchObject({ refusal: { code: 'MEMBER_NOT_FOUND', detail: 'member 4' } });
+      expect(request({ change, id: 4n })).toMatchObject({ refusal: { code: 'MEMBER_NOT_FOUND', detail: 'member 4' } });
     }
   });
 
   it('does not promote a learner that has not started, since an empty disk could rejoin under its id', () => {
-    const ask = changes();
-    ask.machine.apply({ kind: 'changeMember', change: 'add', id: 5n, peerUrls: ['http://m5'] }, 1, 2);
+    const request = changes();
+    request.machine.apply({ kind: 'changeMember', change: 'add', id: 5n, peerUrls: ['http://m5'] }, 1, 2);
     const promote = { change: 'promote', id: 5n } as const;
-    expect(ask(promote)).toMatchObject({ reason: 'refused', refusal: { code: 'LEARNER_NOT_READY' } });
-    ask.machine.apply({ kind: 'publishMember', id: 5n, name: 'm5', clientUrls: [] }, 1, 3);
-    expect(ask(promote)).toMatchObject({ ok: true });
+    expect(request(promote)).toMatchObject({ reason: 'refused', refusal: { code: 'LEARNER_NOT_READY' } });
+    request.machine.apply({ kind: 'publishMember', id: 5n, name: 'm5', clientUrls: [] }, 1, 3);
+    expect(request(promote)).toMatchObject({ ok: true });
   });
 });

@@ -10,12 +10,12 @@ const APPLIED: Applied = { outcome: { ok: true, result: { kind: 'compact' } }, r
 
 /** Records every outcome, so that tests can check that there is exactly one. */
 class Waiter implements ProposalWaiter {
-  readonly answers: (ErrorCode | { readonly term: number })[] = [];
+  readonly outcomes: (ErrorCode | { readonly term: number })[] = [];
   applied(_applied: Applied, term: number): void {
-    this.answers.push({ term });
+    this.outcomes.push({ term });
   }
   failed(error: QuorateError): void {
-    this.answers.push(error.code);
+    this.outcomes.push(error.code);
   }
 }
 
@@ -37,9 +37,9 @@ function proposed(kind: PlaceKind) {
   return { proposals, proposal, waiter, attempt };
 }
 
-type Happening = (parts: ReturnType<typeof proposed>) => void;
+type ProposalEvent = (parts: ReturnType<typeof proposed>) => void;
 
-const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKind, Waiter['answers']>>])[] = [
+const EVENTS: readonly (readonly [string, ProposalEvent, Readonly<Record<PlaceKind, Waiter['outcomes']>>])[] = [
   [
     'its entry is applied',
     ({ proposals, proposal }) => proposals.entryApplied(TERM, proposal.seq, APPLIED),
@@ -109,17 +109,17 @@ const HAPPENINGS: readonly (readonly [string, Happening, Readonly<Record<PlaceKi
 ];
 
 describe('a Raft proposal', () => {
-  for (const [name, happen, answers] of HAPPENINGS) {
+  for (const [name, trigger, outcomes] of EVENTS) {
     for (const kind of ['waiting', 'forwarded', 'placed'] as const) {
-      it(`in state "${kind}" ${answers[kind].length === 0 ? 'stays pending' : 'completes once'} when ${name}`, () => {
+      it(`in state "${kind}" ${outcomes[kind].length === 0 ? 'stays pending' : 'completes once'} when ${name}`, () => {
         const parts = proposed(kind);
-        happen(parts);
-        expect(parts.waiter.answers).toEqual(answers[kind]);
-        expect(parts.proposals.size).toBe(answers[kind].length === 0 ? 1 : 0);
+        trigger(parts);
+        expect(parts.waiter.outcomes).toEqual(outcomes[kind]);
+        expect(parts.proposals.size).toBe(outcomes[kind].length === 0 ? 1 : 0);
         // No later event gives a second outcome, and a proposal without one gets it now.
-        for (const [, again] of HAPPENINGS) again(parts);
+        for (const [, again] of EVENTS) again(parts);
         parts.proposals.failAll();
-        expect(parts.waiter.answers).toHaveLength(1);
+        expect(parts.waiter.outcomes).toHaveLength(1);
         expect(parts.proposals.size).toBe(0);
       });
     }
@@ -133,14 +133,14 @@ describe('a Raft proposal', () => {
     // A new leader gave the same index to a later proposal of ours.
     proposals.placed(second, TERM + 1, INDEX);
     proposals.entryApplied(TERM + 1, second.seq, APPLIED);
-    expect(waiter.answers).toEqual(['PROPOSAL_DROPPED']);
-    expect(other.answers).toEqual([{ term: TERM + 1 }]);
+    expect(waiter.outcomes).toEqual(['PROPOSAL_DROPPED']);
+    expect(other.outcomes).toEqual([{ term: TERM + 1 }]);
   });
 
   it('fails with PROPOSAL_DROPPED once a later term is applied, even if its index stays unused', () => {
     const { proposals, waiter } = proposed('placed');
     proposals.entryApplied(TERM + 1, undefined, undefined);
-    expect(waiter.answers).toEqual(['PROPOSAL_DROPPED']);
+    expect(waiter.outcomes).toEqual(['PROPOSAL_DROPPED']);
   });
 
   it('forwarded to a deposed leader is retried once its entry can no longer commit', () => {
@@ -150,10 +150,10 @@ describe('a Raft proposal', () => {
     // Late responses to the first attempt are ignored.
     proposals.forwardAccepted(TERM, attempt, INDEX);
     proposals.forwardRefused(TERM, attempt, new Refusal('TOO_MANY_REQUESTS'));
-    expect(waiter.answers).toEqual([]);
+    expect(waiter.outcomes).toEqual([]);
     expect(proposals.forwarded(proposal, TERM + 1, 0)).toBeGreaterThan(attempt);
     proposals.entryApplied(TERM + 1, proposal.seq, APPLIED);
-    expect(waiter.answers).toEqual([{ term: TERM + 1 }]);
+    expect(waiter.outcomes).toEqual([{ term: TERM + 1 }]);
   });
 
   it('is retried only on the next tick after a retryable rejection', () => {
@@ -176,7 +176,7 @@ describe('a Raft proposal', () => {
     const { proposals, proposal, attempt, waiter } = proposed('forwarded');
     proposals.entryApplied(TERM, proposal.seq, APPLIED);
     proposals.forwardAccepted(TERM, attempt, INDEX);
-    expect(waiter.answers).toEqual([{ term: TERM }]);
+    expect(waiter.outcomes).toEqual([{ term: TERM }]);
     expect(proposals.size).toBe(0);
   });
 
@@ -184,7 +184,7 @@ describe('a Raft proposal', () => {
     const { proposals, attempt, waiter } = proposed('forwarded');
     proposals.forwardAccepted(TERM, attempt, INDEX);
     proposals.entryApplied(TERM + 2, undefined, undefined);
-    expect(waiter.answers).toEqual(['PROPOSAL_DROPPED']);
+    expect(waiter.outcomes).toEqual(['PROPOSAL_DROPPED']);
   });
 });
 
@@ -245,7 +245,7 @@ describe('the queue of pending proposals', () => {
       proposals.add(Buffer.from('d'), deadline, waiter);
       return waiter;
     });
-    const answered = (): number[] => waiters.map((waiter) => waiter.answers.length);
+    const answered = (): number[] => waiters.map((waiter) => waiter.outcomes.length);
     proposals.expire(99);
     expect(answered()).toEqual([0, 0, 0]);
     proposals.expire(100);
@@ -322,11 +322,11 @@ describe('Proposals under random operations', () => {
               proposals.expire(now);
               break;
           }
-          const open = all.filter(({ waiter }) => waiter.answers.length === 0).length;
+          const open = all.filter(({ waiter }) => waiter.outcomes.length === 0).length;
           expect(proposals.size).toBe(open);
         }
         proposals.failAll();
-        expect(all.map(({ waiter }) => waiter.answers.length)).toEqual(all.map(() => 1));
+        expect(all.map(({ waiter }) => waiter.outcomes.length)).toEqual(all.map(() => 1));
         expect(proposals.size).toBe(0);
         // The pending bytes are back to zero too.
         proposals.add(Buffer.alloc(LIMITS.proposalBytesMax), now + 1, new Waiter());

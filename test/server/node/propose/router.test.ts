@@ -35,7 +35,7 @@ class FakeRaft {
     throw new Error('none of these commands changes the members');
   }
   status(): never {
-    throw new Error('nobody asks');
+    throw new Error('unexpected call of status');
   }
   awaitCommit(peer: bigint, index: number): void {
     this.awaited.push(`${peer}: ${index}`);
@@ -53,7 +53,7 @@ class FakeRaft {
 }
 
 const STARTUP_TERM = 2;
-const SILENCE_MS = 500;
+const RESEND_MS = 500;
 
 function build(boot = 4) {
   const raft = new FakeRaft(STARTUP_TERM);
@@ -72,13 +72,13 @@ function build(boot = 4) {
     level,
     machine: () => StateMachine.create({ members: [] }),
     boot,
-    resendMs: SILENCE_MS,
+    resendMs: RESEND_MS,
   });
-  const answers: string[] = [];
+  const outcomes: string[] = [];
   const add = (data: string, isBatchable = false, level = 0): void => {
     const waiter = {
-      applied: () => void answers.push(`${data}: applied`),
-      failed: ({ code }: { code: string }) => void answers.push(`${data}: ${code}`),
+      applied: () => void outcomes.push(`${data}: applied`),
+      failed: ({ code }: { code: string }) => void outcomes.push(`${data}: ${code}`),
     };
     proposals.add(Buffer.from(data), 1000, waiter, { isBatchable, level });
   };
@@ -91,7 +91,7 @@ function build(boot = 4) {
     const message = sent.splice(0).at(-1)?.message;
     return message?.kind === 'forwardResult' ? message : undefined;
   };
-  return { raft, proposals, router, levels, sent, answers, add, sentForward, lastResult };
+  return { raft, proposals, router, levels, sent, outcomes, add, sentForward, lastResult };
 }
 
 function forwarded(attempts: readonly number[], parts: Partial<Forward> = {}): Forward {
@@ -104,7 +104,7 @@ describe('ProposalRouter batching', () => {
     log.map((data) => commandsIn(Buffer.from(data)).map((command) => Buffer.from(command).toString()));
 
   it('puts consecutive batchable commands into one log entry', () => {
-    const { router, proposals, raft, add, answers } = build();
+    const { router, proposals, raft, add, outcomes } = build();
     raft.lead(5);
     for (const data of ['a', 'b']) add(data, true);
     add('alone');
@@ -121,23 +121,23 @@ describe('ProposalRouter batching', () => {
     });
     proposals.entryApplied(6, undefined, undefined);
     const lost = ['b', 'alone', 'c', 'd', 'e'].map((data) => `${data}: PROPOSAL_DROPPED`);
-    expect(answers).toEqual(['a: applied', ...lost]);
+    expect(outcomes).toEqual(['a: applied', ...lost]);
   });
 
   it('rejects or delays all commands of a batch together, preserving their order', () => {
-    const { router, raft, add, answers } = build();
+    const { router, raft, add, outcomes } = build();
     raft.lead(5);
     for (const data of ['a', 'b']) add(data, true);
     raft.refusal = 'transferring';
     router.placeWaiting(0);
-    expect(answers).toEqual([]);
+    expect(outcomes).toEqual([]);
     raft.refusal = undefined;
     router.placeWaiting(0);
     expect(inEntries(raft.log)).toEqual([['a', 'b']]);
     for (const data of ['c', 'd']) add(data, true);
     raft.refusal = 'tooManyUncommitted';
     router.placeWaiting(0);
-    expect(answers).toEqual(['c: TOO_MANY_REQUESTS', 'd: TOO_MANY_REQUESTS']);
+    expect(outcomes).toEqual(['c: TOO_MANY_REQUESTS', 'd: TOO_MANY_REQUESTS']);
   });
 });
 
@@ -160,16 +160,16 @@ describe('ProposalRouter with local proposals', () => {
   });
 
   it('delays them during a leadership transfer, and rejects them if too many are uncommitted', () => {
-    const { router, proposals, raft, add, answers } = build();
+    const { router, proposals, raft, add, outcomes } = build();
     raft.lead(3);
     raft.refusal = 'transferring';
     add('a');
     router.placeWaiting(0);
-    expect(answers).toEqual([]);
+    expect(outcomes).toEqual([]);
     expect(proposals.hasWaiting).toBe(true);
     raft.refusal = 'tooManyUncommitted';
     router.placeWaiting(0);
-    expect(answers).toEqual(['a: TOO_MANY_REQUESTS']);
+    expect(outcomes).toEqual(['a: TOO_MANY_REQUESTS']);
     expect(proposals.size).toBe(0);
   });
 
@@ -199,23 +199,23 @@ describe('ProposalRouter with local proposals', () => {
 
 describe('a command that needs a feature level', () => {
   it('waits until the leader knows whether every member supports the level', () => {
-    const { router, raft, levels, add, answers } = build();
+    const { router, raft, levels, add, outcomes } = build();
     raft.lead(5);
     add('new', false, 1);
     levels.answer = 'later';
     router.placeWaiting(0);
-    expect([raft.log, answers]).toEqual([[], []]);
+    expect([raft.log, outcomes]).toEqual([[], []]);
     levels.answer = 'reached';
     router.placeWaiting(0);
     expect(raft.log).toEqual(['new']);
     levels.answer = { refusal: 'a member is old' };
     add('newer', false, 1);
     router.placeWaiting(0);
-    expect(answers).toEqual(['newer: UNIMPLEMENTED']);
+    expect(outcomes).toEqual(['newer: UNIMPLEMENTED']);
   });
 
   it('is forwarded in its own message, and only to a leader that supports the level', () => {
-    const { router, raft, levels, add, answers, sent, sentForward } = build();
+    const { router, raft, levels, add, outcomes, sent, sentForward } = build();
     raft.follow(5, 7n);
     levels.ofLeader = undefined;
     add('new', false, 1);
@@ -228,7 +228,7 @@ describe('a command that needs a feature level', () => {
     levels.ofLeader = 0;
     add('lost', false, 1);
     router.placeWaiting(0);
-    expect(answers).toEqual(['lost: UNIMPLEMENTED']);
+    expect(outcomes).toEqual(['lost: UNIMPLEMENTED']);
   });
 
   it('is rejected after forwarding if a member runs an older release', () => {
@@ -337,7 +337,7 @@ describe('ProposalRouter after forwarding a proposal', () => {
   const refused = (reason: 'retry' | 'tooManyRequests') => [{ attempt: 1, reason }];
 
   it('ignores a response addressed to another incarnation of this member', () => {
-    const { router, proposals, raft, add, answers } = build(4);
+    const { router, proposals, raft, add, outcomes } = build(4);
     raft.follow(3, 9n);
     add('a');
     router.placeWaiting(0);
@@ -345,21 +345,21 @@ describe('ProposalRouter after forwarding a proposal', () => {
     router.takeResult(result({ boot: 5, refused: refused('tooManyRequests') }));
     router.tick(20);
     expect(proposals.hasWaiting).toBe(false);
-    expect(answers).toEqual([]);
+    expect(outcomes).toEqual([]);
   });
 
   it('fails the proposal once on a permanent rejection', () => {
-    const { router, raft, add, answers } = build(4);
+    const { router, raft, add, outcomes } = build(4);
     raft.follow(3, 9n);
     add('a');
     router.placeWaiting(0);
     router.takeResult(result({ refused: refused('tooManyRequests') }));
     router.takeResult(result({ refused: refused('tooManyRequests') }));
-    expect(answers).toEqual(['a: TOO_MANY_REQUESTS']);
+    expect(outcomes).toEqual(['a: TOO_MANY_REQUESTS']);
   });
 
   it('retries at the current leader with a new attempt number after a retryable rejection', () => {
-    const { router, proposals, raft, add, sentForward, answers } = build(4);
+    const { router, proposals, raft, add, sentForward, outcomes } = build(4);
     raft.follow(3, 9n);
     add('a');
     router.placeWaiting(0);
@@ -373,7 +373,7 @@ describe('ProposalRouter after forwarding a proposal', () => {
     router.takeResult(result({ refused: refused('retry') }));
     router.tick(20);
     expect(proposals.hasWaiting).toBe(false);
-    expect(answers).toEqual([]);
+    expect(outcomes).toEqual([]);
   });
 
   it('resends the same attempt after a timeout, and the leader deduplicates it', () => {
@@ -385,11 +385,11 @@ describe('ProposalRouter after forwarding a proposal', () => {
     follower.router.placeWaiting(0);
     follower.add('b');
     follower.router.placeWaiting(300);
-    follower.router.tick(SILENCE_MS - 1);
+    follower.router.tick(RESEND_MS - 1);
     expect(follower.sent).toHaveLength(2);
-    follower.router.tick(SILENCE_MS);
+    follower.router.tick(RESEND_MS);
     expect(follower.sentForward(2).proposals).toEqual(follower.sentForward(0).proposals);
-    follower.router.tick(SILENCE_MS + 1);
+    follower.router.tick(RESEND_MS + 1);
     expect(follower.sent).toHaveLength(3);
     for (const place of [2, 0, 2]) leader.router.take(2n, follower.sentForward(place));
     expect(leader.raft.log).toEqual(['a']);
@@ -398,7 +398,7 @@ describe('ProposalRouter after forwarding a proposal', () => {
     if (answer !== undefined) follower.router.takeResult(answer);
     follower.router.tick(5000);
     expect(follower.sentForward(3).proposals).toEqual(follower.sentForward(1).proposals);
-    expect(follower.answers).toEqual([]);
+    expect(follower.outcomes).toEqual([]);
   });
 
   it('does not resend to a new leader, which could not deduplicate it', () => {

@@ -8,12 +8,12 @@ import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js'
 const RETRY_MS = 500;
 
 /** A fake core that issues ReadIndex tokens, or none while no leader is known. */
-class Points implements ReadPoints {
-  isLed = true;
+class FakeReadIndex implements ReadPoints {
+  hasLeader = true;
   lastToken = 100;
   readonly forgotten: number[] = [];
   requestRead(): number | undefined {
-    if (!this.isLed) return undefined;
+    if (!this.hasLeader) return undefined;
     this.lastToken += 1;
     return this.lastToken;
   }
@@ -23,18 +23,18 @@ class Points implements ReadPoints {
 }
 
 class Waiter implements ReadWaiter {
-  readonly answers: string[] = [];
+  readonly outcomes: string[] = [];
   constructor(readonly deadline = 10_000) {}
   ready(): void {
-    this.answers.push('ready');
+    this.outcomes.push('ready');
   }
   failed(error: QuorateError): void {
-    this.answers.push(error.code);
+    this.outcomes.push(error.code);
   }
 }
 
 function build() {
-  const points = new Points();
+  const points = new FakeReadIndex();
   const reads = new Reads(points, RETRY_MS);
   const add = (deadline?: number, revision?: number): Waiter => {
     const waiter = new Waiter(deadline);
@@ -51,11 +51,11 @@ describe('reads with a minimum revision', () => {
     reads.startRound(0);
     expect(points.lastToken).toBe(100);
     reads.release(0, 4);
-    expect(waiters.map(({ answers }) => answers)).toEqual([[], [], []]);
+    expect(waiters.map(({ outcomes }) => outcomes)).toEqual([[], [], []]);
     reads.release(0, 6);
-    expect(waiters.map(({ answers }) => answers)).toEqual([['ready'], ['ready'], []]);
+    expect(waiters.map(({ outcomes }) => outcomes)).toEqual([['ready'], ['ready'], []]);
     reads.release(0, 9);
-    expect(waiters[2]?.answers).toEqual(['ready']);
+    expect(waiters[2]?.outcomes).toEqual(['ready']);
     expect(reads.size).toBe(0);
   });
 
@@ -64,11 +64,11 @@ describe('reads with a minimum revision', () => {
     const waiters = [add(300, 5), add(500, 5), add(10_000, 5)];
     reads.tick(299);
     reads.tick(300);
-    expect(waiters.map(({ answers }) => answers)).toEqual([['TIMEOUT'], [], []]);
+    expect(waiters.map(({ outcomes }) => outcomes)).toEqual([['TIMEOUT'], [], []]);
     reads.tick(500);
-    expect(waiters[1]?.answers).toEqual(['TIMEOUT']);
+    expect(waiters[1]?.outcomes).toEqual(['TIMEOUT']);
     reads.failAll(new QuorateError('STOPPED'));
-    expect(waiters[2]?.answers).toEqual(['STOPPED']);
+    expect(waiters[2]?.outcomes).toEqual(['STOPPED']);
     expect(reads.size).toBe(0);
   });
 
@@ -79,9 +79,9 @@ describe('reads with a minimum revision', () => {
     reads.add(bug, 5);
     const other = add(10_000, 5);
     expect(() => reads.release(0, 5)).toThrow('a bug');
-    expect(other.answers).toEqual([]);
+    expect(other.outcomes).toEqual([]);
     reads.failAll(new QuorateError('STOPPED'));
-    expect(other.answers).toEqual(['STOPPED']);
+    expect(other.outcomes).toEqual(['STOPPED']);
   });
 });
 
@@ -142,9 +142,9 @@ describe('linearizable reads', () => {
     expect(points.lastToken).toBe(101);
     reads.confirmed({ token: 101, index: 7 });
     reads.release(6, 0);
-    expect(waiters.map(({ answers }) => answers)).toEqual([[], [], []]);
+    expect(waiters.map(({ outcomes }) => outcomes)).toEqual([[], [], []]);
     reads.release(7, 0);
-    expect(waiters.map(({ answers }) => answers)).toEqual([['ready'], ['ready'], ['ready']]);
+    expect(waiters.map(({ outcomes }) => outcomes)).toEqual([['ready'], ['ready'], ['ready']]);
     expect(reads.size).toBe(0);
   });
 
@@ -157,11 +157,11 @@ describe('linearizable reads', () => {
     expect(points.lastToken).toBe(101);
     reads.confirmed({ token: 101, index: 7 });
     reads.release(100, 0);
-    expect([early.answers, late.answers]).toEqual([['ready'], []]);
+    expect([early.outcomes, late.outcomes]).toEqual([['ready'], []]);
     reads.startRound(2);
     reads.confirmed({ token: 102, index: 8 });
     reads.release(100, 0);
-    expect(late.answers).toEqual(['ready']);
+    expect(late.outcomes).toEqual(['ready']);
   });
 
   it('retry ReadIndex with a new token after a timeout, and ignore the old response', () => {
@@ -177,10 +177,10 @@ describe('linearizable reads', () => {
     expect(points.lastToken).toBe(102);
     reads.confirmed({ token: 101, index: 1 });
     reads.release(100, 0);
-    expect(waiter.answers).toEqual([]);
+    expect(waiter.outcomes).toEqual([]);
     reads.confirmed({ token: 102, index: 9 });
     reads.release(9, 0);
-    expect([waiter.answers, other.answers]).toEqual([['ready'], ['ready']]);
+    expect([waiter.outcomes, other.outcomes]).toEqual([['ready'], ['ready']]);
   });
 
   it('retry after Raft drops their ReadIndex round', () => {
@@ -195,27 +195,27 @@ describe('linearizable reads', () => {
     reads.startRound(1);
     reads.confirmed({ token: 101, index: 5 });
     reads.release(5, 0);
-    expect(first.answers).toEqual([]);
+    expect(first.outcomes).toEqual([]);
     reads.confirmed({ token: 102, index: 5 });
     reads.release(5, 0);
-    expect([first.answers, second.answers]).toEqual([['ready'], ['ready']]);
+    expect([first.outcomes, second.outcomes]).toEqual([['ready'], ['ready']]);
   });
 
   it('wait for a leader, until their deadline', () => {
     const { points, reads, add } = build();
-    points.isLed = false;
+    points.hasLeader = false;
     const [short, long] = [add(100), add(200)];
     reads.startRound(0);
     expect(reads.canStartRound).toBe(true);
     reads.tick(99);
-    expect(short?.answers).toEqual([]);
+    expect(short?.outcomes).toEqual([]);
     reads.tick(100);
-    expect([short?.answers, long?.answers]).toEqual([['TIMEOUT'], []]);
-    points.isLed = true;
+    expect([short?.outcomes, long?.outcomes]).toEqual([['TIMEOUT'], []]);
+    points.hasLeader = true;
     reads.startRound(101);
     reads.confirmed({ token: 101, index: 1 });
     reads.release(1, 0);
-    expect([short?.answers, long?.answers]).toEqual([['TIMEOUT'], ['ready']]);
+    expect([short?.outcomes, long?.outcomes]).toEqual([['TIMEOUT'], ['ready']]);
   });
 
   it('time out before, during and after their ReadIndex round', () => {
@@ -223,17 +223,17 @@ describe('linearizable reads', () => {
     const confirmed = add(100);
     reads.startRound(0);
     reads.confirmed({ token: 101, index: 50 });
-    const asked = add(100);
+    const inRound = add(100);
     reads.startRound(0);
     const waiting = add(100);
     expect(reads.size).toBe(3);
     reads.tick(100);
-    for (const waiter of [confirmed, asked, waiting]) expect(waiter.answers).toEqual(['TIMEOUT']);
+    for (const waiter of [confirmed, inRound, waiting]) expect(waiter.outcomes).toEqual(['TIMEOUT']);
     expect(reads.size).toBe(0);
     reads.confirmed({ token: 102, index: 50 });
     reads.release(50, 0);
     reads.failAll(new QuorateError('STOPPED'));
-    for (const waiter of [confirmed, asked, waiting]) expect(waiter.answers).toHaveLength(1);
+    for (const waiter of [confirmed, inRound, waiting]) expect(waiter.outcomes).toHaveLength(1);
   });
 
   it('complete in order, each as soon as its read index is applied', () => {
@@ -245,9 +245,9 @@ describe('linearizable reads', () => {
       return waiter;
     });
     reads.release(5, 0);
-    expect(waiters.map(({ answers }) => answers.length)).toEqual([1, 1, 0]);
+    expect(waiters.map(({ outcomes }) => outcomes.length)).toEqual([1, 1, 0]);
     reads.release(8, 0);
-    expect(waiters.map(({ answers }) => answers.length)).toEqual([1, 1, 1]);
+    expect(waiters.map(({ outcomes }) => outcomes.length)).toEqual([1, 1, 1]);
   });
 
   it('fail with TOO_MANY_REQUESTS beyond the limit of pending reads', () => {
@@ -287,10 +287,10 @@ describe('linearizable reads', () => {
               reads.tick((now += 100));
               break;
             case 'lose':
-              points.isLed = false;
+              points.hasLeader = false;
               break;
             case 'lead':
-              points.isLed = true;
+              points.hasLeader = true;
               break;
             case 'confirm':
               reads.confirmed({ token: points.lastToken - next.back, index: (index += 1) });
@@ -302,10 +302,10 @@ describe('linearizable reads', () => {
               reads.release(index - next.back, now - next.back);
               break;
           }
-          expect(reads.size).toBe(waiters.filter(({ answers }) => answers.length === 0).length);
+          expect(reads.size).toBe(waiters.filter(({ outcomes }) => outcomes.length === 0).length);
         }
         reads.failAll(new QuorateError('STOPPED'));
-        expect(waiters.map(({ answers }) => answers.length)).toEqual(waiters.map(() => 1));
+        expect(waiters.map(({ outcomes }) => outcomes.length)).toEqual(waiters.map(() => 1));
         expect(reads.size).toBe(0);
       }),
       { numRuns: 500 },

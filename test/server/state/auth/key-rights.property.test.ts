@@ -26,23 +26,23 @@ function names({ key: from, rangeEnd }: KeyRange, one: string): boolean {
 
 it('KeyRights allows exactly the union of the permitted ranges', () => {
   fc.assert(
-    fc.property(fc.array(permission, { maxLength: 5 }), range, (permissions, asked) => {
+    fc.property(fc.array(permission, { maxLength: 5 }), range, (permissions, requested) => {
       const rights = new KeyRights(false, permissions);
       const allows = (right: Right, one: string): boolean =>
         permissions.some((known) => (known.right === right || known.right === 'readWrite') && names(known, one));
       // An inverted range counts as its first key.
-      const isEmpty = asked.rangeEnd !== '' && asked.rangeEnd !== '\0' && asked.rangeEnd <= asked.key;
-      const wanted = isEmpty ? [asked.key] : KEYS.filter((one) => names(asked, one));
-      const isOpen = asked.rangeEnd === '\0';
+      const isEmpty = requested.rangeEnd !== '' && requested.rangeEnd !== '\0' && requested.rangeEnd <= requested.key;
+      const wanted = isEmpty ? [requested.key] : KEYS.filter((one) => names(requested, one));
+      const isOpen = requested.rangeEnd === '\0';
       for (const right of ['read', 'write'] as const) {
-        const isAllowed = right === 'read' ? rights.mayRead(asked) : rights.mayWrite(asked);
+        const isAllowed = right === 'read' ? rights.mayRead(requested) : rights.mayWrite(requested);
         const each = wanted.every((one) => allows(right, one));
         const toTheEnd = permissions.some((known) => known.rangeEnd === '\0' && known.right !== other(right));
         // Longer keys lie between the test's keys, so allowing each test key is necessary for the range but not
         // sufficient.
         if (isAllowed) expect(each && (!isOpen || toTheEnd)).toBe(true);
         if (!each || (isOpen && !toTheEnd)) expect(isAllowed).toBe(false);
-        if (asked.rangeEnd === '' || isEmpty) expect(isAllowed).toBe(each);
+        if (requested.rangeEnd === '' || isEmpty) expect(isAllowed).toBe(each);
       }
     }),
     { numRuns: 5_000 },

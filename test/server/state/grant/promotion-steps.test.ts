@@ -35,9 +35,9 @@ afterAll(() => {
   Object.defineProperties(GrantQueue.prototype, { first, hasRoom });
 });
 
-function tableOf(wishes: readonly AcquireRequest[]): GrantTable {
+function tableOf(requests: readonly AcquireRequest[]): GrantTable {
   const table = new GrantTable();
-  for (const one of wishes) table.acquire(one, true, 0);
+  for (const one of requests) table.acquire(one, true, 0);
   return table;
 }
 

@@ -14,7 +14,7 @@ function onDisk(real: MachineOnDisk): string[] {
 }
 
 /** Runs compaction until it is complete or blocked by a pin. */
-function removeWhatMayGo(real: MachineOnDisk): void {
+function runCompaction(real: MachineOnDisk): void {
   while (real.machine.hasCompactionWork) real.compactionStep(2);
 }
 
@@ -34,10 +34,10 @@ describe('MVCC compaction', () => {
     [put('a'), put('a'), put('b'), del('b'), put('c'), del('c'), put('a')].forEach((command) => real.apply(command));
     real.apply(compact(7));
     expect(onDisk(real).length).toBe(7);
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(onDisk(real)).toEqual(['a@3/0', 'c@7/0', 'a@8/0']);
     real.apply(compact(8));
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(onDisk(real)).toEqual(['a@8/0']);
   });
 
@@ -97,7 +97,7 @@ describe('MVCC compaction', () => {
     expect([real.machine.hasCompactionWork, real.compactionStep(1)]).toEqual([false, true]);
     real.apply(compact(2));
     expect(real.machine.hasCompactionWork).toBe(true);
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect([real.machine.hasCompactionWork, real.machine.removedRevision]).toEqual([false, 2]);
   });
 
@@ -108,7 +108,7 @@ describe('MVCC compaction', () => {
     real.compactionStep(1);
     real.apply(compact(10));
     expect(real.compactionStep(1)).toBe(false);
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(onDisk(real)).toEqual(['a@8/0', 'b@9/0', 'c@10/0']);
   });
 
@@ -127,7 +127,7 @@ describe('MVCC compaction', () => {
       real.save(writes.slice(kept, kept + 1));
     }
     real.restart();
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(onDisk(real)).toEqual(['b@6/0', 'c@7/0']);
   });
 });
@@ -148,7 +148,7 @@ describe('the MVCC store size', () => {
     expect(real.machine.bytes).toBeGreaterThan(1_000_000);
     real.apply(put('small 0', 'x'));
     real.apply(compact(real.machine.revision));
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(real.machine.bytes).toBe(small);
   });
 
@@ -170,7 +170,7 @@ describe('the MVCC store size', () => {
       expect(real.machine.liveBytes).toBe(live(real));
       expect(real.machine.liveKeyCount).toBe(existing.size);
     }
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(real.machine.bytes).toBe(kept(real));
   });
 });
@@ -184,10 +184,10 @@ describe('a pinned revision', () => {
     const pending = pendingOf(applied.outcome);
     const pin = real.machine.pin(pending.at);
     real.apply(compact(3));
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(real.finish(opened(real.machine.openRange(pending.query, pending.at))).kvs[0]?.value).toBe('old');
     pin.release();
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(onDisk(real)).toEqual(['b@3/0', 'a@3/1']);
   });
 
@@ -197,7 +197,7 @@ describe('a pinned revision', () => {
     real.apply(put('a'));
     const pins = [real.machine.pin({ main: 2, sub: 0 }), real.machine.pin({ main: 2, sub: 0 })];
     real.apply(compact(3));
-    removeWhatMayGo(real);
+    runCompaction(real);
     pins[0]?.release();
     pins[0]?.release();
     expect(real.machine.hasCompactionWork).toBe(false);
@@ -211,7 +211,7 @@ describe('a pinned revision', () => {
     real.apply(put('a'));
     real.apply(put('a'));
     real.apply(compact(3));
-    removeWhatMayGo(real);
+    runCompaction(real);
     expect(() => real.machine.pin({ main: 2, sub: 0 })).toThrow(/not kept/);
     expect(() => real.machine.openRange(range('a'), { main: 2, sub: 0 })).toThrow(/not kept/);
   });

@@ -10,7 +10,15 @@ import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import { ENGINES } from '../member-kit.js';
-import { contentsOf, copyOf, damage, type LoadedSummary, isRefusal, makeMembers, startOn } from './corrupt-member.js';
+import {
+  contentsOf,
+  copyOf,
+  corruptRandomFile,
+  type LoadedSummary,
+  isRefusal,
+  makeMembers,
+  startOn,
+} from './corrupt-member.js';
 
 const TRIALS = runs({ always: 20, exploring: 1000 });
 /** Evaluated once, because `firstSeed` may return a different seed on each call. */
@@ -34,15 +42,15 @@ describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) 
     let refused = 0;
     for (let seed = FIRST_SEED; seed < FIRST_SEED + TRIALS; seed += 1) {
       const copy = await copyOf(join(folder, end), folder);
-      const what = `seed ${seed}: ${await damage(copy, streamOf(seed, end))}`;
-      const damaged = await contentsOf(copy);
+      const what = `seed ${seed}: ${await corruptRandomFile(copy, streamOf(seed, end))}`;
+      const corrupted = await contentsOf(copy);
       try {
-        expectNoLess(await startOn(copy, engine), whole, what);
+        expectNoDataLoss(await startOn(copy, engine), whole, what);
       } catch (error: unknown) {
         if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
         expect(error.message, what).toMatch(/identity|rocksdb|classic-level/);
         // A failed startup must leave the files unchanged, so that an operator can still inspect them.
-        if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(damaged);
+        if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(corrupted);
         refused += 1;
       }
       await rm(copy, { recursive: true });
@@ -51,7 +59,7 @@ describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) 
   });
 });
 
-function expectNoLess(found: LoadedSummary, whole: LoadedSummary, what: string): void {
+function expectNoDataLoss(found: LoadedSummary, whole: LoadedSummary, what: string): void {
   const { hardState, lastIndex, log } = whole;
   expect({ ...found.hardState, commit: 0 }, what).toEqual({ ...hardState, commit: 0 });
   expect([found.lastIndex, found.log], what).toEqual([lastIndex, log]);

@@ -37,17 +37,17 @@ function configOf(dataDir: string, engine: ProductionEngine): ServerConfig {
  */
 export async function makeMembers(folder: string, engine: ProductionEngine): Promise<void> {
   const running = join(folder, 'running');
-  for (const life of [1, 2, 3]) {
+  for (const boot of [1, 2, 3]) {
     const server = await startServer(configOf(running, engine));
     const client = await connect(server);
     for (let key = 0; key < 120; key += 1)
-      await client.kv.put(`life ${life} key ${key}`, 'v'.repeat(10 + ((key * 37) % 900)));
-    await client.kv.delete(`life ${life} key 7`);
+      await client.kv.put(`life ${boot} key ${key}`, 'v'.repeat(10 + ((key * 37) % 900)));
+    await client.kv.delete(`life ${boot} key 7`);
     await Promise.all(
-      Array.from({ length: 60 }, (_, key) => client.kv.put(`life ${life} together ${key}`, 'w'.repeat(50))),
+      Array.from({ length: 60 }, (_, key) => client.kv.put(`life ${boot} together ${key}`, 'w'.repeat(50))),
     );
     // A copy of a running member's files is equivalent to what SIGKILL leaves.
-    if (life === 3) await cp(running, join(folder, 'killed'), { recursive: true });
+    if (boot === 3) await cp(running, join(folder, 'killed'), { recursive: true });
     await client.close();
     await server.stop();
   }
@@ -113,7 +113,7 @@ export async function contentsOf(folder: string): Promise<ReadonlyMap<string, st
 const KINDS = ['bit', 'cut', 'page', 'gone'] as const;
 
 /** Corrupts or deletes one random file in `folder`, and returns a description of the change. */
-export async function damage(folder: string, random: Random): Promise<string> {
+export async function corruptRandomFile(folder: string, random: Random): Promise<string> {
   const files = await filesIn(folder);
   const path = pick(random, files);
   const name = path.slice(folder.length + 1);

@@ -86,7 +86,7 @@ beforeEach(async () => {
   await engine.open();
 });
 
-async function turns(): Promise<void> {
+async function flushMicrotasks(): Promise<void> {
   for (let turn = 0; turn < 50; turn += 1) await Promise.resolve();
 }
 
@@ -102,9 +102,9 @@ const calls: readonly (readonly [string, () => Promise<unknown>])[] = [
 describe.each(calls)('GuardedEngine %s', (call, start) => {
   test('delays close until it completes', async () => {
     const work = start();
-    await turns();
+    await flushMicrotasks();
     const closing = engine.close();
-    await turns();
+    await flushMicrotasks();
     expect(binding.calls).toEqual(['open', call]);
     binding.end(call);
     await Promise.all([work, closing]);
@@ -115,7 +115,7 @@ describe.each(calls)('GuardedEngine %s', (call, start) => {
   test('passes on an EngineError, and a pending close then completes', async () => {
     const cause = new EngineError('CORRUPTION', 'a bad block');
     const work = failureOf(start());
-    await turns();
+    await flushMicrotasks();
     const closing = engine.close();
     binding.fail(call, cause);
     expect(await work).toBe(cause);
@@ -125,7 +125,7 @@ describe.each(calls)('GuardedEngine %s', (call, start) => {
 
   test('wraps any other error as an IO EngineError', async () => {
     const work = failureOf(start());
-    await turns();
+    await flushMicrotasks();
     const cause = new Error('strange');
     binding.fail(call, cause);
     expect(await work).toMatchObject({ name: 'EngineError', code: 'IO', cause });
@@ -134,12 +134,12 @@ describe.each(calls)('GuardedEngine %s', (call, start) => {
 
 test('GuardedEngine.close also waits for queued writes', async () => {
   const first = engine.write([put('a', '1')], SYNC);
-  await turns();
+  await flushMicrotasks();
   const second = engine.write([put('b', '1')], SYNC);
   const closing = engine.close();
   binding.end('write');
   await first;
-  await turns();
+  await flushMicrotasks();
   expect(binding.calls).toEqual(['open', 'write', 'write ended', 'write']);
   binding.end('write');
   await Promise.all([second, closing]);

@@ -27,11 +27,11 @@ describe('the bbolt backup reader', async () => {
   });
 
   it('falls back to the second meta page if the first is corrupt', () => {
-    const damaged = Buffer.from(file);
-    damaged.fill(0, 0, 100);
-    expect(readAll(damaged)).toHaveLength(entries.length);
-    damaged.fill(0, 4_096, 4_196);
-    expect(() => readAll(damaged)).toThrow('it is not a backup of etcd or Quorate');
+    const corrupted = Buffer.from(file);
+    corrupted.fill(0, 0, 100);
+    expect(readAll(corrupted)).toHaveLength(entries.length);
+    corrupted.fill(0, 4_096, 4_196);
+    expect(() => readAll(corrupted)).toThrow('it is not a backup of etcd or Quorate');
   });
 
   it('rejects a truncated file', () => {
@@ -39,27 +39,27 @@ describe('the bbolt backup reader', async () => {
   });
 
   it('rejects pages that form a cycle', () => {
-    const damaged = Buffer.from(file);
+    const corrupted = Buffer.from(file);
     const branch = Array.from({ length: file.length / 4_096 }, (_, page) => page * 4_096).find(
-      (at) => at > 8_192 && damaged.readUInt16LE(at + 8) === 1,
+      (at) => at > 8_192 && corrupted.readUInt16LE(at + 8) === 1,
     );
     expect(branch).toBeDefined();
     const at = branch ?? 0;
-    damaged.writeBigUInt64LE(damaged.readBigUInt64LE(at), at + 16 + 8);
-    expect(() => readAll(damaged)).toThrow('is referenced twice');
+    corrupted.writeBigUInt64LE(corrupted.readBigUInt64LE(at), at + 16 + 8);
+    expect(() => readAll(corrupted)).toThrow('is referenced twice');
   });
 
   it('throws only BackupError for random bit flips', () => {
     const random = seededRandom(20_261_221);
     let refused = 0;
     for (let trial = 0; trial < 1_000; trial += 1) {
-      const damaged = Buffer.from(file);
+      const corrupted = Buffer.from(file);
       // Corrupt the bytes that the reader navigates by: page headers, elements and the list of buckets.
       const page = random.below(file.length / 4_096) * 4_096;
       const at = page + random.below(100);
-      damaged[at] = (damaged[at] ?? 0) ^ (1 << random.below(8));
+      corrupted[at] = (corrupted[at] ?? 0) ^ (1 << random.below(8));
       try {
-        readAll(damaged);
+        readAll(corrupted);
       } catch (error) {
         expect(error, `byte ${at}`).toBeInstanceOf(BackupError);
         refused += 1;

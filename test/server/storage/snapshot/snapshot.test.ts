@@ -235,9 +235,9 @@ describe('snapshot receiver lifecycle', () => {
 
   test('a snapshot without disk space is rejected before any write, and a retry succeeds', async () => {
     const refusal = new SnapshotError('NO_SPACE', 'full');
-    const asked: number[] = [];
+    const spaceChecks: number[] = [];
     const room = async (writtenBytes: number): Promise<void> => {
-      if (asked.push(writtenBytes) === 1) throw refusal;
+      if (spaceChecks.push(writtenBytes) === 1) throw refusal;
     };
     await receiver.store.close();
     const { identityFile } = receiver;
@@ -249,7 +249,7 @@ describe('snapshot receiver lifecycle', () => {
     expect(await failureOf(receive(chunks))).toBe(refusal);
     expect(await recordsByGeneration()).toEqual(before);
     await receive(chunks);
-    expect(asked.slice(0, 2)).toEqual([0, 0]);
+    expect(spaceChecks.slice(0, 2)).toEqual([0, 0]);
   });
 
   test('an abort after the installation does nothing', async () => {
@@ -382,11 +382,11 @@ describe('snapshot stream validation', () => {
 
   test('rejects a bit flip or truncation in any chunk', async () => {
     const chunks = await threeChunks();
-    const damage = fc.record({ which: fc.nat(2), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
+    const corruption = fc.record({ which: fc.nat(2), at: fc.nat(), bit: fc.nat(7), isCut: fc.boolean() });
     await fc.assert(
-      fc.asyncProperty(damage, async ({ which, at, bit, isCut }) => {
-        const damaged = chunks.map((chunk, i) => (i === which ? damagedChunk(chunk, at, bit, isCut) : chunk));
-        expect(await failureOf(receive(damaged))).toMatchObject({ name: 'SnapshotError' });
+      fc.asyncProperty(corruption, async ({ which, at, bit, isCut }) => {
+        const corrupted = chunks.map((chunk, i) => (i === which ? corruptChunk(chunk, at, bit, isCut) : chunk));
+        expect(await failureOf(receive(corrupted))).toMatchObject({ name: 'SnapshotError' });
       }),
       { numRuns: 300, seed: 4 },
     );
@@ -435,10 +435,10 @@ function firstRecordBytes(payload: Buffer): number {
   return 6 + payload.readUInt16BE(0) + payload.readUInt32BE(2);
 }
 
-function damagedChunk(chunk: Buffer, at: number, bit: number, isCut: boolean): Buffer {
+function corruptChunk(chunk: Buffer, at: number, bit: number, isCut: boolean): Buffer {
   const offset = at % chunk.length;
   if (isCut) return chunk.subarray(0, offset);
-  const damaged = Buffer.from(chunk);
-  damaged.writeUInt8(damaged.readUInt8(offset) ^ (1 << bit), offset);
-  return damaged;
+  const corrupted = Buffer.from(chunk);
+  corrupted.writeUInt8(corrupted.readUInt8(offset) ^ (1 << bit), offset);
+  return corrupted;
 }

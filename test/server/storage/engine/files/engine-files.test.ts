@@ -58,7 +58,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     value: Buffer.alloc(bytes, key),
   });
 
-  async function during(work: (engine: Engine) => Promise<void>, path = location): Promise<void> {
+  async function withEngine(work: (engine: Engine) => Promise<void>, path = location): Promise<void> {
     const engine = createEngine(name, path);
     await engine.open();
     try {
@@ -70,16 +70,16 @@ describe.each(ENGINES)('the files of %s', (name) => {
 
   /** Writes two table files and a WAL. */
   async function fill(): Promise<void> {
-    for (const life of ['a', 'b', 'c']) {
-      await during(async (engine) => {
-        for (let key = 0; key < 20; key += 1) await engine.write([put(`${life}${key}`, 500)], SYNC);
+    for (const boot of ['a', 'b', 'c']) {
+      await withEngine(async (engine) => {
+        for (let key = 0; key < 20; key += 1) await engine.write([put(`${boot}${key}`, 500)], SYNC);
       });
     }
   }
 
   const keys = async (): Promise<number> => {
     let found = 0;
-    await during(async (engine) => {
+    await withEngine(async (engine) => {
       found = (await drain(engine.iterate(everyKey), 100)).length;
     });
     return found;
@@ -99,8 +99,8 @@ describe.each(ENGINES)('the files of %s', (name) => {
   test('the sync marker file matches the last WAL sequence number after random writes and reopens', async () => {
     const random = streamOf(1, name);
     const logs: string[] = [];
-    for (let life = 0; life < 4; life += 1) {
-      await during(async (engine) => {
+    for (let boot = 0; boot < 4; boot += 1) {
+      await withEngine(async (engine) => {
         for (let write = 0; write < 40; write += 1) {
           const key = `key ${random.below(30)}`;
           const ops = Array.from({ length: 1 + random.below(5) }, () =>
@@ -111,7 +111,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
             engine.write([put('same turn')], SYNC),
           ]);
         }
-        if (life === 2) await engine.compactRange(everyKey);
+        if (boot === 2) await engine.compactRange(everyKey);
         await engine.write([put('last')], SYNC);
       });
       const chain = new WalSequence(Number.MAX_SAFE_INTEGER);
@@ -124,7 +124,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
 
   test('no write is lost when the WAL rolls over to a new file', async () => {
     const MIB = 1024 * 1024;
-    await during(async (engine) => {
+    await withEngine(async (engine) => {
       for (let key = 0; key < 70; key += 1) await engine.write([put(`large ${key}`, MIB)], SYNC);
       await engine.write([put('last')], SYNC);
     });
@@ -135,7 +135,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     for (const bytes of [300, 100_000, 3_000_000]) {
       const path = join(folder, `${bytes}`);
       let written = 0;
-      await during(async (engine) => {
+      await withEngine(async (engine) => {
         await engine.write([put('first')], SYNC);
         limitFiles(8192);
         try {
@@ -150,13 +150,13 @@ describe.each(ENGINES)('the files of %s', (name) => {
           limitFiles('unlimited');
         }
       }, path);
-      await during(async (engine) => {
+      await withEngine(async (engine) => {
         const found = await drain(engine.iterate(everyKey), 100);
         expect(found.length, `${bytes} bytes`).toBeGreaterThanOrEqual(1 + written);
         await engine.write([put('later')], SYNC);
       }, path);
       expect(await readSyncMark(path)).toMatchObject({ isLast: false });
-      await during(async (engine) => expect(await engine.get(Buffer.from('later'))).toBeDefined(), path);
+      await withEngine(async (engine) => expect(await engine.get(Buffer.from('later'))).toBeDefined(), path);
     }
   });
 
@@ -185,9 +185,9 @@ describe.each(ENGINES)('the files of %s', (name) => {
     const table = await file(/\.(ldb|sst)$/);
     const bytes = await readFile(table);
     for (let at = 0; at < bytes.length; at += 97) {
-      const damaged = Buffer.from(bytes);
-      damaged.writeUInt8(bytes.readUInt8(at) ^ 0x10, at);
-      await writeFile(table, damaged);
+      const corrupted = Buffer.from(bytes);
+      corrupted.writeUInt8(bytes.readUInt8(at) ^ 0x10, at);
+      await writeFile(table, corrupted);
       expect(await refusal(), `byte ${at}`).toContain(`${table} is damaged: it cannot be read from byte`);
     }
     await writeFile(table, bytes.subarray(0, -1));
@@ -200,7 +200,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     await fill();
     const checked = (engine: Engine, meanwhile = async (): Promise<void> => undefined): Promise<void> =>
       engine.checkFiles(meanwhile);
-    await during(async (engine) => {
+    await withEngine(async (engine) => {
       let isCompacted = false;
       await checked(engine, async () => {
         if (!isCompacted) await engine.compactRange(everyKey);
@@ -209,9 +209,9 @@ describe.each(ENGINES)('the files of %s', (name) => {
       await checked(engine);
       const table = await file(/\.(ldb|sst)$/);
       const bytes = await readFile(table);
-      const damaged = Buffer.from(bytes);
-      damaged.writeUInt8(bytes.readUInt8(100) ^ 1, 100);
-      await writeFile(table, damaged);
+      const corrupted = Buffer.from(bytes);
+      corrupted.writeUInt8(bytes.readUInt8(100) ^ 1, 100);
+      await writeFile(table, corrupted);
       expect(await failureOf(checked(engine))).toMatchObject({
         code: 'CORRUPTION',
         message: expect.stringContaining(table),
@@ -229,9 +229,9 @@ describe.each(ENGINES)('the files of %s', (name) => {
     for (const path of [join(location, 'CURRENT'), await file(/^MANIFEST/)]) {
       const bytes = await readFile(path);
       for (let at = 0; at < bytes.length; at += 1) {
-        const damaged = Buffer.from(bytes);
-        damaged.writeUInt8(bytes.readUInt8(at) ^ (1 << (at % 8)), at);
-        await writeFile(path, damaged);
+        const corrupted = Buffer.from(bytes);
+        corrupted.writeUInt8(bytes.readUInt8(at) ^ (1 << (at % 8)), at);
+        await writeFile(path, corrupted);
         expect(await refusal(), `byte ${at} of ${path}`).toContain(location);
       }
       await rm(path);
@@ -275,7 +275,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
   test('a zeroed manifest edit that had taken effect is corruption, and is not truncated', async () => {
     await fill();
     let [path, zeroed] = ['', Buffer.alloc(0)];
-    await during(async (engine) => {
+    await withEngine(async (engine) => {
       path = await file(/^MANIFEST/);
       zeroed = Buffer.concat([await readFile(path), Buffer.alloc(2 * BLOCK_BYTES)]);
       await engine.write([put('a0'), put('c9')], SYNC);
@@ -292,7 +292,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     [-512, 512],
   ])('the last log record is dropped if bytes %i to %i around a block boundary are zeroed', async (from, to) => {
     let synced: Buffer = Buffer.alloc(0);
-    await during(async (engine) => {
+    await withEngine(async (engine) => {
       await engine.write([put('synced')], SYNC);
       synced = await readFile(join(location, 'synced'));
       await engine.write([put('torn', 70_000)], SYNC);
@@ -318,12 +318,12 @@ describe.each(ENGINES)('the files of %s', (name) => {
       turn += 1;
       ticker = setImmediate(tick);
     });
-    await during((engine) => engine.write(operations, SYNC)).finally(() => clearImmediate(ticker));
+    await withEngine((engine) => engine.write(operations, SYNC)).finally(() => clearImmediate(ticker));
     expect(new Set(lastReadIn).size).toBe(3);
   });
 
   test('a directory in use fails with LOCKED, not CORRUPTION, even if a file is missing', async () => {
-    await during(async (engine) => {
+    await withEngine(async (engine) => {
       await engine.write([put('held')], SYNC);
       await rm(await file(/\.log$/));
       expect(await failureOf(createEngine(name, location).open())).toMatchObject({ code: 'LOCKED' });
@@ -331,10 +331,10 @@ describe.each(ENGINES)('the files of %s', (name) => {
   });
 
   test('the leftovers of a crash during the first open are not corruption', async () => {
-    await during(async () => undefined);
+    await withEngine(async () => undefined);
     const manifest = await file(/^MANIFEST/);
     const copy = join(folder, 'copy');
     await cp(manifest, join(copy, manifest.slice(location.length)));
-    await during(async (engine) => engine.write([put('first')], SYNC), copy);
+    await withEngine(async (engine) => engine.write([put('first')], SYNC), copy);
   });
 });

@@ -16,7 +16,7 @@ import type { Random } from '../../../../../server/lib/random.js';
 
 /** A range that starts at the last key of `drawBulk`, which is also the last key of a table. */
 const FROM_LAST_KEY = { ...everyKey, gte: Buffer.from([0x7a, 199]) };
-const LIVES = 6;
+const BOOTS = 6;
 const RANGES = 8;
 
 /** Returns a random key. Many keys share a prefix, and some are prefixes of others. */
@@ -81,7 +81,7 @@ describe.each(ENGINES)('reading the table files of %s directly after open', (nam
       await engine.write(operations, NO_SYNC);
     };
     await write(drawBulk(random));
-    for (let life = 0; life < LIVES; life += 1) {
+    for (let boot = 0; boot < BOOTS; boot += 1) {
       // An open iterator makes the engine keep older versions of a key in its tables.
       await write();
       const reader = engine.iterate(everyKey);

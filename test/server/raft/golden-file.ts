@@ -1,9 +1,9 @@
 /**
- * Parses the file format of golden stories. A file opens with comment lines that state its purpose, followed by blocks
+ * Parses the Raft golden files. A file opens with comment lines that state its purpose, followed by blocks
  * separated by blank lines. A block has commands, a line of four dashes, and the expected output. A comment may precede
  * any command.
  */
-export interface StoryBlock {
+export interface GoldenBlock {
   /** The 1-based line number of the first command. */
   readonly line: number;
   /** The block's commands and comments, as written in the file. */
@@ -12,16 +12,16 @@ export interface StoryBlock {
   readonly expected: readonly string[];
 }
 
-export interface StoryFile {
+export interface GoldenFile {
   readonly purpose: readonly string[];
-  readonly blocks: readonly StoryBlock[];
+  readonly blocks: readonly GoldenBlock[];
 }
 
 const DIVIDER = '----';
 
-export function parseStory(text: string): StoryFile {
+export function parseGoldenFile(text: string): GoldenFile {
   const purpose: string[] = [];
-  const blocks: StoryBlock[] = [];
+  const blocks: GoldenBlock[] = [];
   let chunk: string[] = [];
   let line = 0;
   const close = (): void => {
@@ -36,11 +36,12 @@ export function parseStory(text: string): StoryFile {
     else chunk.push(row);
   }
   close();
-  if (!purpose.every((row) => row.startsWith('#'))) throw new Error('a story opens with its purpose, in comment lines');
+  if (!purpose.every((row) => row.startsWith('#')))
+    throw new Error('a golden file opens with its purpose, in comment lines');
   return { purpose, blocks };
 }
 
-function parseBlock(rows: readonly string[], line: number): StoryBlock {
+function parseBlock(rows: readonly string[], line: number): GoldenBlock {
   const divider = rows.indexOf(DIVIDER);
   const source = divider === -1 ? rows : rows.slice(0, divider);
   const commands = source.filter((row) => !row.startsWith('#'));
@@ -48,10 +49,10 @@ function parseBlock(rows: readonly string[], line: number): StoryBlock {
   return { line, source, commands, expected: divider === -1 ? [] : rows.slice(divider + 1) };
 }
 
-/** Renders the story file with `outputs` as the expected output of each block. */
-export function renderStory(story: StoryFile, outputs: readonly (readonly string[])[]): string {
-  const blocks = story.blocks.map((block, place) => [...block.source, DIVIDER, ...(outputs[place] ?? [])].join('\n'));
-  return `${[story.purpose.join('\n'), ...blocks].join('\n\n')}\n`;
+/** Renders the golden file with `outputs` as the expected output of each block. */
+export function renderGoldenFile(file: GoldenFile, outputs: readonly (readonly string[])[]): string {
+  const blocks = file.blocks.map((block, place) => [...block.source, DIVIDER, ...(outputs[place] ?? [])].join('\n'));
+  return `${[file.purpose.join('\n'), ...blocks].join('\n\n')}\n`;
 }
 
 /** A parsed command: positional words, flags and `key=value` pairs. A value in parentheses is a list. */

@@ -4,8 +4,8 @@
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { type StoryBlock, parseStory, renderStory } from './story-file.js';
-import { Story } from './story.js';
+import { type GoldenBlock, parseGoldenFile, renderGoldenFile } from './golden-file.js';
+import { ScriptRunner } from './script-runner.js';
 
 const FOLDER = new URL('../../testdata/raft/', import.meta.url);
 const isRewriting = process.env['QUORATE_REWRITE'] === '1';
@@ -13,9 +13,9 @@ const names = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.txt'))
   .sort();
 
-function runBlock(story: Story, name: string, block: StoryBlock): readonly string[] {
+function runBlock(runner: ScriptRunner, name: string, block: GoldenBlock): readonly string[] {
   try {
-    return story.run(block.commands);
+    return runner.run(block.commands);
   } catch (error) {
     throw new Error(`${name}:${block.line}`, { cause: error });
   }
@@ -29,10 +29,10 @@ describe('Raft golden files', () => {
   test.each(names)('%s produces its recorded output', (name) => {
     const path = new URL(name, FOLDER);
     const text = readFileSync(path, 'utf8');
-    const file = parseStory(text);
-    const story = new Story();
-    const outputs = file.blocks.map((block) => runBlock(story, name, block));
-    const rendered = renderStory(file, outputs);
+    const file = parseGoldenFile(text);
+    const runner = new ScriptRunner();
+    const outputs = file.blocks.map((block) => runBlock(runner, name, block));
+    const rendered = renderGoldenFile(file, outputs);
     if (isRewriting) writeFileSync(path, rendered);
     else expect(rendered, name).toBe(text);
   });

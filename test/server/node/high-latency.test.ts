@@ -6,7 +6,7 @@ let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
 
 /** Returns a follower in a cluster with high latency that is still within the election timeout. */
-async function farFollower(): Promise<RunningMember> {
+async function highLatencyFollower(): Promise<RunningMember> {
   cluster = new NodeCluster(3);
   cluster.network = () => [140];
   await cluster.startAll();
@@ -19,14 +19,14 @@ async function farFollower(): Promise<RunningMember> {
 
 describe('a follower with 140 ms of network latency', () => {
   it('serves linearizable reads', async () => {
-    const follower = await farFollower();
+    const follower = await highLatencyFollower();
     await cluster.run(follower.kv.put(put('k', 'v')));
     const { kvs } = await cluster.run(follower.kv.range(get('k')));
     expect(kvs.map(({ value }) => value)).toEqual(['v']);
   });
 
   it('renews leases', async () => {
-    const follower = await farFollower();
+    const follower = await highLatencyFollower();
     const { id } = await cluster.run(follower.leases.grant({ id: 0n, ttl: 60n }));
     expect(await cluster.run(follower.leases.keepAlive(id))).toMatchObject({ ttl: 60n });
   });

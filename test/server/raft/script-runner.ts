@@ -1,5 +1,5 @@
 /**
- * Runs the commands of golden stories on a cluster. After each command, the affected members process their Readys.
+ * Runs the commands of golden files on a cluster. After each command, the affected members process their Readys.
  * Messages stay in flight until a command delivers them. Disk writes complete at once unless a command holds them.
  */
 import { InvariantError } from '../../../server/lib/assert.js';
@@ -10,14 +10,14 @@ import type { ProposeResult } from '../../../server/raft/raft.js';
 import type { ConfState, Entry, Message, NodeId } from '../../../server/raft/types.js';
 import type { DiskImage } from './fake-disk.js';
 import { RaftCluster, settle } from './raft-cluster.js';
-import { Command, toNumber } from './story-file.js';
+import { Command, toNumber } from './golden-file.js';
 
-/** More messages than any story needs to stabilize. */
+/** More messages than any script needs to stabilize. */
 const STABILIZE_MESSAGES_MAX = 2000;
 
 type Handler = (command: Command) => void;
 
-export class Story {
+export class ScriptRunner {
   #cluster: RaftCluster = new RaftCluster({ random: () => ({ below: () => 0 }) });
   #firstConf: ConfState = { voters: [], learners: [] };
   #output: string[] = [];
@@ -30,7 +30,7 @@ export class Story {
   }
 
   /**
-   * Runs commands and returns their output. A violated invariant is printed, and stops the member but not the story.
+   * Runs commands and returns their output. A violated invariant is printed, and stops the member but not the script.
    */
   run(commands: readonly string[]): readonly string[] {
     this.#output = [];

@@ -1,11 +1,11 @@
-/** A cluster set up with the commands of the golden stories, for tests that make their own assertions on it. */
+/** A cluster set up with the commands of the golden files, for tests that make their own assertions on it. */
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
 import type { RaftCluster } from './raft-cluster.js';
-import { Story } from './story.js';
+import { ScriptRunner } from './script-runner.js';
 
-export class Scene {
-  readonly #story = new Story();
+export class ScriptedCluster {
+  readonly #runner = new ScriptRunner();
 
   /** Runs `commands`, one per line. Throws if an invariant is violated. */
   constructor(commands: string) {
@@ -13,7 +13,7 @@ export class Scene {
   }
 
   get cluster(): RaftCluster {
-    return this.#story.cluster;
+    return this.#runner.cluster;
   }
 
   /** Runs more commands and returns their output. */
@@ -22,7 +22,7 @@ export class Scene {
       .split('\n')
       .map((line) => line.trim())
       .filter((line) => line !== '');
-    const output = this.#story.run(lines);
+    const output = this.#runner.run(lines);
     const stop = output.find((line) => line.startsWith('stops:'));
     if (stop !== undefined) throw new Error(stop);
     return output;
