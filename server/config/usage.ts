@@ -1,4 +1,4 @@
-/** Builds `quorate --help` from the option table. `scripts/flags-page.ts` builds the reference page from the same rows. */
+/** Builds `quorate --help` from the option table. `scripts/docs.ts` builds the reference page from the same rows. */
 import { z } from 'zod';
 import { optionTopics } from './config-options.js';
 import { environmentName } from './config-sources.js';

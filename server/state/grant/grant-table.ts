@@ -356,5 +356,5 @@ function isSameRequest(entry: GrantEntry, request: AcquireRequest): boolean {
 }
 
 function conflictingRetry({ attempt }: GrantEntry): Refusal {
-  return refuse('INVALID_GRANT', `attempt ${attempt} already exists with different parameters`);
+  return refuse('INVALID_GRANT', `attempt ${attempt} already exists with other arguments`);
 }

@@ -7,6 +7,7 @@ const KEY_VALUE_BYTES = 64;
 const QUERY_BYTES = 192;
 
 export function replyBytes(outcome: Outcome): number {
+  // Apply compares this size with a limit, so a released text must keep its length.
   if (!outcome.ok) return REPLY_BYTES + outcome.detail.length;
   const { result } = outcome;
   if (result.kind === 'put' || result.kind === 'deleteRange' || result.kind === 'txn') return opReplyBytes(result);
