@@ -55,6 +55,8 @@ export class ProbeServer {
   async listen(urls: readonly EndpointUrl[], logger = silentLogger): Promise<void> {
     const bound = await bindAll(urls, {
       logger,
+      // Probes of the host name would otherwise reach the other process.
+      failsIfInUse: true,
       create: (endpoint) => this.#createServer(endpoint, logger),
       onBound: (server) => this.#servers.push(server),
     });

@@ -21,6 +21,8 @@ export type BoundAddress = { readonly host: string; readonly port: number } | { 
 
 export interface BindDeps<S extends Server> {
   readonly logger: Logger;
+  /** Fails if the first usable address of a host is in use, instead of trying the next address. */
+  readonly failsIfInUse?: boolean;
   /** Called once for each address of a URL. */
   create(endpoint: EndpointUrl): S;
   /** Receives each server once it listens. The caller must close it, even if `bindAll` rejects. */
@@ -70,6 +72,7 @@ async function bindFirst<S extends Server>(endpoint: EndpointUrl, deps: BindDeps
       const others = hosts.filter((other) => other !== host);
       return { endpoint: endpointUrl(endpoint.host, port, schemeOf(endpoint)), others };
     } catch (error) {
+      if (deps.failsIfInUse === true && (error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw error;
       failures.push(error);
     }
   }

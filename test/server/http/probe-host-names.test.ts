@@ -1,11 +1,21 @@
+import dns from 'node:dns/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { isIP } from 'node:net';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { ProbeServer } from '../../../server/http/probe-server.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 
-vi.mock('node:dns/promises', () => ({
-  lookup: async (host: string) => (isIP(host) ? [host] : ['127.0.0.1', '127.0.0.2']).map((address) => ({ address })),
-}));
+beforeEach(() => {
+  const { lookup } = dns;
+  const fake = async (host: string) =>
+    (isIP(host) ? [host] : ['127.0.0.1', '127.0.0.2']).map((address) => ({ address }));
+  Object.assign(dns, { lookup: fake });
+  syncBuiltinESMExports();
+  return () => {
+    Object.assign(dns, { lookup });
+    syncBuiltinESMExports();
+  };
+});
 
 async function listen(hosts: readonly string[], port = 0): Promise<{ server: ProbeServer; port: number }> {
   const server = new ProbeServer(() => 0);
@@ -20,6 +30,11 @@ describe.skipIf(process.platform === 'darwin')('ProbeServer with a host name tha
     const { port } = await listen(['localhost']);
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
     expect((await fetch(`http://127.0.0.2:${port}/livez`)).status).toBe(200);
+  });
+
+  it('fails if the first address is in use', async () => {
+    const { port } = await listen(['127.0.0.1']);
+    await expect(listen(['localhost'], port)).rejects.toThrow('EADDRINUSE');
   });
 
   it('accepts another URL that names the second address', async () => {
