@@ -131,7 +131,13 @@ export class Client implements AsyncDisposable {
     this.kv = new Kv(kvPorts);
     this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts, parts.onLeaseEvent);
     this.#pool = new LeasePool(this.lease, parts, timeoutMs);
-    this.#grants = { ...parts, pool: this.#pool, kept: { count: 0 }, bodies: new Map(), terms: new ActiveTerms() };
+    this.#grants = {
+      ...parts,
+      pool: this.#pool,
+      cachedLocks: { count: 0 },
+      bodies: new Map(),
+      terms: new ActiveTerms(),
+    };
     const watch: OpenWatch = (range, options) => this.watch(range, options);
     this.#recipePorts = {
       ...parts,

@@ -37,17 +37,17 @@ export function unavailable(reply: FastifyReply, cause: unknown): HttpError {
 }
 
 /** Returns a hash of fixed length, in which no character of one part can act as a separator between parts. */
-export function digestOf(...parts: readonly unknown[]): string {
+export function computeDigest(...parts: readonly unknown[]): string {
   return createHash('sha256').update(JSON.stringify(parts)).digest('hex');
 }
 
 /** Returns the method and URL pattern of the request's route. HEAD counts as GET, because it runs the same handler. */
-export function routeOf({ method, routeOptions }: FastifyRequest): string {
+export function formatRoute({ method, routeOptions }: FastifyRequest): string {
   return `${method === 'HEAD' ? 'GET' : method} ${routeOptions.url}`;
 }
 
 /** Calls the function of `option`. Throws unless it returns text, because all such callers would share one identity. */
-export function callerOf(
+export function identifyCaller(
   option: string,
   identify: (request: FastifyRequest) => string,
   request: FastifyRequest,

@@ -11,8 +11,8 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { createDeferred } from '../../lib/deferred.js';
-import { callerOf, digestOf, HttpError, routeOf, setRetryAfter, unavailable } from './http.js';
-import { restore, statusOf, type StoredResponse, storedResponseOf } from './stored-response.js';
+import { identifyCaller, computeDigest, HttpError, formatRoute, setRetryAfter, unavailable } from './http.js';
+import { restore, responseStatus, type StoredResponse, captureResponse } from './stored-response.js';
 
 /** The route option `config.quorate.idempotency`. */
 export interface IdempotencyOptions {
@@ -102,8 +102,8 @@ function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions>
 async function serve(exchange: Exchange, key: string): Promise<void> {
   const { client, settings, request, reply } = exchange;
   const { ttl, timeout } = settings;
-  const id = digestOf(routeOf(request), callerOf('idempotency.scope', settings.scope, request), key);
-  const fingerprint = digestOf(request.url, await settings.fingerprint(request));
+  const id = computeDigest(formatRoute(request), identifyCaller('idempotency.scope', settings.scope, request), key);
+  const fingerprint = computeDigest(request.url, await settings.fingerprint(request));
   let hasRun = false;
   const stored = createDeferred<void>();
   const run = async (): Promise<Outcome> => {
@@ -146,8 +146,8 @@ async function runHandler(exchange: Exchange, stored: Promise<void>): Promise<St
   const responded = createDeferred<void>();
   let seen: { readonly isRetryable: boolean; readonly response: StoredResponse | undefined } | undefined;
   interceptors.set(reply, (payload, send) => {
-    const status = statusOf(reply, payload);
-    seen = { isRetryable: status >= 500 || status === 429, response: storedResponseOf(reply, payload) };
+    const status = responseStatus(reply, payload);
+    seen = { isRetryable: status >= 500 || status === 429, response: captureResponse(reply, payload) };
     responded.resolve();
     if (seen.isRetryable) return send(payload);
     waitAtMost(client.clock, settings.timeout, stored)

@@ -53,7 +53,7 @@ async function register(app: FastifyInstance, options: FastifyQuorateOptions): P
   if (pluginTimeout > 0 && (source.connectTimeout ?? 0) >= pluginTimeout) {
     throw invalid(`connectTimeout must be below Fastify's pluginTimeout of ${pluginTimeout} ms`, source.connectTimeout);
   }
-  const client = await clientFrom('fastifyQuorate', source, loggerOf(app.log));
+  const client = await clientFrom('fastifyQuorate', source, adaptLogger(app.log));
   if (client !== source.client) app.addHook('onClose', () => client.close());
   app.decorate('quorate', client);
   app.addHook('onRoute', (route) => applyConfig(client, route));
@@ -87,7 +87,7 @@ function applyConfig(client: Client, route: RouteOptions): void {
 }
 
 /** Adapts pino, which takes the details of a message first, and treats later arguments as values for `%s`. */
-function loggerOf(log: FastifyBaseLogger): Logger {
+function adaptLogger(log: FastifyBaseLogger): Logger {
   const at =
     (level: keyof Logger) =>
     (message: string, details: unknown): void =>

@@ -3,7 +3,7 @@ import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
-import { callerOf, digestOf, HttpError, routeOf, setRetryAfter, unavailable } from './http.js';
+import { identifyCaller, computeDigest, HttpError, formatRoute, setRetryAfter, unavailable } from './http.js';
 
 /** The route option `config.quorate.rateLimit`. Each caller may send `limit` requests per `window` ms. */
 export interface RateLimitOptions extends RateLimiterOptions {
@@ -42,7 +42,7 @@ export function addRateLimit(client: Client, route: RouteOptions, options: RateL
     throw invalid("whenUnavailable must be 'reject' or 'allow'", whenUnavailable);
   }
   const check = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
-    const id = digestOf(name ?? routeOf(request), callerOf('rateLimit.scope', scope, request));
+    const id = computeDigest(name ?? formatRoute(request), identifyCaller('rateLimit.scope', scope, request));
     let decision: RateDecision;
     try {
       decision = await client.rateLimiter(`http/${id}`, { limit, window }).take(1, { timeout });

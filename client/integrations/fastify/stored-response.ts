@@ -14,12 +14,12 @@ const BODY_BYTES_MAX = 65_536;
 const HEADERS = ['content-type', 'content-encoding', 'location'] as const;
 
 /** Returns the status that Fastify will send. The status of a `Response` object is applied only after the hooks. */
-export function statusOf(reply: FastifyReply, payload: unknown): number {
+export function responseStatus(reply: FastifyReply, payload: unknown): number {
   return payload instanceof Response ? payload.status : reply.statusCode;
 }
 
 /** Returns the record of a serialized response, or undefined if its body is a stream or too large. */
-export function storedResponseOf(reply: FastifyReply, payload: unknown): StoredResponse | undefined {
+export function captureResponse(reply: FastifyReply, payload: unknown): StoredResponse | undefined {
   const present = HEADERS.filter((name) => reply.hasHeader(name));
   const headers = Object.fromEntries(present.map((name) => [name, String(reply.getHeader(name))]));
   const head = { status: reply.statusCode, headers };

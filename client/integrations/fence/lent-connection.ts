@@ -24,7 +24,8 @@ export async function lend<Connection extends object, Result>(
         detail: 'the fenced transaction has ended: its callback must await every statement',
       });
     }
-    if (!boundaries.has(property) && !(senders.has(property) && boundary.test(textOf(statement)))) return undefined;
+    if (!boundaries.has(property) && !(senders.has(property) && boundary.test(statementText(statement))))
+      return undefined;
     return invalidArgument('fenced() begins and ends the transaction: use savepoints inside it');
   };
   const guarded = <Target extends object>(sender: Target): Target =>
@@ -53,7 +54,7 @@ export async function lend<Connection extends object, Result>(
 }
 
 /** Returns the SQL of a statement: a string, the `text` of a `pg` query, or the `sql` of a `mysql2` query. */
-function textOf(statement: unknown): string {
+function statementText(statement: unknown): string {
   if (typeof statement === 'string') return statement;
   if (typeof statement !== 'object' || statement === null) return '';
   return 'text' in statement ? String(statement.text) : 'sql' in statement ? String(statement.sql) : '';

@@ -1,7 +1,7 @@
 /** Finds the `@ClusterCron` and `@LeaderOnly` methods of an application's providers and controllers. */
 import { MetadataScanner, type ModulesContainer } from '@nestjs/core';
 import { invalidArgument } from '../../core/quorate-error.js';
-import { jobOf, type JobSpec } from './job-decorators.js';
+import { findJobSpec, type JobSpec } from './job-decorators.js';
 
 export type Job = JobSpec & {
   /** `Class.method`, for messages. */
@@ -28,7 +28,7 @@ export function findJobs(modules: ModulesContainer): readonly Job[] {
     if (typeof instance !== 'object' || instance === null || seen.has(instance)) continue;
     seen.add(instance);
     for (const key of scanner.getAllMethodNames(Object.getPrototypeOf(instance))) {
-      const spec = jobOf(instance, key);
+      const spec = findJobSpec(instance, key);
       if (spec === undefined) continue;
       const method = `${instance.constructor.name}.${key}`;
       const body = Reflect.get(instance, key) as (argument: unknown) => unknown;

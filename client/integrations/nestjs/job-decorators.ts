@@ -72,7 +72,7 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
 }
 
 /** Returns the job that a method of `instance` declares or inherits. */
-export function jobOf(instance: object, key: string): JobSpec | undefined {
+export function findJobSpec(instance: object, key: string): JobSpec | undefined {
   return Reflect.getMetadata(JOB, instance, key);
 }
 

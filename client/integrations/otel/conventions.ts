@@ -7,7 +7,7 @@ import type { Instruments } from './instruments.js';
 export const SYSTEM: Attributes = { 'db.system.name': 'quorate' };
 
 /** Returns the `server.*` attributes for a member address of the form host:port. */
-export function serverOf(member: string | undefined): Attributes {
+export function serverAttributes(member: string | undefined): Attributes {
   if (member === undefined) return {};
   const colon = member.lastIndexOf(':');
   const address = member.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
@@ -15,7 +15,7 @@ export function serverOf(member: string | undefined): Attributes {
 }
 
 /** Returns the span attributes for an error, if any. They omit the message, because it may contain keys. */
-export function failureOf(error: unknown): Attributes {
+export function errorAttributes(error: unknown): Attributes {
   if (error === undefined) return {};
   if (!isQuorateError(error)) return { 'error.type': error instanceof Error ? error.name : '_OTHER' };
   return { 'error.type': error.code, 'db.response.status_code': error.code };
@@ -23,7 +23,7 @@ export function failureOf(error: unknown): Attributes {
 
 export function endSpan(span: Span, error: unknown, { api: { SpanStatusCode }, unended }: Instruments): void {
   if (error !== undefined) {
-    const attributes = failureOf(error);
+    const attributes = errorAttributes(error);
     span.setAttributes(attributes);
     span.setStatus({ code: SpanStatusCode.ERROR, message: String(attributes['error.type']) });
   }
@@ -32,13 +32,13 @@ export function endSpan(span: Span, error: unknown, { api: { SpanStatusCode }, u
 }
 
 /** Returns the W3C `traceparent` of a span, or undefined if the span is not part of a valid trace. */
-export function traceparentOf(span: Span, { isSpanContextValid }: Api): string | undefined {
+export function formatTraceparent(span: Span, { isSpanContextValid }: Api): string | undefined {
   const context = span.spanContext();
   if (!isSpanContextValid(context)) return undefined;
   return `00-${context.traceId}-${context.spanId}-${context.traceFlags.toString(16).padStart(2, '0')}`;
 }
 
-export function spanContextOf(traceparent: string): SpanContext {
+export function parseTraceparent(traceparent: string): SpanContext {
   const [, traceId = '', spanId = '', flags = ''] = traceparent.split('-');
   return { traceId, spanId, traceFlags: Number.parseInt(flags, 16), isRemote: true };
 }

@@ -4,7 +4,7 @@
  */
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { GrantEvent, GrantTrace } from '../../recipes/locks/grant-trace.js';
-import { endSpan, failureOf, spanContextOf, SYSTEM, traceparentOf } from './conventions.js';
+import { endSpan, errorAttributes, parseTraceparent, SYSTEM, formatTraceparent } from './conventions.js';
 import { type Instruments, subscribe } from './instruments.js';
 
 interface Phase {
@@ -36,21 +36,26 @@ export function instrumentGrants(instruments: Instruments): () => void {
   );
 
   const request = (grant: GrantTrace): void => {
-    const attributes = { ...SYSTEM, 'db.operation.name': 'acquire', ...kindOf(grant), 'quorate.lock.mode': grant.mode };
+    const attributes = {
+      ...SYSTEM,
+      'db.operation.name': 'acquire',
+      ...kindAttributes(grant),
+      'quorate.lock.mode': grant.mode,
+    };
     const span = tracer.startSpan(`acquire ${grant.target}`, { kind: api.SpanKind.CLIENT, attributes });
-    grant.traceparent = traceparentOf(span, api);
+    grant.traceparent = formatTraceparent(span, api);
     unended.add(span);
     phases.set(grant, { span, since: performance.now() });
   };
   const answer = (grant: GrantTrace, { span, since }: Phase): void => {
     const { token, error, waitedFor } = grant;
-    for (const holder of waitedFor) span.addLink({ context: spanContextOf(holder) });
+    for (const holder of waitedFor) span.addLink({ context: parseTraceparent(holder) });
     span.setAttribute('quorate.lock.granted', token !== undefined);
     if (token !== undefined) span.setAttribute('quorate.lock.token', token);
     endSpan(span, error, instruments);
     const now = performance.now();
-    const outcome = { 'quorate.lock.granted': token !== undefined, ...failureOf(error) };
-    waits().record((now - since) / 1000, { ...kindOf(grant), ...outcome });
+    const outcome = { 'quorate.lock.granted': token !== undefined, ...errorAttributes(error) };
+    waits().record((now - since) / 1000, { ...kindAttributes(grant), ...outcome });
     phases.set(grant, { span, since: now });
   };
 
@@ -59,10 +64,10 @@ export function instrumentGrants(instruments: Instruments): () => void {
     const phase = phases.get(grant);
     if (phase === undefined) return;
     if (kind === 'granted' || kind === 'refused') return answer(grant, phase);
-    holds().record((performance.now() - phase.since) / 1000, { ...kindOf(grant), 'quorate.lock.end': kind });
+    holds().record((performance.now() - phase.since) / 1000, { ...kindAttributes(grant), 'quorate.lock.end': kind });
   });
 }
 
-function kindOf({ target }: GrantTrace): Attributes {
+function kindAttributes({ target }: GrantTrace): Attributes {
   return { 'quorate.lock.kind': target };
 }

@@ -1,7 +1,7 @@
 /** Records one span and one duration per request, covering all retries. Lock acquisitions are traced in grants.ts. */
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { RequestTrace } from '../../api/tracing.js';
-import { endSpan, failureOf, serverOf, SYSTEM, traceparentOf } from './conventions.js';
+import { endSpan, errorAttributes, serverAttributes, SYSTEM, formatTraceparent } from './conventions.js';
 import { type Instruments, subscribe } from './instruments.js';
 
 interface Begun {
@@ -30,7 +30,7 @@ export function instrumentRequests(instruments: Instruments): () => void {
     const attributes: Attributes = { ...SYSTEM, 'db.operation.name': operation };
     if (operations > 1) attributes['db.operation.batch.size'] = operations;
     const span = tracer.startSpan(`${operation} ${target}`, { kind: api.SpanKind.CLIENT, attributes });
-    request.traceparent = traceparentOf(span, api);
+    request.traceparent = formatTraceparent(span, api);
     unended.add(span);
     open.set(request, { span, at: performance.now() });
   };
@@ -38,7 +38,7 @@ export function instrumentRequests(instruments: Instruments): () => void {
     const begun = open.get(request);
     if (begun === undefined) return;
     const { operation, attempts, member, revision, outcome, isWrite, error } = request;
-    const server = serverOf(member);
+    const server = serverAttributes(member);
     const attributes: Attributes = { ...server };
     if (attempts > 1) attributes['quorate.attempts'] = attempts;
     if (revision !== undefined) attributes['quorate.revision'] = revision;
@@ -46,7 +46,7 @@ export function instrumentRequests(instruments: Instruments): () => void {
     begun.span.setAttributes(attributes);
     endSpan(begun.span, error, instruments);
     const seconds = (performance.now() - begun.at) / 1000;
-    duration().record(seconds, { ...SYSTEM, 'db.operation.name': operation, ...server, ...failureOf(error) });
+    duration().record(seconds, { ...SYSTEM, 'db.operation.name': operation, ...server, ...errorAttributes(error) });
   };
   const ends = [subscribe('tracing:quorate:request:start', begin), subscribe('tracing:quorate:request:asyncEnd', end)];
   return () => {

@@ -17,7 +17,8 @@ const METRICS: Readonly<
 export function instrumentWork({ lazyMetric }: Pick<Instruments, 'lazyMetric'>): () => void {
   const instruments = new Map(
     Object.entries(METRICS).map(([metric, [kind, unit, description]]) => {
-      const [name, options] = [`quorate.client.${metric}`, { unit, description }];
+      const name = `quorate.client.${metric}`;
+      const options = { unit, description };
       return [
         metric,
         lazyMetric((meter) =>

@@ -10,7 +10,7 @@ import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
 import type { CronPorts } from './cron-ports.js';
-import { DELETES_MAX, spansOf } from './ownership.js';
+import { DELETES_MAX, selectRanges } from './ownership.js';
 import { lastFrom, lastText, type RunRecord } from './records.js';
 import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 
@@ -116,7 +116,7 @@ export class Claim {
     const keptFrom = living !== undefined && living < kept ? living : kept;
     // Delete nothing if the ending run's record has expired too: one transaction cannot both write and delete it.
     if (keptFrom > settled) return [];
-    return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
+    return selectRanges(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {

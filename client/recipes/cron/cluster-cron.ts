@@ -53,11 +53,11 @@ export class ClusterCron implements AsyncDisposable {
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
     shouldRun: (key, leaseMs) => {
-      const slot = slotOf(key);
+      const slot = parseSlot(key);
       jobContext.enterWith({ of: this, slot });
       return this.#shouldRun(slot, leaseMs);
     },
-    onComplete: (key) => this.#jobs.complete(slotOf(key)),
+    onComplete: (key) => this.#jobs.complete(parseSlot(key)),
   };
   /** The logger through which `node-cron` reports failed jobs. */
   readonly logger: Logger;
@@ -227,7 +227,7 @@ export class ClusterCron implements AsyncDisposable {
 }
 
 /** Parses the scheduled time that ends a `node-cron` key. It cuts by length: the time and the name contain colons. */
-function slotOf(key: string): number {
+function parseSlot(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
   if (slot === undefined) throw invalidArgument(`${key} does not end with a scheduled time`);
   return slot;

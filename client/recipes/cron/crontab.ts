@@ -12,7 +12,7 @@ const FIELD_MAX = [59, 59, 23, 31, 12, 6];
  * node-cron accepts is returned unchanged. Throws INVALID_ARGUMENT for an invalid rule.
  */
 export function portableRule(rule: string, parse: ParseRule): string {
-  const refusal = refusalOf(rule.trim());
+  const refusal = findRuleError(rule.trim());
   if (refusal !== undefined) {
     throw invalidArgument(`rule ${JSON.stringify(rule)}: ${refusal}`);
   }
@@ -20,7 +20,7 @@ export function portableRule(rule: string, parse: ParseRule): string {
     parse(rule);
     return rule;
   } catch {
-    const fields = fieldsOf(rule);
+    const fields = splitFields(rule);
     const respelled = fields.map((field, index) => respell(field, FIELD_MAX.at(index - fields.length) ?? 0)).join(' ');
     parse(respelled);
     return respelled;
@@ -43,19 +43,19 @@ export function dayFieldsWarning(rule: string): string | undefined {
   );
 }
 
-function refusalOf(rule: string): string | undefined {
+function findRuleError(rule: string): string | undefined {
   if (/^(CRON_)?TZ=/.test(rule)) return 'remove the TZ= or CRON_TZ= prefix and pass the zone as the timezone option';
   if (/^@(every|reboot)\b/.test(rule))
     return "@every and @reboot name no fixed times: use a rule such as '*/5 * * * *'";
   return undefined;
 }
 
-function fieldsOf(rule: string): readonly string[] {
+function splitFields(rule: string): readonly string[] {
   return rule.trim().split(/\s+/);
 }
 
 function dayFieldsOf(rule: string): readonly string[] {
-  const fields = fieldsOf(rule);
+  const fields = splitFields(rule);
   return [fields.at(-3) ?? '*', fields.at(-1) ?? '*'];
 }
 

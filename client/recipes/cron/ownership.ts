@@ -32,13 +32,13 @@ export function recordRanges(entries: readonly KeyValue[], keys: ScheduleKeys): 
   const [spec, last] = [keys.spec, keys.last].map((name) => entries.find(({ key }) => key === name));
   return [
     ...(scheduleExists(spec, last) ? [keys.spec, keys.last, keys.triggered] : []),
-    ...spansOf(entries, ({ key, lease }) => slotOfKey(keys.live, key) !== undefined && lease !== undefined),
-    ...spansOf(entries, (kv) => slotOfKey(keys.runs, kv.key) !== undefined && runFrom(kv.text()) !== undefined),
+    ...selectRanges(entries, ({ key, lease }) => slotOfKey(keys.live, key) !== undefined && lease !== undefined),
+    ...selectRanges(entries, (kv) => slotOfKey(keys.runs, kv.key) !== undefined && runFrom(kv.text()) !== undefined),
   ];
 }
 
 /** Returns one range for each sequence of adjacent selected entries. `entries` must be sorted by key. */
-export function spansOf(entries: readonly KeyValue[], isSelected: (kv: KeyValue) => boolean): readonly KeyRange[] {
+export function selectRanges(entries: readonly KeyValue[], isSelected: (kv: KeyValue) => boolean): readonly KeyRange[] {
   const spans: { start: string; end: string }[] = [];
   let open: { start: string; end: string } | undefined;
   for (const kv of entries) {

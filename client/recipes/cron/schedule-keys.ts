@@ -77,7 +77,7 @@ export function slotOfKey(prefix: string, key: string): number | undefined {
 }
 
 /** Returns the first key after the prefix `cron/NAME/` that contains `key`. Uses bytes, since keys may be binary. */
-export function afterPrefixOf(key: Uint8Array): Uint8Array {
+export function keyAfterPrefix(key: Uint8Array): Uint8Array {
   const slash = Buffer.from(key).indexOf('/', ROOT.length);
   return Buffer.concat(slash === -1 ? [key, Buffer.from([0])] : [key.subarray(0, slash), Buffer.from('0')]);
 }

@@ -38,7 +38,7 @@ export interface ScheduleState {
 const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 60_000;
 
-export function scheduleStateOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys): ScheduleState {
+export function readScheduleState(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys): ScheduleState {
   const specEntry = keys.get(names.spec);
   const stored = specEntry === undefined ? undefined : storedSpecFrom(specEntry.text());
   const spec = stored && specEntry && { ...stored, revision: specEntry.modRevision };

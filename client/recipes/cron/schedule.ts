@@ -7,7 +7,7 @@ import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { createDeferred } from '../../lib/deferred.js';
-import { type Attempt, scheduleStateOf, type CurrentSpec } from './schedule-state.js';
+import { type Attempt, readScheduleState, type CurrentSpec } from './schedule-state.js';
 import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimParts } from './claim.js';
 import type { CronPorts } from './cron-ports.js';
@@ -81,7 +81,7 @@ export class Schedule implements AsyncDisposable {
 
   /** The time of the next run on any instance. Undefined if there is none, or the schedule has not been loaded yet. */
   get next(): Date | undefined {
-    const { last } = scheduleStateOf(this.#mirror.keys, this.#keys);
+    const { last } = readScheduleState(this.#mirror.keys, this.#keys);
     if (last === undefined || this.#rule === undefined) return undefined;
     const { calendar } = this.#rule;
     const next = calendar.next(last.slot);
@@ -155,7 +155,7 @@ export class Schedule implements AsyncDisposable {
   async #step(signal: AbortSignal): Promise<number> {
     const { ports, spec: own, parse } = this.#parts;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
-    const { spec, last, triggered, retries } = scheduleStateOf(this.#mirror.keys, this.#keys);
+    const { spec, last, triggered, retries } = readScheduleState(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
       const memberNow = (): number => ports.memberTime() ?? ports.clock.wallTime();
       await register(ports, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);

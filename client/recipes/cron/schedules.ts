@@ -4,7 +4,7 @@ import { timeLeft, withTimeout } from '../../calls/waiting.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
-import { scheduleStateOf, newestRuns } from './schedule-state.js';
+import { readScheduleState, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
 import type { CronPorts } from './cron-ports.js';
 import { dayFieldsWarning, portableRule } from './crontab.js';
@@ -13,7 +13,7 @@ import { lastFrom, type RunState } from './records.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
-import { afterPrefixOf, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
+import { keyAfterPrefix, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
 import { CRON_OPTIONS, type CronOptions, type Spec, specFrom } from './spec.js';
 import { timezoneWarning } from './zone.js';
 
@@ -83,7 +83,7 @@ export class Schedules {
       const [first] = entries;
       if (first === undefined) return infos;
       const name = scheduleOf(first.key);
-      start = afterPrefixOf(first.keyBytes);
+      start = keyAfterPrefix(first.keyBytes);
       const isSchedulePrefix = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
       const info = isSchedulePrefix ? await this.#info(name, options) : undefined;
       if (info !== undefined) infos.push(info);
@@ -205,7 +205,7 @@ export class Schedules {
     const keys = new ScheduleKeys(name);
     const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
     const byKey = new Map(entries.map((kv) => [kv.key, kv]));
-    const { spec, last } = scheduleStateOf(byKey, keys);
+    const { spec, last } = readScheduleState(byKey, keys);
     if (!scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
     const runs = pastRuns(byKey, keys);
     return {

@@ -53,7 +53,7 @@ export class StartedJobs {
    */
   hasThrown(error: unknown): boolean {
     const all = [...this.#bySlot.values()];
-    if (all.some((started) => failureOf(started)?.error === error)) return true;
+    if (all.some((started) => findFailure(started)?.error === error)) return true;
     const unknown = all.find(({ execution, thrown }) => execution === undefined && thrown === undefined);
     if (unknown !== undefined) unknown.thrown = { error };
     return unknown !== undefined;
@@ -68,13 +68,13 @@ export class StartedJobs {
     if (started === undefined) return;
     this.#bySlot.delete(slot);
     if (started.execution !== undefined && started.thrown !== undefined) this.#onOther(started.thrown.error);
-    const failure = failureOf(started);
+    const failure = findFailure(started);
     if (failure === undefined) started.ended.resolve();
     else started.ended.reject(failure.error as Error);
   }
 }
 
-function failureOf({ execution, thrown }: Started): { readonly error?: unknown } | undefined {
+function findFailure({ execution, thrown }: Started): { readonly error?: unknown } | undefined {
   if (execution === undefined) return thrown;
   return 'error' in execution ? execution : undefined;
 }

@@ -61,7 +61,8 @@ export class Zone {
    * `local`, returns the instant of that change.
    */
   reaches(local: number): number {
-    const [from, to] = [local - DAY_MS, local + DAY_MS];
+    const from = local - DAY_MS;
+    const to = local + DAY_MS;
     const early = local - this.offsetAt(from);
     const change = this.changeWithin(from, to);
     return change === undefined || early < change ? early : Math.max(change, local - this.offsetAt(to));

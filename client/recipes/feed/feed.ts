@@ -204,7 +204,9 @@ class FeedConsumer {
   }
 
   async #deliver(batch: WatchBatch): Promise<void> {
-    const [grant, destination, { name, sinkName }] = [this.#grant, this.#destination, this.#parts];
+    const grant = this.#grant;
+    const destination = this.#destination;
+    const { name, sinkName } = this.#parts;
     const cursor = batch.kind === 'synced' || batch.kind === 'events' ? batch.revision : 0;
     let isCommitted = false;
     const commit = async (...ops: readonly Op<unknown>[]): Promise<void> => {

@@ -14,7 +14,7 @@ import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { type ReleasePorts, releaseAbandoned } from './release.js';
 import { Grant, type GrantParts } from './grant.js';
-import { type GrantKind, type GrantTracer, inSpanOf, traceGrant } from './grant-trace.js';
+import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import type { ActiveTerms } from '../runtime/terms.js';
 import { type SharedLeasePorts, underLease, underSharedLease } from '../runtime/under-lease.js';
@@ -24,7 +24,7 @@ export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
-  readonly kept: { count: number };
+  readonly cachedLocks: { count: number };
   /** The running callbacks of the locks' `run` methods, each under a unique key object. */
   readonly bodies: Map<object, Promise<unknown>>;
   readonly terms: ActiveTerms;
@@ -63,7 +63,7 @@ export interface GrantSpec
 }
 
 /** How many fencing tokens a cached lock (`keepFor`) reserves, one per reuse. This is the cluster's maximum. */
-export const TOKENS_KEPT = 256;
+export const RESERVED_TOKENS = 256;
 
 /** The accepted option names. `value` and `stopTimeout` apply only to elections. */
 const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; readonly stopTimeout: unknown }> = {
@@ -161,7 +161,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     // With `keepFor`, the client keeps a released lock for reuse. Do not keep it if this acquire had to wait, as other
     // waiters are likely. Nor keep it after a write with an unknown outcome: only a release in the Raft log ensures
     // that the write cannot be applied during the lock's next use.
-    const mayBeKept = keep !== undefined && !hasWaited;
+    const isCacheable = keep !== undefined && !hasWaited;
     return new Grant({
       ports,
       use,
@@ -171,7 +171,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       slots,
       change,
       tracer: attempt.tracer,
-      keep: mayBeKept ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
+      keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });
   } catch (error) {
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
@@ -197,7 +197,7 @@ async function queued(
   signal: AbortSignal,
 ): Promise<Granted | undefined> {
   const { caller, clock } = ports;
-  const request = inSpanOf(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, ports.instance)));
+  const request = withSpan(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, ports.instance)));
   const timeout = attempt.deadlineAt - clock.now();
   const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));
   if (place.place === 0) return undefined;
@@ -225,7 +225,7 @@ function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, 
     capacity,
     priority,
     lockDelayMs,
-    tokens: spec.keep === undefined ? 1 : TOKENS_KEPT,
+    tokens: spec.keep === undefined ? 1 : RESERVED_TOKENS,
     metadata,
     value,
     mayWait,
@@ -240,7 +240,7 @@ async function awaitGrant(
   signal: AbortSignal,
 ): Promise<Omit<AcquireResponse, 'place' | 'holder'>> {
   const { caller, clock } = ports;
-  const poll = inSpanOf(tracer, grantAwait(id, name, change, 'granted'));
+  const poll = withSpan(tracer, grantAwait(id, name, change, 'granted'));
   for (;;) {
     const left = deadlineAt - clock.now();
     if (left <= 0) {

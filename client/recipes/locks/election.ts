@@ -271,13 +271,13 @@ async function* observations(stream: ObserveStream, end: () => void): AsyncGener
       const text = holder === undefined ? '' : `${holder.token} ${Buffer.from(holder.value).toString('latin1')}`;
       if (text === previous) continue;
       previous = text;
-      yield holder === undefined ? null : { leader: leaderOf(holder), term: holder.token };
+      yield holder === undefined ? null : { leader: toLeader(holder), term: holder.token };
     }
   } finally {
     end();
   }
 }
 
-function leaderOf({ value, attempt }: Leader): Leader {
+function toLeader({ value, attempt }: Leader): Leader {
   return withJson({ value, attempt }, () => ({ value: printedBytes(value), attempt }));
 }

@@ -100,6 +100,6 @@ export class GrantTracer {
 }
 
 /** Returns the request with the `traceparent` of the acquire call, if that call is traced. */
-export function inSpanOf<Answer>(tracer: GrantTracer | undefined, request: Request<Answer>): Request<Answer> {
+export function withSpan<Answer>(tracer: GrantTracer | undefined, request: Request<Answer>): Request<Answer> {
   return tracer?.traceparent === undefined ? request : { ...request, traceparent: tracer.traceparent };
 }

@@ -103,7 +103,7 @@ export class Grant implements AsyncDisposable {
     if (this.#isReleased) return 'released';
     if (this.#loss !== undefined) return 'lost';
     if (this.#isLeaving) return 'released';
-    return grantStateOf(this.#lease);
+    return stateUnderLease(this.#lease);
   }
 
   /** How much longer this lock's lease is guaranteed to live without another keepalive; 0 once lost or released. */
@@ -355,7 +355,7 @@ export class Grant implements AsyncDisposable {
 }
 
 /** Returns the state of a lock that is held under this lease. `jeopardy` means that the lease may expire soon. */
-export function grantStateOf({ state, remainingMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
+export function stateUnderLease({ state, remainingMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
   if (state === 'lost') return 'lost';
   return state === 'atRisk' || isDisconnected || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
 }

@@ -3,9 +3,9 @@ import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
-import { KeptLock } from './kept-lock.js';
-import { OwnGrants } from './own-grants.js';
-import { OwnQueue } from './own-queue.js';
+import { CachedLock } from './cached-lock.js';
+import { ReentrancyGuard } from './reentrancy-guard.js';
+import { LocalAcquireQueue } from './local-acquire-queue.js';
 import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** Options of `client.mutex`. */
@@ -35,13 +35,13 @@ const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
 export class Mutex {
   readonly #ports: GrantPorts;
   readonly #spec: GrantSpec;
-  readonly #own = new OwnGrants(
+  readonly #reentrancy = new ReentrancyGuard(
     'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
       'create the object with { queue: true }',
   );
   /** Set only with the `queue` option. */
-  readonly #queue: OwnQueue | undefined;
-  readonly #kept: KeptLock | undefined;
+  readonly #queue: LocalAcquireQueue | undefined;
+  readonly #cache: CachedLock | undefined;
 
   /** @internal */
   constructor(ports: GrantPorts, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
@@ -49,12 +49,12 @@ export class Mutex {
     checkOptions(ports, 'client.mutex', options, MUTEX_OPTIONS);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#ports = ports;
-    this.#queue = queue ? new OwnQueue(ports.clock) : undefined;
+    this.#queue = queue ? new LocalAcquireQueue(ports.clock) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const spec = { target, names: sorted, mode: 'exclusive' } as const;
-    const kept = keepFor > 0 ? new KeptLock(ports, keepFor) : undefined;
-    this.#kept = kept;
-    this.#spec = kept === undefined ? spec : { ...spec, keep: (grant, options) => kept.keep(grant, options) };
+    const cache = keepFor > 0 ? new CachedLock(ports, keepFor) : undefined;
+    this.#cache = cache;
+    this.#spec = cache === undefined ? spec : { ...spec, keep: (grant, options) => cache.keep(grant, options) };
   }
 
   /**
@@ -100,8 +100,8 @@ export class Mutex {
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
-      (await this.#kept?.take(own)) ?? acquire(this.#ports, this.#spec, own);
-    return this.#queue?.take(take, copy) ?? this.#own.take('exclusive', () => take(copy));
+      (await this.#cache?.take(own)) ?? acquire(this.#ports, this.#spec, own);
+    return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
   }
 
   get #keys(): readonly string[] {

@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../core/quorate-error.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
-import { OwnGrants } from './own-grants.js';
+import { ReentrancyGuard } from './reentrancy-guard.js';
 import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** How a read-write lock is held: `read` is shared with other readers, and `write` is exclusive. */
@@ -11,7 +11,7 @@ export type RwMode = 'read' | 'write';
 export class RwLock {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;
-  readonly #own = new OwnGrants(
+  readonly #reentrancy = new ReentrancyGuard(
     'this RwLock object already holds the lock or waits for it: release it first, or use another object of the same name',
   );
 
@@ -65,7 +65,7 @@ export class RwLock {
     if (mode !== 'read' && mode !== 'write')
       return Promise.reject(invalidArgument(`mode must be 'read' or 'write', not ${String(mode)}`));
     const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
-    return this.#own.take(spec.mode, () => {
+    return this.#reentrancy.take(spec.mode, () => {
       // Even a nested read would deadlock if a writer queued in between.
       assertNotHeld(this.#ports, this.#keys);
       return acquire(this.#ports, spec, options);

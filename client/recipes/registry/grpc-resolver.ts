@@ -1,6 +1,6 @@
 /** A name resolver for the application's own copy of `@grpc/grpc-js`, which is typed structurally and never imported. */
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
-import { hostAndPortOf } from './registration.js';
+import { parseHostAndPort } from './registration.js';
 import type { Registry } from './registry.js';
 
 /** The module `@grpc/grpc-js`, version 1.14 or later. */
@@ -64,7 +64,7 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
       try {
         for await (const { ready } of client.registry(this.#service).watch({ signal })) {
           const value = ready
-            .flatMap(({ address }) => hostAndPortOf(address) ?? [])
+            .flatMap(({ address }) => parseHostAndPort(address) ?? [])
             .map((one) => ({ addresses: [one] }));
           if (!signal.aborted) this.#listener({ ok: true, value }, {}, this.#config, '');
           // With an empty list alone, calls would wait for their deadline.

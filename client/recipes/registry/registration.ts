@@ -95,7 +95,7 @@ export class Registration implements AsyncDisposable {
     this.#options = { ...options };
     this.#name = `the instance ${JSON.stringify(id)} of ${JSON.stringify(service)}`;
     this.#key = instanceKey(service, id);
-    this.#record = { address, metadata: copyOf(address, metadata), owner: randomId(ports.random, 2) };
+    this.#record = { address, metadata: copyMetadata(address, metadata), owner: randomId(ports.random, 2) };
     this.#dns = dns && dnsRecordOf(id, address, dns);
     const dnsKey = `${ports.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
     if (dns !== undefined && (!dnsKey.startsWith('/') || dnsKey.includes('//')))
@@ -239,7 +239,7 @@ export class Registration implements AsyncDisposable {
 }
 
 /** Returns `metadata` as observers will see it. */
-function copyOf(address: string, metadata: unknown): unknown {
+function copyMetadata(address: string, metadata: unknown): unknown {
   const text = orInvalid('metadata cannot be written as JSON', () => JSON.stringify(metadata) ?? '');
   if (!text.startsWith('{')) throw invalid('metadata must be an object', metadata);
   const bytes = Buffer.byteLength(address + text);
@@ -260,7 +260,7 @@ function dnsRecordOf(
   const labels = domain.toLowerCase().split('.');
   if (!labels.every((label) => DNS_LABEL.test(label)))
     throw invalid('the ID and dns.name must form a domain name', domain);
-  const target = hostAndPortOf(address);
+  const target = parseHostAndPort(address);
   if (target === undefined) throw invalid('with dns, address must be HOST:PORT', address);
   return {
     key: [path.replace(/\/$/, ''), ...labels.reverse()].join('/'),
@@ -269,7 +269,7 @@ function dnsRecordOf(
 }
 
 /** Splits `HOST:PORT` or `[IPV6]:PORT`. Returns undefined for any other address. */
-export function hostAndPortOf(address: string): { readonly host: string; readonly port: number } | undefined {
+export function parseHostAndPort(address: string): { readonly host: string; readonly port: number } | undefined {
   const [, inBrackets, plain, port] = /^(?:\[(.+)\]|([\w.-]+)):(\d{1,5})$/.exec(address) ?? [];
   const host = inBrackets !== undefined && isIP(inBrackets) === 6 ? inBrackets : plain;
   return host === undefined || Number(port) > 65_535 ? undefined : { host, port: Number(port) };

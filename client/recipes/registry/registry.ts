@@ -101,7 +101,7 @@ export class Registry {
     const { ready, hashes } = this.#list(await this.#loaded(options));
     if (key === undefined) return ready[(this.#turn += 1) % ready.length];
     // Rendezvous hashing: the instance with the highest score for the key wins.
-    const keyHash = hashOf(key);
+    const keyHash = hashText(key);
     const scores = hashes.map((hash) => mix(hash ^ keyHash));
     return ready[scores.reduce((best, score, at) => (score > (scores[best] ?? 0) ? at : best), 0)];
   }
@@ -165,13 +165,13 @@ export class Registry {
     const ready = all.filter(({ state }) => state === 'ready');
     const unavailable = all.filter(({ state }) => state !== 'ready');
     traceWork('registry.instances', this.#service, ready.length);
-    const listed = { ready, unavailable, hashes: ready.map(({ id }) => hashOf(id)) };
+    const listed = { ready, unavailable, hashes: ready.map(({ id }) => hashText(id)) };
     if (!mirror.signal.aborted) this.#listed = listed;
     return listed;
   }
 }
 
-function hashOf(text: string): number {
+function hashText(text: string): number {
   return createHash('sha256').update(text).digest().readInt32BE();
 }
 

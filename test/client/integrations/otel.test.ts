@@ -17,7 +17,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, put } from '../../../client/index.js';
 import { loadApi } from '../../../client/integrations/otel/api.js';
-import { serverOf } from '../../../client/integrations/otel/conventions.js';
+import { serverAttributes } from '../../../client/integrations/otel/conventions.js';
 import { instrument } from '../../../client/integrations/otel/index.js';
 import { type RunningServer, startServer } from '../../../server/index.js';
 import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
@@ -277,6 +277,6 @@ it.each([
   ['10.0.0.1:2379', { 'server.address': '10.0.0.1', 'server.port': 2379 }],
   ['[::1]:2379', { 'server.address': '::1', 'server.port': 2379 }],
   [undefined, {}],
-])('serverOf converts %s to the server.address and server.port attributes', (member, attributes) =>
-  expect(serverOf(member)).toEqual(attributes),
+])('serverAttributes converts %s to the server.address and server.port attributes', (member, attributes) =>
+  expect(serverAttributes(member)).toEqual(attributes),
 );

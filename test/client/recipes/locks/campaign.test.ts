@@ -42,7 +42,7 @@ class Setup {
       random: this.random,
       logger: silentLogger,
       timeoutMs: 5_000,
-      kept: { count: 0 },
+      cachedLocks: { count: 0 },
       instance: 'test',
       bodies: new Map<object, Promise<unknown>>(),
       terms: new ActiveTerms(),

@@ -10,7 +10,7 @@ const ACQUIRE = 'client/recipes/locks/acquire.ts';
 const GRANT = 'client/recipes/locks/grant.ts';
 const ELECTION = 'client/recipes/locks/election.ts';
 const RUN_UNDER = 'client/recipes/locks/run-under.ts';
-const KEPT = 'client/recipes/locks/kept-lock.ts';
+const KEPT = 'client/recipes/locks/cached-lock.ts';
 
 export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {

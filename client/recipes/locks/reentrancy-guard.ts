@@ -5,7 +5,7 @@
 import { QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from './grant.js';
 
-export class OwnGrants {
+export class ReentrancyGuard {
   readonly #open = { shared: 0, exclusive: 0 };
   /** The detail of the GRANT_OWNED error. */
   readonly #refusal: string;

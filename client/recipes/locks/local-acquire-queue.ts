@@ -10,7 +10,7 @@ import type { Grant } from './grant.js';
 const WAITING_MAX = 65_536;
 const QUEUE_KEY = '';
 
-export class OwnQueue {
+export class LocalAcquireQueue {
   readonly #clock: Clock;
   readonly #queue: KeyedQueue;
   #calls = 0;

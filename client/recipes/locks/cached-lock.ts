@@ -11,15 +11,15 @@ import { graceOf } from '../../core/disconnect-options.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { grantAwait } from '../../wire/grant-wire.js';
-import { type AcquireOptions, type GrantPorts, TOKENS_KEPT } from './acquire.js';
+import { type AcquireOptions, type GrantPorts, RESERVED_TOKENS } from './acquire.js';
 import { releaseAbandoned } from './release.js';
-import { Grant, type GrantParts, grantStateOf } from './grant.js';
+import { Grant, type GrantParts, stateUnderLease } from './grant.js';
 import { traceGrant } from './grant-trace.js';
 
 /**
  * The most locks that a client caches. Each counts against the server's limits of locks per lease and open requests.
  */
-const KEPT_MAX = 100;
+const CACHED_LOCKS_MAX = 100;
 /** The timeout of one long poll that detects a waiter for the cached lock. */
 const WAITER_POLL_MS = 30_000;
 /** Reusing a cached lock needs no I/O and could starve the event loop, so acquires yield to it at this interval. */
@@ -41,7 +41,7 @@ interface CacheEntry {
   unknownOutcomes: number;
 }
 
-export class KeptLock {
+export class CachedLock {
   readonly #ports: GrantPorts;
   readonly #idleMs: number;
   #entry: CacheEntry | undefined;
@@ -67,7 +67,7 @@ export class KeptLock {
     if (entry.idle === undefined || isAborted()) return undefined;
     const { use } = entry.idle;
     const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
-    if (!isGood || !hasSameOptions(entry.acquireOptions, options) || grantStateOf(use.lease) !== 'held') {
+    if (!isGood || !hasSameOptions(entry.acquireOptions, options) || stateUnderLease(use.lease) !== 'held') {
       this.#end(entry);
       return undefined;
     }
@@ -95,14 +95,14 @@ export class KeptLock {
   }
 
   #begin({ attempt, token, use, names, change }: GrantParts, options: AcquireOptions): CacheEntry | undefined {
-    const { kept, clock } = this.#ports;
+    const { cachedLocks, clock } = this.#ports;
     const [name] = names;
-    if (kept.count >= KEPT_MAX || name === undefined) return undefined;
-    kept.count += 1;
+    if (cachedLocks.count >= CACHED_LOCKS_MAX || name === undefined) return undefined;
+    cachedLocks.count += 1;
     // The lock was just acquired over the network, so the event loop has just run and no extra yield is due yet.
     this.#yieldedAt = clock.now();
     const ended = new AbortController();
-    const lastToken = token + TOKENS_KEPT - 1;
+    const lastToken = token + RESERVED_TOKENS - 1;
     const entry = {
       attempt,
       acquireOptions: options,
@@ -117,7 +117,7 @@ export class KeptLock {
     const onLost = (): void => this.#end(entry);
     signal.addEventListener('abort', onLost, { once: true });
     const forget = (): void => {
-      kept.count -= 1;
+      cachedLocks.count -= 1;
       signal.removeEventListener('abort', onLost);
     };
     ended.signal.addEventListener('abort', forget, { once: true });
