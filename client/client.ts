@@ -4,7 +4,6 @@ import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { RangeChunk } from './calls/stream/range-stream.js';
-import { checkCapacity, WATCHES_MAX } from './core/capacity.js';
 import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
@@ -22,29 +21,31 @@ import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction } from './recipes/data/transact.js';
 import type { GrantPorts } from './recipes/locks/acquire.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
-import { ActiveTerms } from './recipes/runtime/terms.js';
+import { RunningTasks, type Task } from './recipes/runtime/running-tasks.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
-import { drainRuns } from './recipes/locks/run-under.js';
 import { RwLock } from './recipes/locks/rw-lock.js';
 import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
+import { invalid } from './core/numbers.js';
 import { checkOptions, type OptionPolicy } from './core/option-names.js';
 import type { Clock } from './lib/clock.js';
+import { createDeferred } from './lib/deferred.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { Leases } from './api/lease.js';
 import type { LeaseEvent } from './api/lease-event.js';
-import { pause } from './calls/waiting.js';
+import { pause, waitAtMost } from './calls/waiting.js';
+import { OpenWatches, type WatchReader } from './api/open-watches.js';
 import type { Requests } from './api/requests.js';
 import type { TxnPorts } from './api/send-txn.js';
 import { TxnReleases } from './api/txn-releases.js';
 import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
-import { type OpenWatch, Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
+import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
 import { invalidArgument } from './core/quorate-error.js';
 import { Feed, type FeedOptions } from './recipes/feed/feed.js';
 import { Partitions, type PartitionsOptions } from './recipes/partitions/partitions.js';
@@ -116,8 +117,9 @@ export class Client implements AsyncDisposable {
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
   readonly #permits: Reservations<Permits>;
-  readonly #watches = new Set<Watch>();
-  readonly #watchPorts: WatchPorts;
+  readonly #tasks = new RunningTasks();
+  readonly #watches: OpenWatches;
+  readonly #watchLoop: OpenWatch = (range, options) => this.watch(range, options);
   #closing: Promise<void> | undefined;
 
   /** @internal Use `connect`. */
@@ -135,34 +137,27 @@ export class Client implements AsyncDisposable {
       ...parts,
       pool: this.#pool,
       cachedLocks: { count: 0 },
-      bodies: new Map(),
-      terms: new ActiveTerms(),
+      observers: { count: 0 },
+      tasks: this.#tasks,
     };
-    const watch: OpenWatch = (range, options) => this.watch(range, options);
     this.#recipePorts = {
       ...parts,
       kv: this.kv,
       txn: () => this.txn(),
-      watch,
+      watch: (range, options) => this.#openWatch(range, options, 'recipe'),
       pool: this.#pool,
       leases: this.lease,
-      terms: this.#grants.terms,
+      tasks: this.#tasks,
     };
     this.#idBlocks = new Reservations(parts.clock);
     this.#permits = new Reservations(parts.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
     this.schedules = new Schedules({ ...this.#recipePorts, lock });
-    this.#watchPorts = {
+    this.#watches = new OpenWatches({
       open: parts.openWatch,
       read: (range, options) => this.kv.list(range, options),
       pause: (failures, signal) => pause(parts.clock, backoffMs(failures, parts.random), signal),
-      onBegin: (begun) => {
-        checkCapacity('watches per client', this.#watches.size, WATCHES_MAX);
-        this.#watches.add(begun);
-        return this.#closing === undefined;
-      },
-      onOver: (ended) => this.#watches.delete(ended),
-    };
+    });
   }
 
   /**
@@ -193,6 +188,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a mutex that acquires all `names` atomically. It cannot deadlock, whatever the order of the names. */
   multiLock(names: readonly string[], options?: Pick<MutexOptions, 'queue'>): Mutex {
+    if (typeof names?.map !== 'function') throw invalid('the names of a multiLock must be an array', names);
     const stored = names.map((name) => this.#nameOf('mutex', name));
     return new Mutex(this.#grants, stored, options);
   }
@@ -206,16 +202,18 @@ export class Client implements AsyncDisposable {
   /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
     checkOptions(this.#parts, 'client.semaphore', options, { permits: true });
-    return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options.permits);
+    return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options?.permits);
   }
 
   /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
+    checkOptions(this.#parts, 'client.barrier', arguments[1], {});
     return new Barrier(this.#recipePorts, name);
   }
 
   /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
+    checkOptions(this.#parts, 'client.latch', arguments[2], {});
     return new Latch(this.#recipePorts, name, participants);
   }
 
@@ -240,7 +238,8 @@ export class Client implements AsyncDisposable {
 
   /** Returns a counter that all clients share. */
   counter(name: string): Counter {
-    return new Counter(this.#recipePorts, keyOf('counter', name));
+    checkOptions(this.#parts, 'client.counter', arguments[1], {});
+    return new Counter({ ...this.#recipePorts, watch: this.#watchLoop }, keyOf('counter', name));
   }
 
   /** Returns a generator of unique IDs, which it reserves in blocks. */
@@ -336,9 +335,8 @@ export class Client implements AsyncDisposable {
 
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
-    this.#parts.requests.checkWatched(range);
     checkOptions(this.#parts, 'client.watch', options, WATCH_OPTIONS);
-    return new Watch(range, options, this.#watchPorts);
+    return this.#openWatch(range, options, 'application');
   }
 
   /** Returns a typed view of the keys under `prefix`, whose values are validated against the schema `options.value`. */
@@ -347,7 +345,7 @@ export class Client implements AsyncDisposable {
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
     checkOptions(this.#parts, 'client.keyspace', options, { value: true, key: true, codec: true });
-    return new Keyspace(this.kv, this.#recipePorts.watch, prefix, options, this.#parts);
+    return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#parts);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
@@ -366,14 +364,25 @@ export class Client implements AsyncDisposable {
    * Closes the client. It revokes the client's leases, which releases its locks, and closes the session. Watch,
    * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED.
    *
-   * Other pending calls, jobs and callbacks get `timeout` ms (default 5,000) to finish, and the signals of `lead` and
-   * of partitions and the `stopSignal` of cron jobs are aborted. If they use all of that time, revoking the leases takes
-   * at most one more second. A cron job or a callback of a lock or election that makes the first `close` call is not
-   * waited for. `close` is idempotent and never rejects.
+   * Running callbacks get their `stopSignal` and `timeout` ms (default 5,000) to finish, and can use the client
+   * meanwhile. If they use all of that time, revoking the leases takes at most one more second. `close` is idempotent and
+   * never rejects.
+   *
+   * Inside a callback, `close` does not wait for that callback. A lock, election or cron callback that makes the first
+   * call loses its lock. In any other case, the client finishes closing when the callback has returned.
    */
-  close({ timeout = CLOSE_MS }: { readonly timeout?: number } = {}): Promise<void> {
-    this.#closing ??= this.#close(Math.max(0, Number(timeout) || 0));
-    return this.#closing;
+  close(options: { readonly timeout?: number } = {}): Promise<void> {
+    checkOptions({ logger: this.#parts.logger }, 'client.close', options, { timeout: true });
+    const { timeout = CLOSE_MS } = options;
+    const callers = this.#tasks.callers();
+    const staysOpen = callers.some(({ keepsClientOpen }) => keepsClientOpen === true || this.#closing !== undefined);
+    if (this.#closing === undefined) {
+      // Set the promise first, because a listener of a `stopSignal` may call `close` again.
+      const { promise, resolve, reject } = createDeferred<void>();
+      this.#closing = promise;
+      this.#close(Math.max(0, Number(timeout) || 0), staysOpen ? [] : callers).then(resolve, reject);
+    }
+    return staysOpen ? Promise.race([this.#closing, this.#tasks.waitForOthers(callers)]) : this.#closing;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -386,6 +395,7 @@ export class Client implements AsyncDisposable {
    */
   abandon(detail?: string): void {
     this.#closing ??= Promise.resolve();
+    this.#watches.refuseNew();
     this.#parts.abandon(detail);
   }
 
@@ -395,15 +405,22 @@ export class Client implements AsyncDisposable {
     return Buffer.concat([namespace, Buffer.from(keyOf(kind, name))]);
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  #openWatch(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {
+    this.#parts.requests.checkWatched(range);
+    return this.#watches.create(range, options, reader);
+  }
+
+  async #close(timeoutMs: number, skipped: readonly Task[]): Promise<void> {
     const { caller, clock, board, memberEnded, end } = this.#parts;
     const deadlineAt = clock.now() + timeoutMs;
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
-    for (const watch of this.#watches) watch.close();
-    // Locks stay held until their `run` callbacks finish, even callbacks that start while a cron job finishes.
-    await Promise.all([this.schedules.close(timeoutMs), this.#grants.terms.end(clock, timeoutMs)]);
-    await drainRuns(this.#grants, Math.max(0, deadlineAt - clock.now()));
+    // A callback may be inside a watch loop, which must end for it to return. Mirrors and latches keep working.
+    this.#watches.close('application');
+    void this.schedules.close(Infinity);
+    await waitAtMost(clock, timeoutMs, this.#tasks.stopAll(skipped));
+    this.#watches.refuseNew();
+    this.#watches.close();
     this.#pool.close();
     // Submit the lease revocations first, because closing `caller` makes it reject new requests.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));

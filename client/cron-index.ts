@@ -2,13 +2,14 @@
 import type { Client } from './client.js';
 import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.js';
 import { loadParser } from './recipes/cron/rule-parser.js';
-import { type CronOptions, specFrom } from './recipes/cron/spec.js';
+import type { CronOptions } from './recipes/cron/spec.js';
 
 export type { RunCoordinator } from './recipes/cron/cluster-cron.js';
 export type { CronRun } from './recipes/cron/run.js';
 
 /** Options of {@link clusterCron}. They mean the same as for `client.cron`, but the rule is passed to `node-cron`. */
-export interface ClusterCronOptions extends Pick<CronOptions, 'timezone' | 'overlap' | 'startWithin' | 'keep'> {
+export interface ClusterCronOptions
+  extends Pick<CronOptions, 'timezone' | 'overlap' | 'startWithin' | 'keep' | 'stopTimeout'> {
   /** The name of the schedule. It must be the same on every instance, and used by only one task per instance. */
   readonly name: string;
 }
@@ -27,5 +28,5 @@ export type ClusterCron = Pick<Coordinated, keyof Coordinated>;
  */
 export async function clusterCron(client: Client, options: ClusterCronOptions): Promise<ClusterCron> {
   await loadParser();
-  return client.schedules.coordinate(options.name, specFrom({ ...options, rule: '' }));
+  return client.schedules.coordinate(options.name, options);
 }

@@ -99,7 +99,7 @@ export type { OnceFunction, OnceOptions } from './recipes/data/once.js';
 export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/data/rate-limiter.js';
 export type { Transaction } from './recipes/data/transact.js';
 export type { Mutex, MutexOptions } from './recipes/locks/mutex.js';
-export type { LockCallback, TryRunResult } from './recipes/locks/run-under.js';
+export type { LockCallback, RunOptions, TryRunResult } from './recipes/locks/run-under.js';
 export type { RwLock, RwMode } from './recipes/locks/rw-lock.js';
 export type { PermitOptions, Semaphore } from './recipes/locks/semaphore.js';
 export { leaseId, type LeaseId, revision, type Revision } from './core/ids.js';

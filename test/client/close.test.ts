@@ -122,6 +122,11 @@ const grant: Rows<Grant> = {
   beginTxn: nothing,
   endTxn: nothing,
   whenOver: nothing,
+  requestStop: nothing,
+  forfeit: async (client) => {
+    const held = await client.mutex(fresh()).acquire();
+    return () => held.forfeit('test', 60_000);
+  },
   handOver: async (client) => {
     const held = await grantOf(client);
     return () => held.handOver('nobody', {});

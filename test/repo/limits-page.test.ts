@@ -139,6 +139,9 @@ const expected: Record<string, () => number[]> = {
   'Name, instance ID or job ID': () => [constant('recipes/runtime/records', 'NAME_BYTES_MAX', 'client')],
   'Listeners per mirror or config': () => [SUBSCRIBERS_MAX],
   'Pending `waitFor` calls per mirror': () => [SUBSCRIBERS_MAX],
+  '`election.observe` iterators per client': () => [SUBSCRIBERS_MAX],
+  // The registry itself is one listener of its mirror.
+  '`watch` iterators per registry': () => [SUBSCRIBERS_MAX - 1],
   '`status` iterators per client': () => [SUBSCRIBERS_MAX],
   'Watches per client, including those of recipes': () => [WATCHES_MAX],
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],

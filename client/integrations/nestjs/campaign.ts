@@ -4,6 +4,7 @@ import type { Client } from '../../client.js';
 import { messageOf } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Term } from '../../recipes/locks/election.js';
+import { isAbortError } from '../../recipes/runtime/stopping.js';
 import type { Job } from './find-jobs.js';
 
 const BACKOFF_MS_MIN = 1_000;
@@ -27,7 +28,7 @@ export async function campaign(
       // The method may have started work that runs in the background, so the term continues.
       while (!term.stopSignal.aborted && term.state !== 'released') await sleep(RESIGNED_CHECK_MS, term.stopSignal);
     } catch (error) {
-      if (!(term.stopSignal.aborted && isAbort(error, term.stopSignal))) {
+      if (!isAbortError(error, term.stopSignal)) {
         logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
       }
     }
@@ -54,9 +55,4 @@ export async function campaign(
     if (!isOver()) await sleep(backoffMs, signal);
     backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX);
   }
-}
-
-/** Returns whether `error` is how an API such as `fetch`, a timer or the client reports that `signal` aborted. */
-function isAbort(error: unknown, { reason }: AbortSignal): boolean {
-  return error === reason || (error instanceof Error && error.cause === reason);
 }

@@ -9,7 +9,7 @@ import type { LeadOptions, Term } from '../../recipes/locks/election.js';
 import { checkMethod } from './check-method.js';
 
 /** Options of {@link LeaderOnly}. They mean the same as for `election.lead`. */
-export type LeaderOnlyOptions = Omit<LeadOptions, 'signal' | 'lease'>;
+export type LeaderOnlyOptions = Omit<LeadOptions, 'timeout' | 'signal' | 'lease'>;
 
 /** A decorator of a method that takes `Argument` or nothing. */
 export type JobDecorator<Argument> = <Method extends (argument: Argument) => unknown>(
@@ -30,6 +30,7 @@ const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
   releaseOnDisconnect: true,
   value: true,
   stopTimeout: true,
+  forceResign: true,
   priority: true,
   lockDelay: true,
   metadata: true,

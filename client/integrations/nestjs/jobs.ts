@@ -4,6 +4,7 @@ import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
+import { stopReason } from '../../recipes/runtime/stopping.js';
 import { campaign } from './campaign.js';
 import { findJobs, type Job } from './find-jobs.js';
 
@@ -36,7 +37,7 @@ export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
 
   async onModuleDestroy(): Promise<void> {
     const { client, logger, shutdownTimeoutMs } = this.#parts;
-    this.#stopping.abort(new QuorateError('CLOSED', { detail: 'the application is shutting down' }));
+    this.#stopping.abort(stopReason('the application is shutting down'));
     const stops = [...this.#started].map(([job, stop]) => stop().then(() => this.#started.delete(job)));
     await waitAtMost(client.clock, shutdownTimeoutMs, Promise.all(stops));
     for (const { decorator, method } of this.#started.keys()) {

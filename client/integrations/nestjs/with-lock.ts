@@ -5,12 +5,13 @@ import { graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
-import type { AcquireOptions } from '../../recipes/locks/acquire.js';
+import type { RunOptions } from '../../recipes/locks/run-under.js';
+import { checkStopTimeout } from '../../recipes/runtime/stopping.js';
 import type { Grant } from '../../recipes/locks/grant.js';
 import { checkMethod } from './check-method.js';
 
 /** Options of {@link WithLock}. They mean the same as for `mutex.run`. */
-export interface WithLockOptions extends Omit<AcquireOptions, 'signal' | 'lease' | 'timeout'> {
+export interface WithLockOptions extends Omit<RunOptions, 'signal' | 'lease' | 'timeout'> {
   /** How many ms a call waits for the lock, also in an outage, before it rejects with DEADLINE_EXCEEDED. Default: 30,000. */
   readonly timeout?: number;
 }
@@ -26,6 +27,7 @@ export type LockDecorator = <Method extends (...args: never[]) => Promise<unknow
 const TIMEOUT_MS = 30_000;
 const WITH_LOCK_OPTIONS: NamesOf<WithLockOptions> = {
   timeout: true,
+  stopTimeout: true,
   ttl: true,
   releaseOnDisconnect: true,
   priority: true,
@@ -56,6 +58,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);
+  checkStopTimeout(options.stopTimeout);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

@@ -5,7 +5,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { get } from '../../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { checkOptions } from '../../core/option-names.js';
+import { invalidArgument } from '../../core/quorate-error.js';
 import { commitWithRetries } from '../runtime/retry.js';
 import { createDeferred } from '../../lib/deferred.js';
 import type { Logger } from '../../lib/logger.js';
@@ -20,6 +21,7 @@ import type { Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
 import { claimDelayMs } from './claim.js';
+import { stopReason } from '../runtime/stopping.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
 export interface RunCoordinator {
@@ -27,7 +29,9 @@ export interface RunCoordinator {
   readonly onComplete: (key: string) => void;
 }
 
-export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'>;
+export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'> & {
+  readonly stopTimeout: number | undefined;
+};
 
 /** Identifies the cron run that the calling code belongs to, so that `close` can detect a call from inside a job. */
 const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
@@ -118,16 +122,22 @@ export class ClusterCron implements AsyncDisposable {
    * Stops starting runs on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
    * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
-  async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
-    this.#closing.abort(new QuorateError('CLOSED', { detail: 'the schedule is closing' }));
+  async close(options: { readonly timeout?: number } = {}): Promise<void> {
+    checkOptions({ logger: this.#ports.logger }, 'schedule.close', options, { timeout: true });
+    const { timeout = Infinity } = options;
+    this.#closing.abort(stopReason('the schedule is closing'));
     this.#onClosed();
-    const context = jobContext.getStore();
-    if (context?.of === this && this.#jobs.isRunning(context.slot)) return;
+    if (this.#isInsideJob()) return;
     await waitAtMost(this.#ports.clock, timeout, Promise.allSettled(this.#runs));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #isInsideJob(): boolean {
+    const context = jobContext.getStore();
+    return context?.of === this && this.#jobs.isRunning(context.slot);
   }
 
   async #shouldRun(slot: number, leaseMs: number): Promise<boolean> {
@@ -187,7 +197,7 @@ export class ClusterCron implements AsyncDisposable {
 
   /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
   #take(slot: number): Promise<boolean> {
-    const { startWithin } = this.#policy;
+    const { startWithin, stopTimeout } = this.#policy;
     const decided = createDeferred<void>();
     this.#decided = decided.promise;
     return new Promise((resolve, reject) => {
@@ -196,6 +206,7 @@ export class ClusterCron implements AsyncDisposable {
         keys: this.#keys,
         name: this.name,
         policy: this.#policy,
+        stopTimeout,
         attempts: [{ slot, attempt: 1 }],
         slot,
         conditions: [],
@@ -222,6 +233,7 @@ export class ClusterCron implements AsyncDisposable {
           this.#runs.delete(run);
         });
       this.#runs.add(run);
+      void this.#ports.tasks.track({ isCurrent: () => this.#isInsideJob() }, run);
     });
   }
 }

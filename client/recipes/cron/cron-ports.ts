@@ -3,6 +3,7 @@ import type { Leases } from '../../api/lease.js';
 import type { Mutex } from '../locks/mutex.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
 import type { Logger } from '../../lib/logger.js';
+import type { RunningTasks } from '../runtime/running-tasks.js';
 
 export interface CronPorts extends RecipePorts {
   readonly leases: Pick<Leases, 'timeToLive'>;
@@ -12,6 +13,7 @@ export interface CronPorts extends RecipePorts {
   readonly isExactlyOnce: boolean;
   /** Estimates a member's wall clock in epoch milliseconds. Undefined until a member has reported its time. */
   readonly memberTime: () => number | undefined;
+  readonly tasks: RunningTasks;
   readonly logger: Logger;
   /** The client's default call timeout. */
   readonly timeoutMs: number;

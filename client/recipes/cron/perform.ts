@@ -1,10 +1,12 @@
 /** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
-import { canceled, withLinkedSignal } from '../../calls/waiting.js';
+import { canceled } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease, underSharedLease } from '../runtime/under-lease.js';
-import type { Timer } from '../../lib/clock.js';
+import { enforceStopTimeout } from '../locks/stop-timeout.js';
+import { afterAbort } from '../runtime/stopping.js';
+import { createDeferred } from '../../lib/deferred.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronPorts } from './cron-ports.js';
 import type { Attempt } from './schedule-state.js';
@@ -22,6 +24,7 @@ export interface RunParts extends ClaimParts {
   /** Returns whether the run may still start, or is too late. */
   readonly isInTime: (attempt: Attempt) => boolean;
   readonly job: CronJob;
+  readonly stopTimeout: number | undefined;
   /**
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
@@ -101,20 +104,35 @@ async function performOne(
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
 async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<RunEnd> {
-  const { job, now } = parts;
+  const { now } = parts;
   const { token } = grant;
   const startedAt = now();
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
   // There is no await between this check and the job, so the job starts while the run's lock is held.
   grant.assertHeld();
   try {
-    await withLinkedSignal([grant.signal, parts.signal], async (stop) => job(new CronRun(attempt, grant, stop)));
+    await runJob(parts, attempt, grant);
   } catch (error) {
     warn(parts, attempt, 'the job failed', error);
     return { ...ended('failed'), error: firstLine(error) };
   }
   if (grant.state !== 'lost') return ended('succeeded');
   return { ...ended('failed'), error: 'GRANT_LOST: another instance may have run it meanwhile' };
+}
+
+/** Settles like the job, but rejects with GRANT_LOST once the job has exceeded its `stopTimeout`. */
+async function runJob({ ports, job, signal, stopTimeout }: RunParts, attempt: Attempt, grant: Grant): Promise<void> {
+  const forget = onAbort(signal, () => grant.requestStop(signal.reason));
+  const timedOut = createDeferred<never>();
+  const cancelTimeout = enforceStopTimeout(ports.clock, grant, { stopTimeout }, () =>
+    timedOut.reject(grant.signal.reason as Error),
+  );
+  try {
+    await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise]);
+  } finally {
+    forget();
+    cancelTimeout?.();
+  }
 }
 
 function warn({ ports, name }: RunParts, { slot }: Attempt, what: string, error: unknown): void {
@@ -136,14 +154,10 @@ async function withGrace<Result>(
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const over = new AbortController();
-  let timer: Timer | undefined;
-  const forget = onAbort(closing, () => {
-    timer = clock.setTimer(() => over.abort(closing.reason), timeoutMs);
-  });
+  const cancel = afterAbort(clock, closing, timeoutMs, () => over.abort(closing.reason));
   try {
     return await work(over.signal);
   } finally {
-    forget();
-    timer?.cancel();
+    cancel();
   }
 }

@@ -11,17 +11,17 @@ export class CronRun {
   readonly attempt: number;
   /**
    * Aborts whenever the job should return: together with {@link CronRun.signal}, and also with CLOSED when the schedule
-   * or the client closes. In that case the run keeps its lock until the job has returned or `client.close` times out.
+   * or the client closes. In that case the run keeps its lock until the job returns, up to `stopTimeout`.
    * A job that returns counts as succeeded, so throw to leave it unfinished: `run.stopSignal.throwIfAborted()`.
    */
   readonly stopSignal: AbortSignal;
   readonly #grant: Grant;
 
   /** @internal */
-  constructor({ slot, attempt }: Attempt, grant: Grant, stopSignal: AbortSignal) {
+  constructor({ slot, attempt }: Attempt, grant: Grant) {
     this.scheduledAt = new Date(slot);
     this.attempt = attempt;
-    this.stopSignal = stopSignal;
+    this.stopSignal = grant.stopSignal;
     this.#grant = grant;
   }
 

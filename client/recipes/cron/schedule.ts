@@ -1,9 +1,9 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
 import { cmp, type Condition } from '../../api/txn.js';
-import { CallContext } from '../../api/call-context.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { checkOptions } from '../../core/option-names.js';
+import { isQuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { createDeferred } from '../../lib/deferred.js';
@@ -22,6 +22,8 @@ import type { CronJob } from './run.js';
 import { ScheduleKeys } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
+import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
+import { stopReason } from '../runtime/stopping.js';
 
 export interface ScheduleParts {
   readonly ports: CronPorts;
@@ -29,6 +31,7 @@ export interface ScheduleParts {
   readonly spec: Spec;
   readonly parse: ParseRule;
   readonly job: CronJob;
+  readonly stopTimeout: number | undefined;
   readonly onClosed: () => void;
 }
 
@@ -47,8 +50,6 @@ const SLEEP_MS_MAX = 60_000;
 const OWN_EVENT_MS = 1_000;
 /** The base of the exponential backoff after an error. */
 const BACKOFF_BASE_MS = 1_000;
-/** Lets `close` detect that the schedule's own job called it. It must then not wait for that job to end. */
-const running = new CallContext<Schedule>();
 
 /** This instance's participation in a schedule, returned by `client.cron`. */
 export class Schedule implements AsyncDisposable {
@@ -60,6 +61,8 @@ export class Schedule implements AsyncDisposable {
   readonly #changes: ChangeSignal;
   readonly #closing = new AbortController();
   readonly #runs = new Set<Promise<void>>();
+  readonly #task: Task = {};
+  /** Settles when the schedule is closed and its runs have ended. */
   readonly #work: Promise<unknown>;
   readonly #registration = createDeferred<void>();
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
@@ -76,7 +79,11 @@ export class Schedule implements AsyncDisposable {
     this.#time = new TrustedTime(parts.ports);
     this.#changes = new ChangeSignal(parts.ports.clock);
     this.#claim = randomId(parts.ports.random, 2);
-    this.#work = Promise.all([this.#watch(), this.#follow()]);
+    const loops = Promise.allSettled([this.#watch(), this.#follow()]);
+    this.#work = parts.ports.tasks.track(
+      this.#task,
+      loops.then(() => Promise.allSettled(this.#runs)),
+    );
   }
 
   /** The time of the next run on any instance. Undefined if there is none, or the schedule has not been loaded yet. */
@@ -97,12 +104,14 @@ export class Schedule implements AsyncDisposable {
    * Stops claiming runs on this instance, aborts the `stopSignal` of its running jobs, and waits up to `timeout` ms
    * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
-  async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
-    this.#closing.abort(new QuorateError('CLOSED', { detail: 'the schedule is closing' }));
+  async close(options: { readonly timeout?: number } = {}): Promise<void> {
+    checkOptions({ logger: this.#parts.ports.logger }, 'schedule.close', options, { timeout: true });
+    const { timeout = Infinity } = options;
+    this.#closing.abort(stopReason('the schedule is closing'));
     this.#parts.onClosed();
     this.#registration.resolve();
-    if (running.active.includes(this)) return;
-    await waitAtMost(this.#parts.ports.clock, timeout, Promise.allSettled([this.#work, ...this.#runs]));
+    if (enclosingTasks().some(({ parent }) => parent === this.#task)) return;
+    await waitAtMost(this.#parts.ports.clock, timeout, this.#work);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -198,8 +207,8 @@ export class Schedule implements AsyncDisposable {
 
   /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
-    const { ports, name } = this.#parts;
-    const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
+    const { ports, name, stopTimeout } = this.#parts;
+    const job: CronJob = (run) => ports.tasks.run({ parent: this.#task }, () => this.#parts.job(run));
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
     // The `last` key holds the newest scheduled time that was handled, and must never go back. A retried run can be
@@ -229,7 +238,7 @@ export class Schedule implements AsyncDisposable {
         if (!isDecided) reject(error);
         else if (!signal.aborted) this.#warn('could not run', error);
       };
-      const run = perform({ ...claim, name, policy: spec, now, isInTime, job, signal, onDecided })
+      const run = perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided })
         .catch(onFailed)
         .finally(() => this.#runs.delete(run));
       this.#runs.add(run);

@@ -1,7 +1,7 @@
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, withTimeout } from '../../calls/waiting.js';
-import { checkOptions } from '../../core/option-names.js';
+import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
@@ -14,8 +14,9 @@ import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
 import { keyAfterPrefix, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
-import { CRON_OPTIONS, type CronOptions, type Spec, specFrom } from './spec.js';
+import { CRON_OPTIONS, type CronOptions, specFrom } from './spec.js';
 import { timezoneWarning } from './zone.js';
+import { checkStopTimeout } from '../runtime/stopping.js';
 
 /** One entry in the history of a schedule. */
 export interface PastRun {
@@ -53,6 +54,15 @@ export interface ScheduleInfo {
   readonly failures: number;
 }
 
+const CLUSTER_CRON_OPTIONS = {
+  name: true,
+  timezone: true,
+  overlap: true,
+  startWithin: true,
+  keep: true,
+  stopTimeout: true,
+} as const;
+
 interface Closable {
   /** Resolves once the rule is stored in the cluster. Absent for `clusterCron` tasks, which store no rule. */
   readonly registered?: Promise<void>;
@@ -64,9 +74,6 @@ export class Schedules {
   readonly #ports: CronPorts;
   /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();
-  /** The schedules that `replace` has closed and whose jobs are still running. */
-  readonly #replaced = new Set<Closable>();
-  #isClosed = false;
 
   /** @internal */
   constructor(ports: CronPorts) {
@@ -76,16 +83,17 @@ export class Schedules {
   /** Returns all schedules in the cluster, in the order of their keys. */
   async list(options: CallOptions = {}): Promise<readonly ScheduleInfo[]> {
     const { kv } = this.#ports;
+    const left = this.#shareTimeout(options);
     const infos: ScheduleInfo[] = [];
     // Jump from one schedule's prefix to the next, to avoid listing the long histories in between.
     for (let start: string | Uint8Array = ROOT; ; ) {
-      const { entries }: RangeResult = await kv.list({ start, end: END }, { ...options, limit: 1, keysOnly: true });
+      const { entries }: RangeResult = await kv.list({ start, end: END }, { ...left(), limit: 1, keysOnly: true });
       const [first] = entries;
       if (first === undefined) return infos;
       const name = scheduleOf(first.key);
       start = keyAfterPrefix(first.keyBytes);
       const isSchedulePrefix = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
-      const info = isSchedulePrefix ? await this.#info(name, options) : undefined;
+      const info = isSchedulePrefix ? await this.#info(name, left()) : undefined;
       if (info !== undefined) infos.push(info);
     }
   }
@@ -104,6 +112,7 @@ export class Schedules {
    */
   async trigger(name: string, options: CallOptions = {}): Promise<Date> {
     checkName(name);
+    checkOptions(this.#ports, 'schedules.trigger', options, CALL_OPTIONS);
     const { txn, memberTime, clock, timeoutMs } = this.#ports;
     const { signal, timeout = timeoutMs } = options;
     const left = timeLeft(clock, { signal, timeout }, 1);
@@ -135,13 +144,14 @@ export class Schedules {
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     checkName(name);
     const { kv, txn } = this.#ports;
+    const left = this.#shareTimeout(options);
     const keys = new ScheduleKeys(name);
-    const { entries } = await kv.list({ prefix: keys.prefix }, options);
+    const { entries } = await kv.list({ prefix: keys.prefix }, left());
     const deletes = recordRanges(entries, keys).map((range) => del(range));
     for (let from = 0; from < deletes.length; from += DELETES_MAX) {
       await txn()
         .then(...deletes.slice(from, from + DELETES_MAX))
-        .commit(options);
+        .commit(left());
     }
   }
 
@@ -150,32 +160,41 @@ export class Schedules {
     checkName(name);
     const given = specFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
-    const { replace = false } = options;
+    const { replace = false, stopTimeout } = options;
+    checkStopTimeout(stopTimeout);
     if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     checkOptions(this.#ports, 'client.cron', options, CRON_OPTIONS);
-    const old = replace ? this.#open.get(name) : undefined;
-    if (old !== undefined) {
-      this.#replaced.add(old);
-      void old.close({ timeout: Infinity }).then(() => this.#replaced.delete(old));
-    }
-    return this.#admit(name, (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, onClosed }));
+    if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
+    return this.#admit(
+      name,
+      (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, stopTimeout, onClosed }),
+    );
   }
 
   /** @internal */
-  coordinate(name: string, policy: Spec): ClusterCron {
+  coordinate(name: string, options: Omit<CronOptions, 'rule'>): ClusterCron {
     checkName(name);
+    checkOptions(this.#ports, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
+    checkStopTimeout(options.stopTimeout);
+    const policy = { ...specFrom({ ...options, rule: '' }), stopTimeout: options.stopTimeout };
     this.#warn(name, timezoneWarning(policy.timezone));
     return this.#admit(name, (onClosed) => new ClusterCron(this.#ports, name, policy, onClosed));
   }
 
   /** @internal Closes this client's schedules and waits up to `timeout` ms for their jobs. */
   async close(timeout: number): Promise<void> {
-    this.#isClosed = true;
-    await Promise.all([...this.#open.values(), ...this.#replaced].map((schedule) => schedule.close({ timeout })));
+    await Promise.all([...this.#open.values()].map((schedule) => schedule.close({ timeout })));
+  }
+
+  /** A given `timeout` covers all requests of the call. Without one, each request has the client's timeout. */
+  #shareTimeout(options: CallOptions): TimeLeft {
+    if (options.timeout === undefined) return () => options;
+    const left = timeLeft(this.#ports.clock, options);
+    return () => ({ ...options, ...left() });
   }
 
   #warn(name: string, warning: string | undefined): void {
@@ -184,7 +203,7 @@ export class Schedules {
 
   /** Creates and tracks a schedule. Rejects a duplicate name, as each would mistake the other's runs for its own. */
   #admit<Item extends Closable>(name: string, make: (onClosed: () => void) => Item): Item {
-    if (this.#isClosed) throw new QuorateError('CLOSED');
+    this.#ports.tasks.assertOpen();
     if (!this.#ports.isExactlyOnce) {
       throw new QuorateError('UNSUPPORTED', {
         detail: 'schedules need a Quorate cluster: etcd does not support grants',

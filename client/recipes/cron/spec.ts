@@ -41,6 +41,11 @@ export interface CronOptions {
    * where a hot reload runs the registration again. Default: false.
    */
   readonly replace?: boolean;
+  /**
+   * How many milliseconds a job keeps its lock after the schedule or client has begun to close. Then its `signal` aborts
+   * and the run counts as failed. It applies only to this instance. Default: Infinity.
+   */
+  readonly stopTimeout?: number;
 }
 
 export const CRON_OPTIONS: NamesOf<CronOptions> = {
@@ -55,9 +60,10 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   keep: true,
   version: true,
   replace: true,
+  stopTimeout: true,
 };
 
-export type Spec = Required<Omit<CronOptions, 'replace'>>;
+export type Spec = Required<Omit<CronOptions, 'replace' | 'stopTimeout'>>;
 
 /** The minimum of `startWithin`. A lower value would lose runs to a normal leader election or a slow process start. */
 const START_WITHIN_MS_MIN = 10_000;

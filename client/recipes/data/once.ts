@@ -23,24 +23,27 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { Mutex } from '../locks/mutex.js';
 import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 
-/** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result, not a running function. */
+/** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
 export interface OnceOptions<Result, Output = Result> extends CallOptions {
   /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
   readonly ttl?: number;
   /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
   readonly lockTtl?: number;
+  /** How many milliseconds the function keeps its lock after its `stopSignal` has aborted. Default: Infinity. */
+  readonly stopTimeout?: number;
   /** Validates the result when it is stored and read. Callers receive the output of this schema. Default: none. */
   readonly value?: StandardSchema<Result, Output>;
   /** Serializes the result. Default: JSON, which also stores undefined. */
   readonly codec?: Codec;
 }
 
-/** The function of `client.once`. `run` has the fencing `token`, and a `signal` that aborts if the lock is lost. */
+/** The function of `client.once`. `run` is its lock, with the fencing `token`, `signal` and `stopSignal`. */
 export type OnceFunction<Result> = (run: Grant) => Result | Promise<Result>;
 
 const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
   ttl: true,
   lockTtl: true,
+  stopTimeout: true,
   value: true,
   codec: true,
   ...CALL_OPTIONS,
@@ -54,19 +57,17 @@ export async function runOnce<Result>(
 ): Promise<Result> {
   checkOptions(ports, 'client.once', options, ONCE_OPTIONS, rejectUnshared(['lease']));
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
-  const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal } = options;
+  const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal, stopTimeout } = options;
   checkSchema('value', schema);
   const ttl = ttlOf(options);
   const values = new TypedValues(schema, codec);
   const left = timeLeft(ports.clock, options);
   const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
   let stored = (await read())?.value;
-  let hasStarted = false;
   const runLocked = async (grant: Grant): Promise<void> => {
     stored = (await read())?.value;
     if (stored !== undefined) return;
     grant.assertHeld();
-    hasStarted = true;
     const returned = await run(grant);
     const result = bufferFrom(await values.encode(returned));
     if (options.value === undefined && options.codec === undefined) checkJson(ports, key, returned);
@@ -81,13 +82,14 @@ export async function runOnce<Result>(
       // The read may have used up the timeout, and a mutex accepts only a positive one.
       timeout: Math.max(1, left().timeout ?? Infinity),
       ...(signal && { signal }),
+      ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
     };
     if (stored === undefined) await mutex.run(runLocked, acquiring);
   } catch (error) {
     // The result may have been stored just before the lock was lost, or by the next runner.
     if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;
-    if (stored === undefined) throw hasStarted ? afterStart(error) : error;
+    if (stored === undefined) throw error;
   }
   assert(stored !== undefined, 'a run has stored its result');
   return values.decode(stored, key);
@@ -99,13 +101,6 @@ function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
   if (lost === undefined) return;
   const detail = `JSON does not preserve the ${lost} in the result of ${key}: pass the option value or codec`;
   warnOrThrow(policy, `once ${lost}`, new QuorateError('INVALID_VALUE', { detail }));
-}
-
-/** A function that has started may have had effects, so the call must not report `notApplied`. */
-function afterStart(cause: unknown): unknown {
-  if (!isQuorateError(cause) || cause.outcome !== 'notApplied') return cause;
-  const { code, detail, retryable, attempts, member } = cause;
-  return new QuorateError(code, { detail, retryable, attempts, member, outcome: 'unknown', cause });
 }
 
 function anyValue<Value>(): StandardSchema<Value, Value> {

@@ -2,6 +2,7 @@
 import { traceWork } from '../../api/tracing.js';
 import { cmp, get, type Op, put } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
+import { waitAtMost } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions, rejectAll } from '../../core/option-names.js';
@@ -9,8 +10,19 @@ import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { Mutex } from '../locks/mutex.js';
-import { checkName, lost, runWorker, type Worker, type WorkerOptions, type WorkPorts } from '../runtime/worker.js';
+import {
+  checkName,
+  lost,
+  runWorker,
+  STOP_TIMEOUT_MS,
+  waitForAll,
+  WORKER_OPTIONS,
+  type Worker,
+  type WorkerOptions,
+  type WorkPorts,
+} from '../runtime/worker.js';
 import { cursorKey, decodeCursor, encodeCursor, isCursor } from './records.js';
+import { withUnknownOutcome } from '../runtime/outcome.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -34,6 +46,13 @@ export interface FeedClaim {
 export type FeedBatch = WatchBatch & {
   /** The consumer's lock, with its fencing `token`. */
   readonly grant: FeedLock;
+  /** Aborts when the lock is lost, after which another consumer may get the batch. */
+  readonly signal: AbortSignal;
+  /**
+   * Aborts when the consumer is stopped or the lock is lost. A function that returns has processed the batch, so call
+   * `batch.stopSignal.throwIfAborted()` to leave it to the next consumer.
+   */
+  readonly stopSignal: AbortSignal;
   /**
    * Stores the cursor after this batch now, in one transaction with `ops`, instead of when the function returns. Rejects
    * with FENCED or GRANT_LOST if another consumer may be active, and then nothing is written.
@@ -105,13 +124,7 @@ export class Feed {
   async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptions(
-      this.#ports,
-      'feed.consume',
-      options,
-      { ttl: true, releaseOnDisconnect: true, signal: true },
-      rejectAll,
-    );
+    checkOptions(this.#ports, 'feed.consume', options, WORKER_OPTIONS, rejectAll);
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
     const restarts = { count: 0 };
     await runWorker(this.#ports, spec, async (worker) => {
@@ -120,9 +133,12 @@ export class Feed {
         this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#ports.instance }),
       );
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
-      await new FeedConsumer(worker, grant, this.#parts, destination, restarts).run();
+      const consuming = worker.spawn(new FeedConsumer(worker, grant, this.#parts, destination, restarts).run());
+      // Only a stop limits the wait. After a lost lock, the next batch must not start while the function still runs.
+      await waitAtMost(this.#ports.clock, Infinity, consuming, worker.stopSignal);
+      await waitForAll(worker, options.stopTimeout ?? STOP_TIMEOUT_MS, [consuming]);
     }).catch((error: unknown) => {
-      throw error instanceof FunctionFailure ? error.cause : error;
+      throw error instanceof FunctionFailure ? withUnknownOutcome(error.cause) : error;
     });
   }
 }
@@ -183,6 +199,8 @@ class FeedConsumer {
       timer = ports.clock.setTimer(tick, PROGRESS_MS);
     };
     let timer = ports.clock.setTimer(tick, PROGRESS_MS);
+    // A function that never returns must not keep the process alive through this timer.
+    const forget = onAbort(signal, () => timer.cancel());
     try {
       for await (const batch of watch) {
         if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;
@@ -192,6 +210,7 @@ class FeedConsumer {
         else await this.#deliverEvents(batch);
       }
     } finally {
+      forget();
       timer.cancel();
     }
   }
@@ -217,7 +236,8 @@ class FeedConsumer {
         throw error;
       });
     };
-    const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, grant, commit };
+    const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };
+    const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
     grant.assertHeld();
     if (typeof destination !== 'function')
       await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
@@ -232,7 +252,7 @@ class FeedConsumer {
   /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
   async #call<Result>(call: () => Promise<Result>): Promise<Result> {
     try {
-      return await call();
+      return await this.#worker.call(call);
     } catch (error) {
       // An error after the loss of the lock was most likely caused by that loss.
       this.#grant.assertHeld();

@@ -6,7 +6,7 @@
 import type { Lease } from '../../api/lease.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
-import { checkOptions, type NamesOf, type OptionPolicy } from '../../core/option-names.js';
+import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
@@ -16,7 +16,7 @@ import { type ReleasePorts, releaseAbandoned } from './release.js';
 import { Grant, type GrantParts } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
-import type { ActiveTerms } from '../runtime/terms.js';
+import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeasePorts, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
 
@@ -25,9 +25,9 @@ export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
   readonly cachedLocks: { count: number };
-  /** The running callbacks of the locks' `run` methods, each under a unique key object. */
-  readonly bodies: Map<object, Promise<unknown>>;
-  readonly terms: ActiveTerms;
+  /** The number of the client's open `election.observe` iterators. */
+  readonly observers: { count: number };
+  readonly tasks: RunningTasks;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
 }
@@ -36,11 +36,11 @@ export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy
 export interface AcquireOptions extends DisconnectOptions {
   /** The TTL of the lock's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
   readonly ttl?: number;
-  /** Attaches the lock to this lease instead of one that the client manages. `ttl` then has no effect. */
+  /** Attaches the lock to this lease instead of one that the client manages. Do not combine it with `ttl`. */
   readonly lease?: Lease;
   /** How long to wait for the lock, in milliseconds, before rejecting with DEADLINE_EXCEEDED. Default: Infinity. */
   readonly timeout?: number;
-  /** Cancels the wait with CANCELED. It does not release a lock that was already acquired. */
+  /** Cancels the wait with CANCELED. Later, it aborts the `stopSignal` of a `run` callback but releases nothing. */
   readonly signal?: AbortSignal;
   /** Waiters with a higher priority go first, equal ones in arrival order. -1,000,000 to 1,000,000. Default: 0. */
   readonly priority?: number;
@@ -65,8 +65,7 @@ export interface GrantSpec
 /** How many fencing tokens a cached lock (`keepFor`) reserves, one per reuse. This is the cluster's maximum. */
 export const RESERVED_TOKENS = 256;
 
-/** The accepted option names. `value` and `stopTimeout` apply only to elections. */
-const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; readonly stopTimeout: unknown }> = {
+const ACQUIRE_OPTIONS: NamesOf<AcquireOptions> = {
   ttl: true,
   releaseOnDisconnect: true,
   lease: true,
@@ -75,8 +74,6 @@ const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; reado
   priority: true,
   lockDelay: true,
   metadata: true,
-  value: true,
-  stopTimeout: true,
 };
 
 const TTL_MS = 10_000;
@@ -101,7 +98,7 @@ export function tryGrant(
   mayWait = false,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
-  checkOptions(ports, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
+  checkAcquireOptions(ports, spec.target, options);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   const grace = graceOf(options);
@@ -121,6 +118,17 @@ export function tryGrant(
       ? underSharedLease(ports, { ttl, grace, timeout, signal }, attempt)
       : attempt({ lease, isRetired: false, end: () => undefined }, ports.clock.now() + timeout);
   return tracer === undefined ? grant : traceRefusal(tracer, grant);
+}
+
+/** Reports the options that would have no effect. */
+export function checkAcquireOptions(policy: OptionPolicy, target: GrantKind, options: AcquireOptions): void {
+  checkOptions(policy, `the ${target}`, options, ACQUIRE_OPTIONS);
+  if (options.lease !== undefined && options.ttl !== undefined)
+    warnOrThrow(
+      policy,
+      'ttl with lease',
+      invalidArgument(`"ttl" has no effect on the ${target} together with "lease": pass it to client.lease.grant`),
+    );
 }
 
 async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>): Promise<Grant | null> {

@@ -15,6 +15,7 @@ import { randomId } from '../../lib/random.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { commitWithRetries } from '../runtime/retry.js';
 import { type RecipePorts, untilRange } from '../runtime/range-mirror.js';
+import { checkStringName } from '../runtime/arguments.js';
 
 /** Options of {@link Barrier.enter}. */
 export interface EnterOptions {
@@ -77,6 +78,7 @@ export class Barrier {
 
   /** @internal */
   constructor(ports: RecipePorts, name: string) {
+    checkStringName(ports, 'the name of a barrier', name);
     this.#ports = ports;
     this.#members = `barrier/${name}/member/`;
     this.#ready = `barrier/${name}/ready`;
@@ -88,8 +90,8 @@ export class Barrier {
    */
   async enter(options: EnterOptions): Promise<Presence> {
     checkOptions(this.#ports, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    checkInteger('count', options?.count, 1);
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
-    checkInteger('count', count, 1);
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
     const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
     return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {

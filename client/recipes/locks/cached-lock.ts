@@ -11,7 +11,7 @@ import { graceOf } from '../../core/disconnect-options.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { grantAwait } from '../../wire/grant-wire.js';
-import { type AcquireOptions, type GrantPorts, RESERVED_TOKENS } from './acquire.js';
+import { type AcquireOptions, checkAcquireOptions, type GrantPorts, RESERVED_TOKENS } from './acquire.js';
 import { releaseAbandoned } from './release.js';
 import { Grant, type GrantParts, stateUnderLease } from './grant.js';
 import { traceGrant } from './grant-trace.js';
@@ -54,12 +54,13 @@ export class CachedLock {
     this.#idleMs = idleMs;
   }
 
-  /** Returns the cached lock if it is usable and was acquired with the same options, else undefined. Never rejects. */
+  /** Returns the cached lock if it is usable and was acquired with the same options, else undefined. */
   async take(options: AcquireOptions): Promise<Grant | undefined> {
     const { timeout = Infinity } = options;
     const isAborted = (): boolean => options.signal?.aborted === true;
     // An aborted signal or an invalid timeout is left to the normal acquire path, which rejects it.
     if (this.#entry?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
+    checkAcquireOptions(this.#ports, 'mutex', options);
     const isSettled = await this.#isSettled(this.#entry, timeout);
     await this.#yieldIfBusy();
     const entry = this.#entry;

@@ -3,7 +3,8 @@ import type { Op } from '../../api/txn.js';
 import { pause } from '../../calls/waiting.js';
 import type { CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
-import { checkMs } from '../../core/numbers.js';
+import { checkCapacity } from '../../core/capacity.js';
+import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { backoffMs } from '../../core/backoff.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
@@ -14,13 +15,22 @@ import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts } from './acquire.js';
 import type { Grant, GrantState } from './grant.js';
+import { checkFunction } from '../runtime/arguments.js';
+import { withUnknownOutcome } from '../runtime/outcome.js';
+import { checkStopTimeout } from '../runtime/stopping.js';
+import { enforceStopTimeout } from './stop-timeout.js';
 
 /** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
-export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
+export interface LeadOptions extends AcquireOptions {
   /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
   readonly value?: Bytes;
   /** How many ms the callback may run after the term is lost, before `lead` throws TERM_OVERRUN. Default: 5,000. */
   readonly stopTimeout?: number;
+  /**
+   * Ends the term if the callback still runs `stopTimeout` ms after its `stopSignal` has aborted. Default: false, so the
+   * term lasts until the callback returns or `client.close` times out.
+   */
+  readonly forceResign?: boolean;
 }
 
 const STOP_MS = 5_000;
@@ -32,7 +42,6 @@ type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { re
 export class Term {
   readonly #grant: Grant;
   readonly #ending = new AbortController();
-  readonly #stopping = new AbortController();
   #isStopped = false;
 
   /** @internal */
@@ -55,10 +64,10 @@ export class Term {
   }
   /**
    * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
-   * `lead` aborts. In that case the term lasts until the callback has returned.
+   * `lead` aborts. In that case the term lasts until the callback has returned, unless `forceResign` is set.
    */
   get stopSignal(): AbortSignal {
-    return this.#stopping.signal;
+    return this.#grant.stopSignal;
   }
   /** See {@link Grant.state}. */
   get state(): GrantState {
@@ -99,12 +108,12 @@ export class Term {
   }
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {
-    this.#stopping.abort(reason);
+    this.#grant.requestStop(reason);
   }
   /** @internal Aborts `signal` because the client is closing. */
   stop(): void {
     this.#isStopped = true;
-    this.#ending.abort(new QuorateError('GRANT_LOST', { detail: 'the client is closing' }));
+    this.#ending.abort(new QuorateError('GRANT_LOST', { detail: 'the client is closing', outcome: 'unknown' }));
   }
   /** @internal */
   get isStopped(): boolean {
@@ -162,24 +171,34 @@ export class Election {
           'this Election object is already campaigning or leading, or the callback of its last term is still running',
       });
     }
-    if (options.stopTimeout !== undefined && options.stopTimeout !== 0) checkMs('stopTimeout', options.stopTimeout);
+    checkFunction('the callback of election.lead', body);
+    checkStopTimeout(options.stopTimeout);
+    const { forceResign = false } = options;
+    if (typeof forceResign !== 'boolean') throw invalid('forceResign must be true or false', forceResign);
+    let hasStarted = false;
+    const start: Body<Result> = (term) => {
+      hasStarted = true;
+      return body(term);
+    };
     this.#isLeading = true;
     try {
       for (;;) {
-        const outcome = await this.#term(body, options);
+        const outcome = await this.#term(start, options);
         if (outcome.kind === 'done') return outcome.result;
       }
+    } catch (error) {
+      throw hasStarted ? withUnknownOutcome(error) : error;
     } finally {
       this.#isLeading = false;
     }
   }
 
   async #term<Result>(body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
-    const { terms, timeoutMs } = this.#ports;
-    terms.assertOpen();
+    const { tasks, timeoutMs } = this.#ports;
+    tasks.assertOpen();
     const grant = await this.#campaign(options);
     const term = new Term(grant);
-    if (!terms.areOver) return terms.lead(term, () => this.#work(grant, term, body, options));
+    if (!tasks.stopSignal.aborted) return tasks.run(term, () => this.#work(grant, term, body, options));
     // The client began closing during the campaign. Resign, because `close` would not wait for a callback started now.
     await grant.leave(timeoutMs).catch(() => undefined);
     return { kind: 'lost' };
@@ -187,7 +206,12 @@ export class Election {
 
   async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
     const forget = onAbort(options.signal, () => term.requestStop(options.signal?.reason));
+    const { forceResign, stopTimeout = STOP_MS, lockDelay } = options;
+    const cancelTimeout = forceResign
+      ? enforceStopTimeout(this.#ports.clock, grant, { stopTimeout, lockDelay })
+      : undefined;
     const work = (async () => body(term))();
+    if (cancelTimeout !== undefined) work.then(cancelTimeout, cancelTimeout);
     try {
       const result = await this.#settled(work, grant, options);
       if (term.state === 'lost') return { kind: 'lost' };
@@ -207,7 +231,12 @@ export class Election {
     }
   }
 
-  async #campaign({ value = '', ...options }: LeadOptions): Promise<Grant> {
+  async #campaign({
+    value = '',
+    stopTimeout: _stopTimeout,
+    forceResign: _forceResign,
+    ...options
+  }: LeadOptions): Promise<Grant> {
     const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: bufferFrom(value) } as const;
     for (let failures = 1; ; failures += 1) {
       try {
@@ -253,11 +282,20 @@ export class Election {
   observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
     checkOptions(this.#ports, 'election.observe', options, { signal: true });
     const { signal } = options;
+    const { observers } = this.#ports;
+    checkCapacity('election observers per client', observers.count);
     const stream = this.#openStream();
-    const forget = onAbort(signal, () => stream.end());
+    observers.count += 1;
+    let isOpen = true;
+    const closeStream = (): void => {
+      if (isOpen) observers.count -= 1;
+      isOpen = false;
+      stream.end();
+    };
+    const forget = onAbort(signal, closeStream);
     const end = (): void => {
       forget();
-      stream.end();
+      closeStream();
     };
     return closableIterator(observations(stream, end), end);
   }

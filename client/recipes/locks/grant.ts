@@ -2,7 +2,7 @@ import type { Lease } from '../../api/lease.js';
 import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { waitAtMost } from '../../calls/waiting.js';
+import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../../wire/grant-wire.js';
@@ -15,6 +15,8 @@ import type { GrantTracer } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
 import { isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
+import { withUnknownOutcome } from '../runtime/outcome.js';
+import { LazyAbortController } from '../runtime/stopping.js';
 
 /**
  * The state of a {@link Grant}, a held lock or semaphore permit.
@@ -62,8 +64,8 @@ export class Grant implements AsyncDisposable {
   #watching: AbortController | undefined;
   /** The GRANT_LOST error, once the grant is lost. */
   #loss: QuorateError | undefined;
-  /** Created on the first access to `signal`, because most callers never use it. */
-  #ended: AbortController | undefined;
+  readonly #ended = new LazyAbortController();
+  readonly #stopping = new LazyAbortController();
   #onOver: (() => void) | undefined;
   #isReleased = false;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
@@ -91,11 +93,15 @@ export class Grant implements AsyncDisposable {
 
   /** Aborts with GRANT_LOST when the lock is lost. A blocked event loop delays it: see {@link Grant.assertHeld}. */
   get signal(): AbortSignal {
-    if (this.#ended === undefined) {
-      this.#ended = new AbortController();
-      if (this.#loss !== undefined) this.#ended.abort(this.#loss);
-    }
     return this.#ended.signal;
+  }
+
+  /**
+   * Aborts whenever the callback of `run` should return: when the client closes, the `signal` option aborts, or the lock
+   * is lost. Outside `run`, it aborts only together with {@link Grant.signal}.
+   */
+  get stopSignal(): AbortSignal {
+    return this.#stopping.signal;
   }
 
   /** The current state, computed from the clock on each access. */
@@ -135,7 +141,8 @@ export class Grant implements AsyncDisposable {
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checkOptions(this.#parts.ports, 'grant.release', options, CALL_OPTIONS);
-    this.#releasing ??= this.#release('', options);
+    if (this.#releasing !== undefined) return this.#joinRelease(this.#releasing, options);
+    this.#releasing = this.#release('', options);
     return this.#releasing;
   }
 
@@ -182,6 +189,20 @@ export class Grant implements AsyncDisposable {
     else this.#onOver = callback;
   }
 
+  /** @internal Aborts `stopSignal`. */
+  requestStop(reason: unknown): void {
+    this.#stopping.abort(() => reason);
+  }
+
+  /** @internal Marks the lock as lost, which aborts `signal`, and only then releases it. Never rejects. */
+  async forfeit(detail: string, lockDelay: number): Promise<void> {
+    const { ports, attempt, use } = this.#parts;
+    if (!this.#markLost(detail)) return;
+    // The cluster applies no `lockDelay` to a release, but the callback is still running.
+    if (lockDelay > 0) await pause(ports.clock, lockDelay, use.lease.signal).catch(() => undefined);
+    await releaseAbandoned(ports, attempt, use);
+  }
+
   /** @internal */
   get guards(): readonly Guard[] {
     return this.#parts.names.map((name) => ({ name, token: this.token }));
@@ -217,7 +238,7 @@ export class Grant implements AsyncDisposable {
       await waitAtMost(ports.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
     if (outcome !== 'unknown') return;
     this.#loss ??= new QuorateError('GRANT_LOST', { detail: 'a failed transaction may have released the grant' });
-    this.#ended?.abort(this.#loss);
+    this.#abortSignals(this.#loss);
   }
 
   /**
@@ -226,7 +247,7 @@ export class Grant implements AsyncDisposable {
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
     checkOptions(this.#parts.ports, 'term.resign', options, { to: true, ...CALL_OPTIONS });
-    if (this.#releasing !== undefined) return this.#releasing;
+    if (this.#releasing !== undefined) return this.#joinRelease(this.#releasing, options);
     const releasing = this.#release(to, options);
     this.#releasing = releasing;
     try {
@@ -274,6 +295,14 @@ export class Grant implements AsyncDisposable {
 
   get #lease(): Lease {
     return this.#parts.use.lease;
+  }
+
+  /** Waits for the release that an earlier call has started, within this call's own `timeout` and `signal`. */
+  #joinRelease(releasing: Promise<boolean>, options: CallOptions): Promise<boolean> {
+    if (this.#isReleased || this.#loss !== undefined) return releasing;
+    return withTimeout(this.#parts.ports.clock, options, releasing).catch((error: unknown) => {
+      throw withUnknownOutcome(error);
+    });
   }
 
   async #release(to: string, options: CallOptions): Promise<boolean> {
@@ -344,13 +373,25 @@ export class Grant implements AsyncDisposable {
   }
 
   #lose(detail: string): void {
-    if (this.#isReleased || this.#loss !== undefined) return;
+    if (this.#markLost(detail)) this.#parts.use.end(true);
+  }
+
+  /** Returns false if the lock was already lost or released. */
+  #markLost(detail: string): boolean {
+    if (this.#isReleased || this.#loss !== undefined) return false;
     this.#loss = new QuorateError('GRANT_LOST', { detail });
     this.#parts.tracer?.lost(this.#loss);
     this.#reportOver();
     this.#leaveLease();
-    this.#parts.use.end(true);
-    this.#ended?.abort(this.#loss);
+    this.#abortSignals(this.#loss);
+    return true;
+  }
+
+  #abortSignals(loss: QuorateError): void {
+    // With this outcome, `run` passes the reason on unchanged if its callback throws it.
+    const reason = withUnknownOutcome(loss);
+    this.#ended.abort(() => reason);
+    this.requestStop(reason);
   }
 }
 

@@ -3,11 +3,13 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
+import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { commitWithRetries, withRetries } from '../runtime/retry.js';
 import { type RecipePorts, untilRange } from '../runtime/range-mirror.js';
+import { checkStringName } from '../runtime/arguments.js';
 
 /** The maximum number of participants, limited because a single transaction creates all their keys. */
 const PARTICIPANTS_MAX = 100;
@@ -30,7 +32,11 @@ export class Latch {
 
   /** @internal */
   constructor(ports: RecipePorts, name: string, ids: readonly string[]) {
+    checkStringName(ports, 'the name of a latch', name);
+    if (typeof ids !== 'object' || typeof ids?.[Symbol.iterator] !== 'function')
+      throw invalid('the participants of a latch must be an array', ids);
     const distinct = [...new Set(ids)].sort();
+    for (const id of distinct) checkStringName(ports, 'a participant of a latch', id);
     if (distinct.length === 0 || distinct.length > PARTICIPANTS_MAX) {
       throw invalidArgument(`a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`);
     }

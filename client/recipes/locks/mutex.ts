@@ -6,7 +6,14 @@ import type { GrantKind } from './grant-trace.js';
 import { CachedLock } from './cached-lock.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import { LocalAcquireQueue } from './local-acquire-queue.js';
-import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+import {
+  assertNotHeld,
+  type LockCallback,
+  type RunOptions,
+  runUnder,
+  type TryRunResult,
+  tryRunUnder,
+} from './run-under.js';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -76,10 +83,10 @@ export class Mutex {
   /**
    * Acquires the lock, runs `body`, and releases the lock when `body` has settled. An error from `body` takes
    * precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the lock was lost
-   * meanwhile.
+   * meanwhile. An error has the outcome `notApplied` only if `body` never started.
    */
-  async run<Result>(body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, await this.acquire(options), this.#keys, body);
+  run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, { keys: this.#keys, body, options }, (own) => this.acquire(own));
   }
 
   /**
@@ -88,8 +95,8 @@ export class Mutex {
    * @example
    * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
    */
-  tryRun<Result>(body: LockCallback<Result>, options: AcquireOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, this.tryAcquire(options), this.#keys, body);
+  tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, { keys: this.#keys, body, options }, (own) => this.tryAcquire(own));
   }
 
   #acquireWith<Result extends Grant | null>(

@@ -2,7 +2,14 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
-import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+import {
+  assertNotHeld,
+  type LockCallback,
+  type RunOptions,
+  runUnder,
+  type TryRunResult,
+  tryRunUnder,
+} from './run-under.js';
 
 /** How a read-write lock is held: `read` is shared with other readers, and `write` is exclusive. */
 export type RwMode = 'read' | 'write';
@@ -44,17 +51,17 @@ export class RwLock {
    * @example
    * const size = await client.rwLock('catalog').run('read', () => client.kv.count({ prefix: 'catalog/' }));
    */
-  async run<Result>(mode: RwMode, body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, await this.#acquireWith(acquireGrant, mode, options), this.#keys, body);
+  run<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, { keys: this.#keys, body, options }, (own) =>
+      this.#acquireWith(acquireGrant, mode, own),
+    );
   }
 
   /** Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters. */
-  tryRun<Result>(
-    mode: RwMode,
-    body: LockCallback<Result>,
-    options: AcquireOptions = {},
-  ): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, this.#acquireWith(tryGrant, mode, options), this.#keys, body);
+  tryRun<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, { keys: this.#keys, body, options }, (own) =>
+      this.#acquireWith(tryGrant, mode, own),
+    );
   }
 
   #acquireWith<Result extends Grant | null>(

@@ -1,7 +1,7 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
-import { type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** Options for acquiring permits of a {@link Semaphore}. */
 export interface PermitOptions extends AcquireOptions {
@@ -37,13 +37,13 @@ export class Semaphore {
   }
 
   /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */
-  async run<Result>(body: LockCallback<Result>, options: PermitOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, await this.acquire(options), [], body);
+  run<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, { keys: [], body, options }, (own) => this.acquire(own));
   }
 
   /** Like {@link Semaphore.run}, but skips `body` instead of waiting if too few permits are free or others wait. */
-  async tryRun<Result>(body: LockCallback<Result>, options: PermitOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, this.tryAcquire(options), [], body);
+  tryRun<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, { keys: [], body, options }, (own) => this.tryAcquire(own));
   }
 
   #spec(weight: number): GrantSpec {

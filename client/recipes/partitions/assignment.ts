@@ -2,6 +2,8 @@ import type { Lease } from '../../api/lease.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { lost } from '../runtime/worker.js';
+import { withUnknownOutcome } from '../runtime/outcome.js';
+import { LazyAbortController } from '../runtime/stopping.js';
 
 /** A partition or job that this process has been given. It works with `txn.require`, `fence` and `fenced`, like a lock. */
 export class Assignment {
@@ -9,8 +11,8 @@ export class Assignment {
   readonly token: number;
   readonly #key: string;
   readonly #lease: Lease;
-  /** Created on first use, because most jobs never use their signal. */
-  #stopping: AbortController | undefined;
+  readonly #ending = new LazyAbortController();
+  readonly #stopping = new LazyAbortController();
   #end: string | undefined;
 
   /** @internal The assignment lasts while `key` has the modRevision `token`. */
@@ -22,8 +24,11 @@ export class Assignment {
 
   /** Aborts when the function must return. A blocked event loop delays it: see {@link Assignment.assertHeld}. */
   get signal(): AbortSignal {
-    this.#stopping ??= new AbortController();
-    if (this.#end !== undefined) this.#stopping.abort(lost(this.#end));
+    return this.#ending.signal;
+  }
+
+  /** Aborts when the function should finish. Unless the assignment is lost, it stays held for up to `stopTimeout`. */
+  get stopSignal(): AbortSignal {
     return this.#stopping.signal;
   }
 
@@ -47,14 +52,20 @@ export class Assignment {
     return this.#end !== undefined;
   }
 
-  /** @internal Aborts `signal`. The assignment stays held until `end`. */
+  /** @internal Aborts `stopSignal`. */
+  requestStop(reason: unknown): void {
+    this.#stopping.abort(() => reason);
+  }
+
+  /** @internal Aborts both signals. The assignment stays held until `end`. */
   stop(reason: string): void {
-    (this.#stopping ??= new AbortController()).abort(lost(reason));
+    this.#ending.abort(() => withUnknownOutcome(lost(reason)));
+    this.#stopping.abort(() => this.signal.reason);
   }
 
   /** @internal */
   end(reason: string): void {
     this.#end ??= reason;
-    this.#stopping?.abort(lost(reason));
+    this.stop(reason);
   }
 }

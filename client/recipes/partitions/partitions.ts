@@ -16,16 +16,18 @@ import { planFor } from './partition-plan.js';
 import { decodeWorker, encodeWorker, ownerKey, PARTITIONS_MAX, partitionsPrefix, WORKERS } from './records.js';
 import {
   BATCH_OPS,
-  checkFunction,
   checkName,
   type FollowedRange,
   lost,
   runWorker,
   waitForAll,
   type Worker,
+  WORKER_OPTIONS,
   type WorkerOptions,
   type WorkPorts,
 } from '../runtime/worker.js';
+import { checkFunction } from '../runtime/arguments.js';
+import { checkStopTimeout } from '../runtime/stopping.js';
 
 /** Options of `client.partitions`. */
 export interface PartitionsOptions {
@@ -34,17 +36,19 @@ export interface PartitionsOptions {
   /** How many milliseconds a worker's share must stay wrong before it releases or claims partitions. Default: 0. */
   readonly rebalanceDelay?: number;
   /** How many milliseconds a handover waits for the old owner's function to return. Default: 10,000. */
+  readonly stopTimeout?: number;
+  /** An older name of `stopTimeout`. */
   readonly handoverTimeout?: number;
 }
 
-/** A partition that this worker owns. Its `signal` aborts when a handover begins, or when the partition is lost. */
+/** A partition that this worker owns. Both of its signals abort when a handover begins, or when the partition is lost. */
 export interface Partition extends Assignment {
   /** The number of the partition, from 0 to `count - 1`. */
   readonly index: number;
 }
 
 type Body = (partition: Partition) => unknown;
-type Settings = Required<PartitionsOptions> & { readonly name: string };
+type Settings = Required<Omit<PartitionsOptions, 'handoverTimeout'>> & { readonly name: string };
 
 interface Owned {
   readonly partition: Partition;
@@ -52,7 +56,12 @@ interface Owned {
   readonly running: Promise<void>;
 }
 
-const OPTIONS: NamesOf<PartitionsOptions> = { count: true, rebalanceDelay: true, handoverTimeout: true };
+const OPTIONS: NamesOf<PartitionsOptions> = {
+  count: true,
+  rebalanceDelay: true,
+  stopTimeout: true,
+  handoverTimeout: true,
+};
 const HANDOVER_MS = 10_000;
 
 /** A fixed number of partitions, which the running workers share evenly. */
@@ -65,11 +74,16 @@ export class Partitions {
     checkName('the name of a partition set', name);
     checkOptions(ports, 'client.partitions', options, OPTIONS, rejectAll);
     checkInteger('count', options?.count, 1, PARTITIONS_MAX);
-    const { count, rebalanceDelay = 0, handoverTimeout = HANDOVER_MS } = options;
+    const { count, rebalanceDelay = 0, handoverTimeout, stopTimeout = handoverTimeout ?? HANDOVER_MS } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
-    checkMs('handoverTimeout', handoverTimeout);
+    if (handoverTimeout !== undefined) {
+      checkMs('handoverTimeout', handoverTimeout);
+      if (handoverTimeout !== stopTimeout)
+        throw invalidArgument('handoverTimeout is an older name of stopTimeout: pass only stopTimeout');
+    }
+    checkStopTimeout(stopTimeout);
     this.#ports = ports;
-    this.#settings = { name, count, rebalanceDelay, handoverTimeout };
+    this.#settings = { name, count, rebalanceDelay, stopTimeout };
   }
 
   /**
@@ -86,15 +100,10 @@ export class Partitions {
    */
   async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
     checkFunction('the argument of partitions.run', body);
-    checkOptions(
-      this.#ports,
-      'partitions.run',
-      options,
-      { ttl: true, releaseOnDisconnect: true, signal: true },
-      rejectAll,
-    );
+    checkOptions(this.#ports, 'partitions.run', options, WORKER_OPTIONS, rejectAll);
     const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
-    await runWorker(this.#ports, spec, (worker) => new PartitionWorker(worker, this.#settings, body).run());
+    const settings = { ...this.#settings, stopTimeout: options.stopTimeout ?? this.#settings.stopTimeout };
+    await runWorker(this.#ports, spec, (worker) => new PartitionWorker(worker, settings, body).run());
   }
 }
 
@@ -122,7 +131,7 @@ class PartitionWorker {
   async run(): Promise<void> {
     const worker = this.#worker;
     const { lease, ports } = worker;
-    const { name, count, handoverTimeout } = this.#settings;
+    const { name, count, stopTimeout } = this.#settings;
     const record = encodeWorker({ name: ports.instance, count });
     await worker.commit(ports.txn().then(put(`${this.#prefix}${WORKERS}${lease.id}`, record, { lease })));
     const copy = worker.follow({ prefix: this.#prefix });
@@ -132,7 +141,7 @@ class PartitionWorker {
     for (const { partition } of owned) partition.stop('the worker is stopping');
     await waitForAll(
       worker,
-      handoverTimeout,
+      stopTimeout,
       owned.map(({ running }) => running),
     );
     for (const { partition } of owned) partition.end('the worker has stopped');
@@ -211,7 +220,7 @@ class PartitionWorker {
     for (let failures = 1; !signal.aborted; failures += 1) {
       try {
         partition.assertHeld();
-        return void (await this.#body(partition));
+        return void (await this.#worker.call(() => this.#body(partition)));
       } catch (error) {
         if (!signal.aborted) this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`);
         await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
@@ -222,7 +231,7 @@ class PartitionWorker {
   async #handOver({ partition, running }: Owned): Promise<void> {
     const { ports, signal } = this.#worker;
     partition.stop('the partition is moving to another worker');
-    await waitAtMost(ports.clock, this.#settings.handoverTimeout, running, signal);
+    await waitAtMost(ports.clock, this.#settings.stopTimeout, running, signal);
     // A stopping worker waits for all its functions itself.
     if (!signal.aborted) partition.end('the partition was handed over');
   }

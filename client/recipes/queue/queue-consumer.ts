@@ -12,8 +12,12 @@ import { FRONT, type QueueStore } from './queue-store.js';
 import { decodeJob, encodeConsumer, type StoredJob } from './records.js';
 import { QueueUpkeep } from './queue-upkeep.js';
 import { ALARM_PAUSE_MS, BATCH_OPS, type FollowedRange, waitForAll, type Worker } from '../runtime/worker.js';
+import { isAbortError } from '../runtime/stopping.js';
 
-/** One attempt to run a job. Its `signal` aborts when another consumer may get the job. */
+/**
+ * One attempt to run a job. Its `signal` aborts when another consumer may get the job. A callback that returns after
+ * `stopSignal` has completed the job, so call `job.stopSignal.throwIfAborted()` to hand it back unfinished.
+ */
 export interface Job<Value> extends Assignment {
   /** The ID that `add` was given, or a random one. */
   readonly id: string;
@@ -73,6 +77,7 @@ export class QueueConsumer<Value> {
     void worker.spawn(this.#open(slots));
     await worker.spawn(worker.repeat(active.changes, () => this.#startNew(active)));
     if (isQuorateError(worker.signal.reason, 'CLOSED')) {
+      for (const { assignment } of this.#running.values()) assignment.requestStop(worker.signal.reason);
       // The next oldest consumer takes over the upkeep.
       void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
       await waitForAll(
@@ -130,9 +135,11 @@ export class QueueConsumer<Value> {
     assignment.assertHeld();
     let isAcknowledged = false;
     const ackOp = (): Op<unknown> => this.#endOp(attempt, true, () => (isAcknowledged = true));
+    const given = Object.assign(assignment, { id: job.id, value, attempt: job.failures + job.losses + 1, ackOp });
     try {
-      await run(Object.assign(assignment, { id: job.id, value, attempt: job.failures + job.losses + 1, ackOp }));
+      await this.#worker.call(() => run(given));
     } catch (error) {
+      if (!isAcknowledged && isAbortError(error, this.#worker.signal)) return this.#handBack(attempt);
       if (!isAcknowledged) return this.#fail(attempt, messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
       this.#worker.warn(`job ${JSON.stringify(job.id)} failed after its acknowledgement: ${messageOf(error)}`);
     }
@@ -190,8 +197,11 @@ export class QueueConsumer<Value> {
     const withdraw = del(`${this.#store.keys.idle}${number}/${lease.id}`);
     const closed = await worker.commit(ports.txn().then(withdraw, get(this.#activePrefix + number)), lease.signal);
     const arrived = closed.ok ? closed.results[1] : null;
-    if (arrived === null) return;
-    const attempt = this.#begin(slot, arrived);
+    if (arrived !== null) await this.#handBack(this.#begin(slot, arrived));
+  }
+
+  /** Returns a job to the front of the queue without counting the attempt. */
+  async #handBack(attempt: Attempt): Promise<void> {
     await this.#end(attempt, this.#endOp(attempt, false), this.#store.move(attempt.job, FRONT));
   }
 }

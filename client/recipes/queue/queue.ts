@@ -3,7 +3,7 @@ import { addition, cmp, del, get, type Op } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
+import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
@@ -12,7 +12,15 @@ import type { AddResult } from '../../wire/txn-wire.js';
 import { type Job, QueueConsumer } from './queue-consumer.js';
 import { BACK, QueueStore } from './queue-store.js';
 import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from './records.js';
-import { checkFunction, checkName, runWorker, type WorkerOptions, type WorkPorts } from '../runtime/worker.js';
+import {
+  checkName,
+  runWorker,
+  STOP_TIMEOUT_MS,
+  WORKER_OPTIONS,
+  type WorkerOptions,
+  type WorkPorts,
+} from '../runtime/worker.js';
+import { checkFunction } from '../runtime/arguments.js';
 
 /** Options of `client.queue`. */
 export interface QueueOptions<Input, Output> {
@@ -40,8 +48,6 @@ export interface ProcessOptions extends WorkerOptions {
   readonly attempts?: number;
   /** The milliseconds before the first retry. Each further retry waits twice as long, up to an hour. Default: 1,000. */
   readonly backoff?: number;
-  /** How many milliseconds a stopping consumer waits for its jobs before it aborts them. Default: 30,000. */
-  readonly stopTimeout?: number;
 }
 
 /** The numbers of a queue's jobs and consumers, all at one revision. */
@@ -70,10 +76,7 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,
   attempts: true,
   backoff: true,
-  stopTimeout: true,
-  ttl: true,
-  releaseOnDisconnect: true,
-  signal: true,
+  ...WORKER_OPTIONS,
 };
 const DEPTH_MAX = 100_000;
 const CONCURRENCY_MAX = 1_000;
@@ -126,9 +129,9 @@ export class Queue<Input, Output = Input> {
    * await client.txn().then(put('orders/17', 'paid'), await receipts.addOp({ order: 17 })).commit();
    * ```
    */
-  async addOp(job: Input, options: JobOptions = {}): Promise<Op<AddResult>> {
-    checkOptions(this.#store.ports, 'queue.addOp', options, JOB_OPTIONS, rejectAll);
-    return (await this.#prepare(job, options, {})).op;
+  async addOp(job: Input, options: JobOptions & CallOptions = {}): Promise<Op<AddResult>> {
+    checkOptions(this.#store.ports, 'queue.addOp', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
+    return (await this.#prepare(job, options, { signal: options.signal, timeout: options.timeout })).op;
   }
 
   /**
@@ -143,11 +146,10 @@ export class Queue<Input, Output = Input> {
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
     checkOptions(this.#store.ports, 'queue.process', options, PROCESS_OPTIONS, rejectAll);
-    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = 30_000 } = options;
+    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = STOP_TIMEOUT_MS } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
-    checkMs('stopTimeout', stopTimeout);
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
     const settings = { concurrency, attempts, backoff, stopTimeout, decode, run };

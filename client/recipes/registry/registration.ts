@@ -13,8 +13,9 @@ import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-err
 import { createDeferred } from '../../lib/deferred.js';
 import { randomId } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { checkFunction, checkName, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';
+import { checkName, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';
 import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from './records.js';
+import { checkFunction } from '../runtime/arguments.js';
 
 /** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */
 export interface RegisterOptions extends CallOptions, DisconnectOptions {
@@ -129,6 +130,7 @@ export class Registration implements AsyncDisposable {
 
   /** Removes the instance. Idempotent, and never rejects: during an outage, the instance expires with its lease. */
   close(): Promise<void> {
+    checkOptions({ logger: this.#ports.logger }, 'registration.close', arguments[0], {});
     this.#ending.abort(new QuorateError('CLOSED', { detail: `${this.#name} is closed` }));
     return this.#running;
   }

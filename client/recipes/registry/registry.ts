@@ -120,6 +120,9 @@ export class Registry {
     const { signal } = ending;
     const changes = new ChangeSignal(this.#ports.clock);
     const forgets = [onAbort(given, () => ending.abort())];
+    // Like a watch, the loop ends when the client starts closing, unless it was started after that.
+    const { stopSignal } = this.#ports.tasks;
+    if (!stopSignal.aborted) forgets.push(onAbort(stopSignal, () => ending.abort()));
     try {
       const mirror = await this.#loaded({ signal, timeout: Infinity });
       forgets.push(

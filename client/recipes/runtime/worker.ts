@@ -7,11 +7,14 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
+import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { RangeMirror, type RecipePorts } from './range-mirror.js';
 import { isName, NAME_BYTES_MAX } from './records.js';
 import { isTransient, withRetries } from './retry.js';
-import type { ActiveTerms } from './terms.js';
+import { withUnknownOutcome } from './outcome.js';
+import type { RunningTasks, Task } from './running-tasks.js';
+import { checkStopTimeout, stopReason } from './stopping.js';
 import { isLoss } from './under-lease.js';
 import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -20,7 +23,7 @@ import type { KeyRange, Namespace } from '../../wire/key-range.js';
 export interface WorkPorts extends RecipePorts {
   readonly leases: Leases;
   readonly requests: { readonly namespace: Namespace };
-  readonly terms: ActiveTerms;
+  readonly tasks: RunningTasks;
   readonly logger: Logger;
   readonly timeoutMs: number;
   /** Names this process to operators. */
@@ -35,7 +38,19 @@ export interface WorkerOptions extends DisconnectOptions {
   readonly ttl?: number;
   /** Stops the work gracefully, as `client.close` does. The call then resolves. */
   readonly signal?: AbortSignal;
+  /**
+   * How many milliseconds a callback keeps its job, batch or partition after its `stopSignal` has aborted. Default:
+   * 30,000, and 10,000 for partitions.
+   */
+  readonly stopTimeout?: number;
 }
+
+export const WORKER_OPTIONS: NamesOf<WorkerOptions> = {
+  ttl: true,
+  releaseOnDisconnect: true,
+  signal: true,
+  stopTimeout: true,
+};
 
 interface WorkerSpec extends WorkerOptions {
   /** Identifies the worker in log messages. */
@@ -44,7 +59,15 @@ interface WorkerSpec extends WorkerOptions {
   readonly takesOverKeys?: boolean;
 }
 
+/** One call of `runWorker`, which can span several leases. */
+interface WorkerTask extends Task {
+  readonly stopSignal: AbortSignal;
+  hasStartedCallback: boolean;
+}
+
 const TTL_MS = 10_000;
+/** The default `stopTimeout` of queue and feed consumers. */
+export const STOP_TIMEOUT_MS = 30_000;
 /** The wait before a write that an alarm has blocked is sent again. */
 export const ALARM_PAUSE_MS = 5_000;
 /** The most operations in one transaction. It is well below the default of `--max-txn-ops`. */
@@ -58,17 +81,30 @@ export class Worker {
   readonly ports: WorkPorts;
   readonly lease: Lease;
   readonly #name: string;
+  readonly #task: WorkerTask;
   readonly #ending = new AbortController();
 
-  constructor(ports: WorkPorts, lease: Lease, name: string) {
+  constructor(ports: WorkPorts, lease: Lease, name: string, task: WorkerTask) {
     this.ports = ports;
     this.lease = lease;
     this.#name = name;
+    this.#task = task;
   }
 
   /** Aborts when the period ends, with the reason. */
   get signal(): AbortSignal {
     return this.#ending.signal;
+  }
+
+  /** Aborts when the `signal` option or `client.close` stops the work, even if the period has already ended. */
+  get stopSignal(): AbortSignal {
+    return this.#task.stopSignal;
+  }
+
+  /** Calls a callback of the application. */
+  call<Result>(callback: () => Promise<Result> | Result): Promise<Result> {
+    this.#task.hasStartedCallback = true;
+    return this.ports.tasks.run({ parent: this.#task }, callback);
   }
 
   end(reason: unknown): void {
@@ -136,12 +172,16 @@ export async function runWorker(
   const { ttl = TTL_MS, signal } = spec;
   checkMs('ttl', ttl);
   graceOf(spec);
-  ports.terms.assertOpen();
+  checkStopTimeout(spec.stopTimeout);
+  ports.tasks.assertOpen();
   const stopping = new AbortController();
-  const stop = (): void => stopping.abort(new QuorateError('CLOSED', { detail: `${spec.name} is stopping` }));
+  const stop = (): void => stopping.abort(stopReason(`${spec.name} is stopping`));
+  const task: WorkerTask = { stop, keepsClientOpen: true, stopSignal: stopping.signal, hasStartedCallback: false };
   const forget = onAbort(signal, stop);
   try {
-    await ports.terms.track({ stop }, runPeriods(ports, { ...spec, ttl, signal: stopping.signal }, work));
+    await ports.tasks.track(task, runPeriods(ports, { ...spec, ttl }, task, work));
+  } catch (error) {
+    throw task.hasStartedCallback ? withUnknownOutcome(error) : error;
   } finally {
     forget();
   }
@@ -149,16 +189,12 @@ export async function runWorker(
 
 async function runPeriods(
   ports: WorkPorts,
-  {
-    name,
-    ttl,
-    signal,
-    takesOverKeys,
-    releaseOnDisconnect,
-  }: WorkerSpec & Required<Pick<WorkerOptions, 'ttl' | 'signal'>>,
+  { name, ttl, takesOverKeys, releaseOnDisconnect }: WorkerSpec & { readonly ttl: number },
+  task: WorkerTask,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
   const { clock, leases, logger, random } = ports;
+  const signal = task.stopSignal;
   const timeout = Math.min(ports.timeoutMs, ttl);
   // If the revocation fails, the lease expires by itself.
   const revoke = async (ended: Lease | undefined): Promise<void> => ended?.revoke({ timeout }).catch(() => undefined);
@@ -171,7 +207,7 @@ async function runPeriods(
       );
       // The cluster is reachable again. It may have kept the lost lease, whose keys would delay the new period.
       if (takesOverKeys !== true) await revoke(lost);
-      await runPeriod(new Worker(ports, lease, name), signal, work);
+      await runPeriod(new Worker(ports, lease, name, task), work);
     } catch (error) {
       if (signal.aborted) break;
       if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) {
@@ -187,12 +223,10 @@ async function runPeriods(
 }
 
 /** Rejects with the first reason for the end of the period. */
-async function runPeriod(
-  worker: Worker,
-  stop: AbortSignal,
-  work: (worker: Worker) => Promise<unknown>,
-): Promise<never> {
-  const forgets = [stop, worker.lease.signal].map((signal) => onAbort(signal, () => worker.end(signal.reason)));
+async function runPeriod(worker: Worker, work: (worker: Worker) => Promise<unknown>): Promise<never> {
+  const forgets = [worker.stopSignal, worker.lease.signal].map((signal) =>
+    onAbort(signal, () => worker.end(signal.reason)),
+  );
   await worker.spawn(work(worker));
   for (const forget of forgets) forget();
   throw worker.signal.reason;
@@ -242,8 +276,4 @@ export function lost(detail: string): QuorateError {
 
 export function checkName(what: string, name: unknown): void {
   if (!isName(name)) throw invalid(`${what} must be a text of 1 to ${NAME_BYTES_MAX} bytes without "/"`, name);
-}
-
-export function checkFunction(what: string, value: unknown): void {
-  if (typeof value !== 'function') throw invalid(`${what} must be a function`, value);
 }

@@ -84,7 +84,7 @@ describe('a change feed', () => {
       let rejection: unknown;
       consume(client, () => Promise.reject(thrown)).running.catch((error: unknown) => (rejection = error));
       expect(await seenIn(5_000)).toEqual(['resync']);
-      expect(rejection).toBe(thrown);
+      expect(rejection).toMatchObject({ code: thrown.code, stack: thrown.stack, outcome: 'unknown' });
     },
   );
 
@@ -108,7 +108,7 @@ describe('a change feed', () => {
     const running = client.feed('f', { prefix: 'd/' }).consume(sink);
     running.catch((error: unknown) => (outcome.rejection = error));
     await cluster.advance(10_000);
-    expect(outcome).toEqual({ calls, rejection: thrown });
+    expect(outcome).toEqual({ calls, rejection: new QuorateError(thrown.code, { outcome: 'unknown' }) });
   });
 
   it('restarts after every GRANT_LOST from a sink, as long as the cursor advances in between', async () => {

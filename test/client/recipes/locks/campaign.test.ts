@@ -5,7 +5,7 @@ import type { ObserveStream } from '../../../../client/calls/stream/observe-stre
 import type { Caller } from '../../../../client/calls/caller.js';
 import { BACKOFF_CAP_MS } from '../../../../client/core/backoff.js';
 import { Election } from '../../../../client/recipes/locks/election.js';
-import { ActiveTerms } from '../../../../client/recipes/runtime/terms.js';
+import { RunningTasks } from '../../../../client/recipes/runtime/running-tasks.js';
 import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
 import { isQuorateError, QuorateError } from '../../../../client/index.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
@@ -43,9 +43,9 @@ class Setup {
       logger: silentLogger,
       timeoutMs: 5_000,
       cachedLocks: { count: 0 },
+      observers: { count: 0 },
       instance: 'test',
-      bodies: new Map<object, Promise<unknown>>(),
-      terms: new ActiveTerms(),
+      tasks: new RunningTasks(),
       nameOf: () => name,
     };
     this.election = new Election(ports, name, () => undefined as unknown as ObserveStream);

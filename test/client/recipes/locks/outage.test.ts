@@ -45,7 +45,7 @@ type NoRecipe =
 type Recipes = {
   [Name in Exclude<keyof Client, NoRecipe | symbol>]: ReturnType<Client[Name]>;
 } & {
-  readonly grant: Omit<Grant, 'handOver' | 'proclaim' | 'leave' | 'endTxn'>;
+  readonly grant: Omit<Grant, 'forfeit' | 'handOver' | 'proclaim' | 'leave' | 'endTxn'>;
   readonly presence: Presence;
   readonly term: Omit<Term, 'leave'>;
 };

@@ -31,7 +31,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'handover does not wait',
     focus: workWith('partitions'),
     hazard: "A partition moves while the old owner's function is running.",
-    replacements: [{ file: PARTITIONS, find: 'this.#settings.handoverTimeout, running', replace: '1, running' }],
+    replacements: [{ file: PARTITIONS, find: 'this.#settings.stopTimeout, running', replace: '1, running' }],
   },
   {
     name: 'remainder of partitions unassigned',

@@ -1,0 +1,46 @@
+/** Tracks the watches of a client, so that `client.close` can end them. */
+import { checkCapacity, WATCHES_MAX } from '../core/capacity.js';
+import type { KeyRange } from '../wire/key-range.js';
+import { Watch, type WatchOptions, type WatchPorts } from './watch.js';
+
+/** Whether a loop of the application reads a watch, or a recipe such as a mirror does. */
+export type WatchReader = 'application' | 'recipe';
+
+type WatchDeps = Omit<WatchPorts, 'onBegin' | 'onOver'>;
+
+export class OpenWatches {
+  readonly #deps: WatchDeps;
+  readonly #readers = new Map<Watch, WatchReader>();
+  #acceptsNew = true;
+
+  constructor(deps: WatchDeps) {
+    this.#deps = deps;
+  }
+
+  get size(): number {
+    return this.#readers.size;
+  }
+
+  /** Returns a watch, which counts as open from the start of its iteration. */
+  create(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {
+    return new Watch(range, options, {
+      ...this.#deps,
+      onBegin: (watch) => {
+        checkCapacity('watches per client', this.size, WATCHES_MAX);
+        this.#readers.set(watch, reader);
+        return this.#acceptsNew;
+      },
+      onOver: (watch) => this.#readers.delete(watch),
+    });
+  }
+
+  /** Makes every later watch end at once. */
+  refuseNew(): void {
+    this.#acceptsNew = false;
+  }
+
+  /** Ends the open watches of one kind of reader, or all. */
+  close(only?: WatchReader): void {
+    for (const [watch, reader] of this.#readers) if (only === undefined || reader === only) watch.close();
+  }
+}

@@ -1,0 +1,13 @@
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+
+/**
+ * Returns the error to report for a call that may have had effects, for example because its callback has started.
+ * `notApplied` would invite a retry, so such an error is copied with the outcome `unknown`. Others are returned as is.
+ */
+export function withUnknownOutcome(error: unknown): unknown {
+  if (!isQuorateError(error) || error.outcome !== 'notApplied') return error;
+  const { code, message, stack, cause } = error;
+  const copy = new QuorateError(code, cause === undefined ? {} : { cause });
+  Object.setPrototypeOf(copy, Object.getPrototypeOf(error) as object);
+  return Object.assign(copy, error, { message, stack, outcome: 'unknown' });
+}

@@ -1,0 +1,97 @@
+/** Tracks a client's running callbacks and workers, so that `client.close` can stop them and wait for them. */
+import { CallContext } from '../../api/call-context.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import { createDeferred, type Deferred } from '../../lib/deferred.js';
+import { stopReason } from './stopping.js';
+
+/** A callback of the application, or a worker or schedule that starts such callbacks. */
+export interface Task {
+  /** Requests that the task finishes, because the client is closing. */
+  stop?(reason: QuorateError): void;
+  /** The worker or schedule that started this callback. When it ends, the callback is no longer waited for. */
+  readonly parent?: Task;
+  /** Keeps the client open until the task has ended even if the task calls `close`, so that it can store its result. */
+  readonly keepsClientOpen?: boolean;
+  /** Returns whether the current code runs inside the task. Needed only for callbacks that another library calls. */
+  isCurrent?(): boolean;
+}
+
+const context = new CallContext<Task>();
+
+/** Returns the running callbacks of all clients that enclose the current code, outermost first. */
+export function enclosingTasks(): readonly Task[] {
+  return context.active;
+}
+
+export class RunningTasks {
+  readonly #running = new Set<Task>();
+  /** The tasks that have called `close`. They must not wait for each other. */
+  readonly #closers = new WeakSet<Task>();
+  readonly #stopping = new AbortController();
+  #changed: Deferred<void> | undefined;
+
+  /** Aborts when the client starts closing. */
+  get stopSignal(): AbortSignal {
+    return this.#stopping.signal;
+  }
+
+  /** Throws CLOSED once the client is closing. */
+  assertOpen(): void {
+    if (this.stopSignal.aborted) throw new QuorateError('CLOSED');
+  }
+
+  /** Runs and tracks a callback. The code inside it counts as a caller from `task`. */
+  run<Result>(task: Task, callback: () => Promise<Result> | Result): Promise<Result> {
+    this.#add(task);
+    return context.run(task, callback).finally(() => this.#remove(task));
+  }
+
+  /** Tracks a worker or schedule until `work` settles. */
+  track<Result>(task: Task, work: Promise<Result>): Promise<Result> {
+    this.#add(task);
+    return work.finally(() => {
+      for (const other of this.#running) if (other === task || other.parent === task) this.#remove(other);
+    });
+  }
+
+  /** Returns the tasks that cannot end before the current code does. */
+  callers(): readonly Task[] {
+    const enclosing = enclosingTasks().flatMap((task) => [task, task.parent]);
+    return [...this.#running].filter((task) => enclosing.includes(task) || task.isCurrent?.() === true);
+  }
+
+  /** Stops all current and future tasks, and resolves when all have ended, except those in `skipped`. */
+  stopAll(skipped: readonly Task[]): Promise<void> {
+    const reason = stopReason('the client is closing');
+    this.#stopping.abort(reason);
+    for (const task of this.#running) task.stop?.(reason);
+    for (const task of skipped) this.#remove(task);
+    return this.#until(() => this.#running.size === 0);
+  }
+
+  /** Resolves when all tasks have ended, except `callers` and the other tasks that have called this method. */
+  waitForOthers(callers: readonly Task[]): Promise<void> {
+    for (const task of callers) this.#closers.add(task);
+    this.#notify();
+    return this.#until(() => [...this.#running].every((task) => this.#closers.has(task)));
+  }
+
+  async #until(isDone: () => boolean): Promise<void> {
+    while (!isDone()) await (this.#changed ??= createDeferred()).promise;
+  }
+
+  #add(task: Task): void {
+    this.#running.add(task);
+    if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
+  }
+
+  #remove(task: Task): void {
+    this.#running.delete(task);
+    this.#notify();
+  }
+
+  #notify(): void {
+    this.#changed?.resolve();
+    this.#changed = undefined;
+  }
+}

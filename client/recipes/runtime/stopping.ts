@@ -1,0 +1,52 @@
+/** The parts of a graceful stop that all recipes share: `stopSignal` aborts, and `stopTimeout` later the ownership ends. */
+import { checkMs } from '../../core/numbers.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
+
+/** Returns the reason for a `stopSignal`. Its outcome is `unknown`, because it interrupts a running callback. */
+export function stopReason(detail: string): QuorateError {
+  return new QuorateError('CLOSED', { detail, outcome: 'unknown' });
+}
+
+/** Accepts undefined, 0, a positive duration and Infinity. */
+export function checkStopTimeout(stopTimeout: unknown): void {
+  if (stopTimeout !== undefined && stopTimeout !== 0) checkMs('stopTimeout', stopTimeout);
+}
+
+/** Calls `callback` `ms` after `signal` aborts, or from now if it already has. Returns a function that cancels this. */
+export function afterAbort(clock: Clock, signal: AbortSignal, ms: number, callback: () => void): () => void {
+  let timer: Timer | undefined;
+  const forget = onAbort(signal, () => {
+    timer = clock.setTimer(callback, ms);
+  });
+  return () => {
+    forget();
+    timer?.cancel();
+  };
+}
+
+/** Returns whether `error` is how an API such as `fetch`, a timer or the client reports that `signal` aborted. */
+export function isAbortError(error: unknown, { aborted, reason }: AbortSignal): boolean {
+  return aborted && (error === reason || (error instanceof Error && error.cause === reason));
+}
+
+/** An AbortController that creates its signal on first use, because that is slow and most callbacks never use it. */
+export class LazyAbortController {
+  #controller: AbortController | undefined;
+  #createReason: (() => unknown) | undefined;
+
+  get signal(): AbortSignal {
+    if (this.#controller === undefined) {
+      this.#controller = new AbortController();
+      if (this.#createReason !== undefined) this.#controller.abort(this.#createReason());
+    }
+    return this.#controller.signal;
+  }
+
+  abort(createReason: () => unknown): void {
+    if (this.#createReason !== undefined) return;
+    this.#createReason = createReason;
+    this.#controller?.abort(createReason());
+  }
+}

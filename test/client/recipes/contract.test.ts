@@ -1,0 +1,278 @@
+/** Checks docs/concepts/recipe-contract.md against every recipe. The rows of the table are in `contract/`. */
+import { readFileSync } from 'node:fs';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { SUBSCRIBERS_MAX } from '../../../client/core/capacity.js';
+import { Client, QuorateError, type Required as Fence } from '../../../client/index.js';
+import { type TestCluster, testCluster } from '../../../testing/index.js';
+import { dataRows } from './contract/data-rows.js';
+import { lockRows } from './contract/lock-rows.js';
+import { aborted, noop, numberSchema, type Owner, type RecipeRow, type StopOptions } from './contract/row.js';
+import { workerRows } from './contract/worker-rows.js';
+
+const table: Readonly<Record<string, RecipeRow>> = { ...lockRows, ...workerRows, ...dataRows };
+const NOT_RECIPES = [
+  'constructor',
+  'state',
+  'clock',
+  'txn',
+  'watch',
+  'keyspace',
+  'status',
+  'stats',
+  'close',
+  'abandon',
+];
+
+function column<Field extends keyof RecipeRow>(field: Field): [string, NonNullable<RecipeRow[Field]>][] {
+  return Object.entries(table).flatMap(([recipe, { [field]: value }]) => (value ? [[recipe, value]] : []));
+}
+const calls = column('calls').flatMap(([recipe, own]) => Object.entries(own).map((call) => [recipe, ...call] as const));
+
+const page = readFileSync(new URL('../../../docs/concepts/recipe-contract.md', import.meta.url), 'utf8');
+const documentedDefaults = new Map(
+  [...page.slice(page.indexOf('## Timeouts')).matchAll(/^\| (`.*`) +\| (.*?) +\|$/gm)].flatMap(
+    ([, names = '', limit]) => names.split(', ').map((name) => [name.slice(1, -1), limit]),
+  ),
+);
+
+let cluster: TestCluster;
+let client: Client;
+beforeEach(async () => {
+  cluster = await testCluster({ members: 1, stallTimeout: Infinity });
+  client = await cluster.connect('first');
+});
+afterEach(() => cluster.close());
+
+const never = (): Promise<never> => new Promise(noop);
+const sleep = (ms: number): Promise<void> => cluster.processOf(client).sleep(ms);
+const within = <Result>(timeLimit: number, work: Promise<Result>) => cluster.advanceUntil(work, { timeLimit });
+
+/** Starts `work`, and returns an object that shows how it has ended so far. */
+function observe(work: () => unknown): { isSettled: boolean; error?: QuorateError } {
+  const seen = { isSettled: false };
+  (async () => work())().then(
+    () => Object.assign(seen, { isSettled: true }),
+    (error: unknown) => Object.assign(seen, { isSettled: true, error }),
+  );
+  return seen;
+}
+
+/** Checks that `use` rejects or logs `option`, and that it rejects the option with `strictOptions`. */
+async function expectReported(option: string, use: (client: Client) => unknown): Promise<void> {
+  const strictClient = await cluster.connect('strict', { strictOptions: true, namespace: 'strict/' });
+  const lenient = observe(() => use(client));
+  const strict = observe(() => use(strictClient));
+  await cluster.advance(200);
+  expect([lenient.error?.message, ...cluster.timeline].join()).toContain(`"${option}"`);
+  expect(strict.error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(`"${option}"`) });
+}
+
+describe('the table of recipes', () => {
+  it('has a row for every recipe method of Client', () => {
+    const recipes = Object.getOwnPropertyNames(Client.prototype).filter((name) => !NOT_RECIPES.includes(name));
+    expect(new Set(Object.keys(table))).toEqual(new Set(recipes));
+  });
+
+  it('has the same calls as the documented table of timeouts', () => {
+    expect(new Set(calls.map(([, name]) => name))).toEqual(new Set(documentedDefaults.keys()));
+  });
+});
+
+describe.each(column('create'))('client.%s', (recipe, create) => {
+  it('rejects a name that is not a string', async () => {
+    const strict = await cluster.connect('strict', { strictOptions: true });
+    for (const name of [undefined, null, {}, 7]) {
+      const creating = async () => create(name === 7 ? strict : client, name as string, {});
+      await expect(creating()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+    }
+  });
+
+  it('rejects or logs an option that belongs to another method', async () => {
+    const option = recipe === 'once' ? 'priority' : 'ttl';
+    await expectReported(option, (own) => create(own, 'x', { [option]: 5_000 }));
+  });
+});
+
+describe.each(calls)('client.%s: %s', (_, name, prepare) => {
+  async function startInOutage(options: object) {
+    const call = await prepare(client);
+    cluster.isolate(client);
+    return observe(() => call(options));
+  }
+
+  it('rejects with DEADLINE_EXCEEDED after its timeout during an outage', async () => {
+    const call = await startInOutage({ timeout: 1_000 });
+    await cluster.advance(1_200);
+    expect(call.error?.code).toBe('DEADLINE_EXCEEDED');
+  });
+
+  it('rejects with CANCELED when its signal aborts during an outage', async () => {
+    const canceling = new AbortController();
+    const call = await startInOutage({ signal: canceling.signal });
+    await cluster.advance(500);
+    canceling.abort();
+    await cluster.advance(1);
+    expect(call.error?.code).toBe('CANCELED');
+  });
+
+  it('has the documented default timeout during an outage', async () => {
+    const call = await startInOutage({});
+    const phases = { 'Too early': 4_000, 'Client timeout': 1_500, 'Until the lease ends': 5_000, 'Too late': 30_000 };
+    let ended = 'No limit';
+    for (const [phase, ms] of Object.entries(phases)) {
+      if (call.isSettled) break;
+      await cluster.advance(ms);
+      if (call.isSettled) ended = phase;
+    }
+    expect(ended).toBe(documentedDefaults.get(name));
+  });
+
+  it('rejects or logs an option that belongs to another method', async () => {
+    await expectReported('keepFor', async (own) => (await prepare(own))({ keepFor: 1 } as object));
+  });
+});
+
+describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
+  /** Starts the recipe, and waits until its callback runs. */
+  async function start(callback: (owner: Owner) => Promise<void>, options: StopOptions = {}) {
+    const stopping = new AbortController();
+    let onStarted: (owner: Owner) => void = noop;
+    const started = new Promise<Owner>((resolve) => (onStarted = resolve));
+    const announce = (owner: Owner): Promise<void> => {
+      onStarted(owner);
+      return callback(owner);
+    };
+    const call = observe(() => run(client, announce, { ...options, signal: stopping.signal }));
+    return { call, owner: await within(5_000, started), stop: () => stopping.abort() };
+  }
+
+  /** Starts a second client that waits for the ownership. Records whether `signal` had aborted when it took over. */
+  async function startStandby({ signal }: Owner): Promise<readonly boolean[]> {
+    const takeovers: boolean[] = [];
+    const takeOver = (): Promise<void> => {
+      takeovers.push(signal.aborted);
+      return never();
+    };
+    void run(await cluster.connect('standby'), takeOver, {});
+    await cluster.advance(500);
+    return takeovers;
+  }
+
+  it('gets both signals when ownership is lost, and the call does not report notApplied', async () => {
+    const { call, owner, stop } = await start(({ signal }) => aborted(signal));
+    cluster.isolate(client);
+    await cluster.advance(11_000);
+    expect([owner.signal.aborted, owner.stopSignal.aborted]).toEqual([true, true]);
+    stop();
+    await cluster.recover();
+    await cluster.advance(6_000);
+    expect(call.isSettled).toBe(true);
+    expect(call.error?.outcome).not.toBe('notApplied');
+  });
+
+  it('cannot make the call report notApplied by throwing an error with that outcome', async () => {
+    const { call, stop } = await start(() => Promise.reject(new QuorateError('KEY_NOT_FOUND')));
+    await cluster.advance(200);
+    stop();
+    await cluster.advance(200);
+    expect(call.isSettled).toBe(true);
+    expect(call.error?.outcome).not.toBe('notApplied');
+  });
+
+  it('gets stopSignal when stopped, keeps ownership for stopTimeout, and gets signal before a takeover', async () => {
+    const { owner, stop } = await start(never, { stopTimeout: 2_000 });
+    const takeovers = await startStandby(owner);
+    expect(owner.stopSignal.aborted).toBe(false);
+    stop();
+    await cluster.advance(1_500);
+    expect([owner.stopSignal.aborted, takeovers]).toEqual([true, []]);
+    owner.assertHeld();
+    await cluster.advance(3_000);
+    expect(takeovers).toEqual([true]);
+    expect(() => owner.assertHeld()).toThrow('GRANT_LOST');
+  });
+
+  it('never starts with a negative stopTimeout', async () => {
+    await expect(within(1_000, run(client, never, { stopTimeout: -1 }))).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      outcome: 'notApplied',
+    });
+  });
+
+  it('gets signal before a takeover when client.close times out', async () => {
+    const { owner } = await start(never);
+    const takeovers = await startStandby(owner);
+    await within(1_500, client.close({ timeout: 1_000 }));
+    await cluster.advance(3_000);
+    expect(takeovers).toEqual([true]);
+  });
+
+  it('can use keys, locks, mirrors, latches and new watches while client.close waits for it', async () => {
+    const mirror = await client.mirror('m/', { value: numberSchema });
+    const seen: unknown[] = [];
+    await start(async (owner) => {
+      await aborted(owner.stopSignal);
+      await sleep(500);
+      const { revision } = await client.mutex('inner').run(() => client.kv.put('m/a', '1'));
+      await mirror.waitFor(revision);
+      const latch = client.latch('done', ['a']);
+      await Promise.all([latch.wait(), latch.countDown('a')]);
+      owner.assertHeld();
+      seen.push(mirror.get('a'), (await client.counter('c').watch().next()).value);
+    });
+    await within(2_000, client.close());
+    expect(seen).toEqual([1, 0]);
+    expect(client.stats()).toMatchObject({ watches: 0, leases: 0 });
+  });
+
+  it.each(['first', 'second'])('is not waited for when it makes the %s call of client.close', async (turn) => {
+    const events: string[] = [];
+    void client.mutex('other').run(async ({ stopSignal }) => {
+      await aborted(stopSignal).then(() => sleep(500));
+      events.push('other callback ended');
+    });
+    await start(async ({ stopSignal }) => {
+      await (turn === 'first' ? sleep(100) : aborted(stopSignal));
+      await client.close();
+      events.push('close resolved');
+    });
+    if (turn === 'second') void client.close();
+    await cluster.advance(1_500);
+    expect(events).toEqual(['other callback ended', 'close resolved']);
+    expect(client.stats().leases).toBe(0);
+  });
+
+  it('can write with a fence only while it has ownership', async () => {
+    const { owner, stop } = await start(never, { stopTimeout: 0 });
+    const write = (value: string): Promise<void> =>
+      client.transact((tx) => {
+        tx.require((recipe === 'feed' ? Reflect.get(owner, 'grant') : owner) as Fence);
+        tx.put('fenced', value);
+      });
+    await write('owner');
+    stop();
+    await cluster.advance(500);
+    await expect(write('stale')).rejects.toThrow(/FENCED|GRANT_LOST/);
+    expect((await client.kv.get('fenced'))?.text()).toBe('owner');
+  });
+});
+
+describe.each(column('subscriptions').flatMap(([, own]) => Object.entries(own)))('%s', (_, prepare) => {
+  it('fails with TOO_MANY_WAITING beyond its limit', async () => {
+    const subscribe = await prepare(client);
+    const flood = async () => Promise.all(Array.from({ length: SUBSCRIBERS_MAX + 1 }, subscribe));
+    // Only the client enforces these limits, so the member need not process the flood.
+    cluster.pause(client);
+    await expect(flood()).rejects.toMatchObject({
+      code: 'TOO_MANY_WAITING',
+      detail: expect.stringContaining(`${SUBSCRIBERS_MAX}`),
+    });
+  });
+});
+
+describe.each(column('writeDate'))('client.%s', (_, writeDate) => {
+  it('rejects a value that its schema could not read back, and stores nothing', async () => {
+    await expect(writeDate(client)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
+    expect((await client.kv.list({ prefix: '' })).entries).toEqual([]);
+  });
+});

@@ -1,0 +1,170 @@
+/** Tests the parts of stopping, closing and argument checks that differ between recipes. See also `contract.test.ts`. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { clusterCron } from '../../../client/cron-index.js';
+import { type Client, type Job, QuorateError } from '../../../client/index.js';
+import { type TestCluster, testCluster } from '../../../testing/index.js';
+import { aborted, noop, numberSchema } from './contract/row.js';
+
+let cluster: TestCluster;
+let client: Client;
+let other: Client;
+let stopping: AbortController;
+beforeEach(async () => {
+  cluster = await testCluster({ members: 1, stallTimeout: Infinity });
+  client = await cluster.connect('first', { strictOptions: true });
+  other = await cluster.connect('other');
+  stopping = new AbortController();
+});
+afterEach(() => cluster.close());
+
+const never = (): Promise<never> => new Promise(noop);
+const sleep = (ms: number): Promise<void> => cluster.processOf(client).sleep(ms);
+const stopThen =
+  <Result>(next: () => Result) =>
+  (): Result => {
+    stopping.abort();
+    return next();
+  };
+
+describe('mutex.run', () => {
+  it('keeps the lock after its signal has aborted if it has no stopTimeout', async () => {
+    const running = client.mutex('m').run(
+      stopThen(() => sleep(60_000)),
+      { signal: stopping.signal },
+    );
+    await expect(cluster.advanceUntil(running)).resolves.toBeUndefined();
+  });
+
+  it('blocks the next holder for lockDelay after stopTimeout, and never caches that lock', async () => {
+    const mutex = client.mutex('m', { keepFor: 60_000 });
+    await mutex.run(noop, { lockDelay: 3_000 });
+    const running = mutex.run(
+      stopThen(() => sleep(2_000)),
+      { signal: stopping.signal, stopTimeout: 1_000, lockDelay: 3_000 },
+    );
+    await expect(cluster.advanceUntil(running)).rejects.toMatchObject({ code: 'GRANT_LOST', outcome: 'unknown' });
+    expect(await other.mutex('m').tryAcquire()).toBeNull();
+    await cluster.advance(2_500);
+    expect(await other.mutex('m').tryAcquire()).not.toBeNull();
+    expect(await mutex.tryAcquire({ lockDelay: 3_000 })).toBeNull();
+  });
+
+  it('changes only the outcome of a QuorateError that the callback throws', async () => {
+    const thrown = new QuorateError('FENCED', { detail: 'stale', attempts: 2, cause: new Error('why') });
+    const error = await client
+      .mutex('m')
+      .run<never>(() => Promise.reject(thrown))
+      .catch((caught: QuorateError) => caught);
+    expect(error.toJSON()).toEqual({ ...thrown.toJSON(), outcome: 'unknown' });
+    expect([error.stack, thrown.outcome]).toEqual([thrown.stack, 'notApplied']);
+  });
+});
+
+describe('grant.release', () => {
+  it('applies its own timeout while an earlier release is pending', async () => {
+    const grant = await client.mutex('m').acquire();
+    cluster.isolate(client);
+    void grant.release();
+    await expect(cluster.advanceUntil(grant.release({ timeout: 500 }))).rejects.toMatchObject({
+      code: 'DEADLINE_EXCEEDED',
+      outcome: 'unknown',
+    });
+  });
+});
+
+describe('election.lead', () => {
+  it('keeps a stopped term beyond stopTimeout without forceResign', async () => {
+    const leading = client.election('e').lead(
+      stopThen(() => sleep(10_000)),
+      { signal: stopping.signal, stopTimeout: 100 },
+    );
+    await expect(cluster.advanceUntil(leading)).resolves.toBeUndefined();
+  });
+});
+
+describe('queue.process', () => {
+  const queue = (own: Client) => own.queue('q', { value: numberSchema });
+
+  it('acknowledges concurrent jobs that each await client.close', async () => {
+    for (const value of [100, 200]) await queue(client).add(value);
+    const closeClient = (job: Job<number>) => sleep(job.value).then(() => client.close());
+    await cluster.advanceUntil(queue(client).process(closeClient, { concurrency: 2 }), { timeLimit: 1_000 });
+    expect(await queue(other).stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, consumers: 0 });
+  });
+
+  it('requeues a job that throws the reason of its stopSignal, without counting the attempt', async () => {
+    await queue(client).add(1);
+    const giveUp = async ({ stopSignal }: Job<number>): Promise<void> => {
+      stopping.abort();
+      await aborted(stopSignal);
+      await client.mutex('inner').run(() => stopSignal.throwIfAborted());
+    };
+    await queue(client).process(giveUp, { attempts: 1, signal: stopping.signal });
+    expect(await new Promise((resolve) => void queue(other).process(resolve))).toMatchObject({ attempt: 1 });
+  });
+});
+
+describe('feed.consume', () => {
+  it('resolves 30 s after a stop if its function never returns', async () => {
+    const startedAt = cluster.now;
+    await cluster.advanceUntil(
+      client.feed('f', { prefix: 'p/' }).consume(stopThen(never), { signal: stopping.signal }),
+    );
+    expect(cluster.now - startedAt).toBeCloseTo(30_000, -3);
+  });
+});
+
+describe('schedule.close', () => {
+  it('resolves after stopTimeout and records the unfinished run as failed', async () => {
+    const schedule = await client.cron('c', { rule: '*/10 * * * * *', timezone: 'UTC', stopTimeout: 500 }, never);
+    await cluster.advance(11_000);
+    await cluster.advanceUntil(schedule.close(), { timeLimit: 1_000 });
+    expect(await other.schedules.history('c')).toMatchObject([
+      { state: 'failed', error: expect.stringContaining('stopTimeout of 500 ms') },
+    ]);
+  });
+});
+
+describe('client.close', () => {
+  it.each<[string, () => AsyncIterable<unknown>]>([
+    ['client.watch', () => client.watch('k')],
+    ['keyspace.watch', () => client.keyspace('k', { value: numberSchema }).watch()],
+    ['counter.watch', () => client.counter('k').watch()],
+    ['registry.watch', () => client.registry('k').watch()],
+  ])('ends a %s loop inside a lock callback at once', async (_, watch) => {
+    const running = client.mutex('m').run(async (grant) => {
+      for await (const _item of watch());
+      return grant.state;
+    });
+    await cluster.advance(500);
+    await cluster.advanceUntil(client.close(), { timeLimit: 500 });
+    expect(await running).toBe('held');
+  });
+});
+
+describe('a client with strictOptions', () => {
+  it.each<[string, () => unknown]>([
+    [
+      'ttl together with lease',
+      async () => client.mutex('m').acquire({ ttl: 1, lease: await client.lease.grant({ ttl: 5_000 }) }),
+    ],
+    ['stopTimeout in mutex.acquire', () => client.mutex('m').acquire({ stopTimeout: 1 } as object)],
+    ['retries in clusterCron', () => clusterCron(client, { name: 'c', timezone: 'UTC', retries: 1 } as never)],
+    [
+      'a handoverTimeout that differs from stopTimeout',
+      () => client.partitions('p', { count: 1, handoverTimeout: 1, stopTimeout: 2 }),
+    ],
+    ['a lock callback that is not a function', () => client.mutex('m').run({} as never)],
+    ['a string as the participants of a latch', () => client.latch('l', 'ab' as never)],
+    [
+      'an unknown option when it reuses a cached lock',
+      async () => {
+        const mutex = client.mutex('m', { keepFor: 1_000 });
+        await mutex.run(noop);
+        await mutex.run(noop, { value: 'v' } as object);
+      },
+    ],
+  ])('rejects %s', async (_, call) => {
+    await expect((async () => call())()).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
+});
