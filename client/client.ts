@@ -1,3 +1,4 @@
+import { createDeferred } from '#common/deferred.js';
 import type { Admin } from './admin/admin.js';
 import type { Caller, CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
@@ -30,7 +31,6 @@ import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
 import { checkOptions, type OptionPolicy } from './core/option-names.js';
 import type { Clock } from './lib/clock.js';
-import { createDeferred } from './lib/deferred.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';

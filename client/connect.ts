@@ -1,6 +1,7 @@
 /** The composition root: creates the parts of a client and wires them together. */
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { decodeSavedSecret } from '#common/saved-text.js';
 import { Admin, type AdminClient } from './admin/admin.js';
 import type { AdminRpcParts } from './admin/rpc.js';
 import { retryLoop } from './calls/retry-loop.js';
@@ -47,7 +48,6 @@ import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-er
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { randomId, systemRandom } from './lib/random.js';
-import { decodeSavedSecret } from '#common/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';

@@ -1,10 +1,10 @@
 /** `quorate dev` runs a local cluster for development. Each member is a child process, `quorate dev-member FLAGS`. */
+import { ownVersion } from '#common/platform/package-root.js';
 import { ConfigError } from './config/config.js';
 import { checkPorts, claimDataDir } from './dev/dev-checks.js';
 import { DevCluster, type LeaderReport } from './dev/dev-cluster.js';
 import { type DevCommand, type DevPlan, planDev } from './dev/dev-plan.js';
 import { type ExitReason, FatalError } from './host/exit-codes.js';
-import { ownVersion } from '#common/platform/package-root.js';
 import { LEADER_KNOWN } from './node/status-notifier.js';
 import { type HostProcess, stopTimeoutMs } from './run.js';
 

@@ -1,6 +1,7 @@
 /** `quorate import-etcd` restores the data of a running etcd or of its snapshot file, and verifies the result. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { NO_VERIFICATION } from '#common/connection-settings.js';
 import { openBackupInput, openBackupStream } from './backup/backup-input.js';
 import { compareRestored } from './backup/compare-restored.js';
 import { type SourceSettings, sourceMembers, sourceSnapshot, sourceStatus } from './backup/etcd-source.js';
@@ -12,7 +13,6 @@ import { describeRestoreError } from './backup/restore-failure.js';
 import { refuseRunningPeers } from './backup/running-peers.js';
 import { ConfigError, type ServerConfig } from './config/config.js';
 import type { ExitReason } from './host/exit-codes.js';
-import { NO_VERIFICATION } from '#common/connection-settings.js';
 import { messageOf } from './lib/quorate-error.js';
 import type { RestoreHost } from './restore.js';
 import { ownRecords } from './storage/etcd-snapshot/own-state.js';

@@ -2,19 +2,19 @@
  * The lifecycle of the `quorate` process: configuration, start, signals, shutdown and the exit reason. It reaches the
  * process only through HostProcess and never exits, so tests can run it.
  */
+import { InvariantError } from '#common/assert.js';
+import { createDeferred } from '#common/deferred.js';
+import { ownVersion } from '#common/platform/package-root.js';
 import { ConfigError, loadConfig, type LoadedConfig, type ServerConfig } from './config/config.js';
 import { usage } from './config/usage.js';
 import type { Environment } from './config/config-sources.js';
 import { etcdDataRefusal } from './bootstrap/etcd-data.js';
 import { FatalError, type ExitReason } from './host/exit-codes.js';
 import { leaveMsMax } from './membership/leave.js';
-import { InvariantError } from './lib/assert.js';
 import type { Clock } from './lib/clock.js';
-import { createDeferred } from './lib/deferred.js';
 import type { Logger } from './lib/logger.js';
 import type { LogSettings, ProcessLogger } from './host/pino-logger.js';
 import type { RunningServer } from './host/running-server.js';
-import { ownVersion } from '#common/platform/package-root.js';
 
 /** Starts a member. Rejects with FatalError if the cause has an exit code of its own. */
 export type StartServer = (

@@ -1,9 +1,9 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
+import { type Login, NO_VERIFICATION } from '#common/connection-settings.js';
 import type { Credentials } from '../calls/authenticator.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
-import { type Login, NO_VERIFICATION } from '#common/connection-settings.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';

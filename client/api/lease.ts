@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { createDeferred } from '#common/deferred.js';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
@@ -10,7 +11,6 @@ import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
 import { waitAtMost } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import { warnOnce } from '../lib/logger.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import type { Namespace } from '../wire/key-range.js';

@@ -1,7 +1,7 @@
 /** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
+import type { Login } from '#common/connection-settings.js';
 import type { MemberRotation } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
-import type { Login } from '#common/connection-settings.js';
 import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Connection, Metadata } from '../transport/transport.js';

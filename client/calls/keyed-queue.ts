@@ -1,7 +1,7 @@
 /** Runs asynchronous tasks one at a time per name, in FIFO order. Tasks with different names run concurrently. */
+import { createDeferred } from '#common/deferred.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import type { CallOptions } from './caller.js';
 import { withTimeout } from './waiting.js';
 

@@ -1,9 +1,9 @@
 /** Tracks the calls of a Caller from admission until they settle. One timer enforces all their deadlines. */
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import { DeadlineWheel } from '../core/deadline-wheel.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
-import { createDeferred, type Deferred } from '../lib/deferred.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Request } from '../wire/request.js';
 import type { ResponseReader } from '../wire/response-reader.js';

@@ -2,7 +2,7 @@
  * Chooses the member for the next request: the leader if it is known, otherwise round-robin on failure. Records why
  * each member failed, for the error message when no member responds.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { Random } from '../lib/random.js';
 
 /** The member addresses that the cluster advertised, shared by all of a client's member selectors (rotations). */

@@ -2,7 +2,7 @@
  * Chooses the member for a long-lived stream: a configured endpoint, or the fallback member that currently serves the
  * client's requests. Other advertised addresses are not tried, because they may be unreachable behind a proxy.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { Random } from '../lib/random.js';
 import type { DiscoveredMembers } from './member-rotation.js';
 

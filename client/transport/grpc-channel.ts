@@ -13,9 +13,9 @@ import {
   status,
   type StatusObject,
 } from '@grpc/grpc-js';
+import { abortableTarget } from '#common/platform/abortable-target.js';
 import { socketPathOf } from '../lib/address.js';
 import type { Clock, Timer } from '../lib/clock.js';
-import { abortableTarget } from '#common/platform/abortable-target.js';
 import { isDialFailure } from './connect-failure.js';
 import { callStatus } from './grpc-status.js';
 import { ObservedCredentials } from './observed-credentials.js';

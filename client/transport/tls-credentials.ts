@@ -2,9 +2,9 @@ import { readFile } from 'node:fs/promises';
 import { isIP, type Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
-import type { Logger } from '../lib/logger.js';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
 import { identityProblem } from '#common/platform/server-identity.js';
+import type { Logger } from '../lib/logger.js';
 
 /** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
 export interface TlsOptions {

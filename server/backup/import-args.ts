@@ -1,9 +1,6 @@
 /** The flags of `quorate import-etcd` that select a running etcd. They have the names and variables of etcdctl's. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext } from 'node:tls';
-import { CommandLine } from '../config/command-line.js';
-import { ConfigError } from '../config/config.js';
-import type { Environment } from '../config/config-sources.js';
 import {
   chooseLogin,
   chooseTls,
@@ -13,9 +10,12 @@ import {
   readVariables,
   type TlsChoice,
 } from '#common/connection-settings.js';
+import { decodeSavedSecret } from '#common/saved-text.js';
+import { CommandLine } from '../config/command-line.js';
+import { ConfigError } from '../config/config.js';
+import type { Environment } from '../config/config-sources.js';
 import { type EndpointUrl, isSecure, parseClientUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
-import { decodeSavedSecret } from '#common/saved-text.js';
 import type { SourceSettings } from './etcd-source.js';
 import { readRestoreArgs, RESTORE_FLAGS, type RestoreArgs } from './restore-args.js';
 

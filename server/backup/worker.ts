@@ -5,7 +5,7 @@
  */
 import { on } from 'node:events';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { stateRange } from '../storage/codec/keys.js';
 import { EngineError } from '../storage/engine/engine.js';
 import { openLiveFiles } from '../storage/engine/files/live-files.js';

@@ -1,6 +1,6 @@
 /** Startup step 2: loads the log and the state, and handles a second cluster, `--force-new-cluster` and divergence. */
+import { assert } from '#common/assert.js';
 import type { ServerConfig } from '../config/config.js';
-import { assert } from '../lib/assert.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import { occupiedHeapBytes } from '../metrics/gc-stats.js';
 import { rebuildState } from '../node/apply/rebuild.js';

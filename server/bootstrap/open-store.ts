@@ -1,9 +1,9 @@
 /** Startup step 1: opens the data directory. If it is empty, the member first bootstraps or joins a cluster. */
 import { rm } from 'node:fs/promises';
+import { createDeferred } from '#common/deferred.js';
 import { openThreadedBackup } from '../backup/open-backup.js';
 import type { ServerConfig } from '../config/config.js';
 import { type Clock, systemClock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';

@@ -3,10 +3,10 @@
  * a single member, until enough members have joined. It probes the named members and the peers that dial this member.
  * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it.
  */
+import { createDeferred } from '#common/deferred.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { systemClock, type Timer } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import { choosePeerUrls } from '../membership/peers.js';
 import type { MemberInfo } from '../state/model/result.js';
 import {

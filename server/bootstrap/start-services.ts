@@ -1,7 +1,7 @@
 /** Startup step 3: builds and starts the peer transport, the Raft node, the client server and the background tasks. */
+import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import type { RunningServer } from '../host/running-server.js';
-import { ownVersion } from '#common/platform/package-root.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import { systemRandom } from '../lib/system-random.js';
 import { TransportTap } from '../member/diagnosis/transport-tap.js';

@@ -1,10 +1,10 @@
 /** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
 import { resolveSrv } from 'node:dns/promises';
+import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
 import type { RunningServer } from '../host/running-server.js';
-import { ownVersion } from '#common/platform/package-root.js';
 import { ProbeServer } from '../http/probe-server.js';
 import { type Clock, systemClock } from '../lib/clock.js';
 import { HeapAccount } from '../lib/heap-account.js';

@@ -1,8 +1,8 @@
 /** Startup step 4: reports health, and shuts the member down on request, on removal or after a fatal error. */
+import { createDeferred } from '#common/deferred.js';
 import type { ExitReason } from '../host/exit-codes.js';
 import type { RunningServer } from '../host/running-server.js';
 import { systemClock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import { MemberHealth } from '../member/health.js';
 import type { Fatal } from '../node/fatal.js';
 import { Scrubber } from '../storage/scrubber.js';

@@ -1,7 +1,7 @@
 /** Reads the file of `--initial-root-password-file`. The configuration holds only its path, never the password. */
 import { readFileSync, statSync } from 'node:fs';
-import { messageOf } from '../lib/quorate-error.js';
 import { decodeSavedSecret } from '#common/saved-text.js';
+import { messageOf } from '../lib/quorate-error.js';
 import type { Problem } from './tls-options.js';
 
 /** A larger file means that the path is wrong. */

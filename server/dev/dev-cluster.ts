@@ -5,9 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { createDeferred } from '#common/deferred.js';
 import { type ExitReason, exitCodes } from '../host/exit-codes.js';
 import type { Clock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import { holdsMember } from '../storage/data-dir/data-directory.js';
 import { DEV_HOST, type DevMember, type DevPlan } from './dev-plan.js';
 

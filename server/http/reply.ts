@@ -1,7 +1,7 @@
 /** Helpers for sending responses over both HTTP/1.1 and HTTP/2. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
-import { InvariantError } from '../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import type { Logger } from '../lib/logger.js';
 import { RequestMemory } from '../lib/request-memory.js';

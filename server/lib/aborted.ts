@@ -1,4 +1,4 @@
-import { createDeferred } from './deferred.js';
+import { createDeferred } from '#common/deferred.js';
 import { QuorateError } from './quorate-error.js';
 
 /** Returns the signal's abort reason if it is a QuorateError, and a CANCELED error otherwise. */

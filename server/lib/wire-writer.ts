@@ -3,7 +3,7 @@
  * Buffer per byte string and an ArrayBuffer per message. Here, many results share one buffer, which stays allocated
  * while any of them is alive. Long-lived results should therefore use a separate writer.
  */
-import { InvariantError, assert } from './assert.js';
+import { InvariantError, assert } from '#common/assert.js';
 import type { ByteString } from './bytes.js';
 
 const SHARED_BYTES = 64 * 1024;

@@ -2,9 +2,9 @@
  * Submits a member's proposals and reads to the node. It authorizes each request, completes it exactly once by its
  * deadline, and picks error codes that distinguish a definite failure from an unknown outcome.
  */
-import { InvariantError } from '../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
+import { createDeferred } from '#common/deferred.js';
 import type { Clock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Origin } from '../node/codec/logged-command.js';
 import type { Action } from '../state/auth/authorize.js';

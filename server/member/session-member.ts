@@ -2,7 +2,7 @@
  * Serves client sessions, which make writes exactly-once: a retried write gets the response of its first execution. The
  * error guarantees of member.ts apply.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { RequestMemory } from '../lib/request-memory.js';
 import { NOBODY } from '../state/model/caller.js';

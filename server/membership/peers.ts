@@ -1,7 +1,7 @@
 /** Keeps the peer connections in step with the cluster membership, and detects this member's own removal. */
+import { createDeferred } from '#common/deferred.js';
 import type { InitialMember, ServerConfig } from '../config/config.js';
 import type { Clock } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import type { PeerStatsTable } from '../stats/peer-stats.js';
 import { QuorateError } from '../lib/quorate-error.js';

@@ -1,5 +1,5 @@
 /** An error that made the node stop itself. */
-import { InvariantError } from '../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import { HeapError } from '../lib/heap-account.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
 import { LostEntriesError } from '../raft/log.js';

@@ -1,5 +1,5 @@
 /** Settings of the node. Durations are in milliseconds. */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.js';
 import type { NodeId } from '../raft/types.js';

@@ -3,7 +3,7 @@
  * proposals to the core, and executes each Ready in the order that raft/ready.ts specifies. One iteration of its loop
  * handles all input since the previous iteration.
  */
-import { createDeferred } from '../lib/deferred.js';
+import { createDeferred } from '#common/deferred.js';
 import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { ConfChange } from '../raft/membership.js';

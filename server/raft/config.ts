@@ -1,5 +1,5 @@
 /** Settings of the Raft core. Time is measured in ticks, and the node decides how long a tick is. */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { NodeId } from './types.js';
 
 export interface RaftConfig {

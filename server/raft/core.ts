@@ -2,7 +2,7 @@
  * The Raft state of one member, with the role transitions and send operations that all roles share. leader.ts,
  * candidate.ts and follower.ts implement the roles, and raft.ts dispatches each input to one of them.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { Random } from '../lib/random.js';
 import type { RaftConfig } from './config.js';
 import { RaftLog } from './log.js';

@@ -1,5 +1,5 @@
 /** Handles the requests that any member can receive: votes, appends, heartbeats and snapshots. */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type Core, NO_NODE } from './core.js';
 import { yieldTo } from './early-election.js';
 import type { AppendRequest, EntryId, Heartbeat, InstallSnapshot, LogIndex, VoteRequest } from './types.js';

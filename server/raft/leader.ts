@@ -1,5 +1,5 @@
 /** The leader role: appending, replication, commit, read confirmation and leadership transfer. */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type Core, NO_NODE } from './core.js';
 import { entryBytes } from './log.js';
 import { isVoter, membersOf } from './membership.js';

@@ -8,7 +8,7 @@
  * stable: durable on this member's own disk.  handed: passed to the node to be written, durable or not.
  * Only entries that are committed and stable are applied, so the state on disk never runs ahead of the log on disk.
  */
-import { assert, InvariantError } from '../lib/assert.js';
+import { assert, InvariantError } from '#common/assert.js';
 import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.js';
 
 /** The bytes added to each entry's data size when it is counted against Raft's size limits. */

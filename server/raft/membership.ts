@@ -2,7 +2,7 @@
  * Tracks the Raft configuration. A configuration takes effect when its entry is appended, and is rolled back if that
  * entry is truncated (Thesis §4.1). So every configuration in the log is kept, after a committed base configuration.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { compareBigints } from '../lib/bytes.js';
 import type { ConfState, Entry, LogIndex, NodeId } from './types.js';
 

@@ -7,7 +7,7 @@
  *
  * Invariant: match < next. Invariant: match only rises, and everything up to it is durable on the peer.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { LogIndex, NodeId } from './types.js';
 
 export type ProgressMode = 'probe' | 'replicate' | 'snapshot';

@@ -3,7 +3,7 @@
  * uses no disk, network or clock. This file handles terms and dispatches by role. ready.ts defines the contract with
  * the node, which drives the core.
  */
-import { assert, assertNever } from '../lib/assert.js';
+import { assert, assertNever } from '#common/assert.js';
 import type { Random } from '../lib/random.js';
 import { campaign, countVote, handleVoteResponse, tickElection } from './candidate.js';
 import { type RaftConfig, assertConfig } from './config.js';

@@ -1,5 +1,5 @@
 /** The replicated list of cluster members, with their names and URLs. */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { compareBigints } from '../lib/bytes.js';
 import type { ChangeMemberCommand, PublishMemberCommand } from './model/command.js';
 import type { MemberInfo, MemberRecord } from './model/result.js';

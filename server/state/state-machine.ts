@@ -3,7 +3,7 @@
  * store. It must be deterministic, so it never reads a clock, draws a random number or waits. An invalid command yields
  * a refusal, never an exception.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import { AlarmTable, type AlarmView } from './alarms.js';

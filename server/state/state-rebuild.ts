@@ -1,5 +1,5 @@
 /** Rebuilds a state machine from its stored records, slice by slice, at startup or after a snapshot is installed. */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { ByteString } from '../lib/bytes.js';
 import { AlarmTable } from './alarms.js';
 import type { AuthRecord } from './model/auth-records.js';

@@ -4,7 +4,7 @@
  *
  * Invariant: logStart.index <= applied.index <= lastIndex, on disk and in memory, after every batch.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
 import type { Revision } from '../state/model/result.js';
 import type { ActiveGeneration } from './codec/codec.js';

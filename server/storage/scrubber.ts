@@ -3,8 +3,8 @@
  * go unnoticed until the next restart, when the peers' copies may be corrupt too. A member that finds corruption must
  * stop, and its next start reports how to recover.
  */
+import { createDeferred } from '#common/deferred.js';
 import type { Clock, Timer } from '../lib/clock.js';
-import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import type { MemberStore } from './member-store.js';
 import { isCorruption } from './storage-errors.js';

@@ -2,7 +2,7 @@
  * Reads a consistent view of the replicated state. It verifies the checksum and encoding of every record, and that no
  * revision after the compacted one is missing. It never writes.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { LeaseInfo, MemberRecord, Revision } from '../state/model/result.js';
 import type { AuthRecord } from '../state/model/auth-records.js';
 import type { Alarm } from '../state/model/command.js';

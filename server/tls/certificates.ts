@@ -6,13 +6,13 @@ import { type BigIntStats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { ConnectionOptions, SecureContext, Server, TLSSocket } from 'node:tls';
 import { X509Certificate } from 'node:crypto';
+import { supportsPartialChains } from '#common/platform/pem.js';
+import { identityProblem } from '#common/platform/server-identity.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
-import { supportsPartialChains } from '#common/platform/pem.js';
-import { identityProblem } from '#common/platform/server-identity.js';
 import { dialSettings, type TlsSettings } from './tls-settings.js';
 
 export interface CertificatesParts {

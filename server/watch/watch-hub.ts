@@ -6,7 +6,7 @@
  * Invariant: a watcher's matching events are queued exactly once, in order: up to the current revision if it is synced,
  * and below its `next` revision if it is behind.
  */
-import { assert } from '../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { HeapAccount } from '../lib/heap-account.js';
 import type { Event } from '../state/model/result.js';
 import { Audience, type HistorySlice } from './audience.js';

@@ -1,10 +1,10 @@
 /** Chooses the client URLs that a member advertises, and publishes them in the member list. */
+import { identityProblem } from '#common/platform/server-identity.js';
 import type { ServerConfig } from '../config/config.js';
 import { isSecure } from '../lib/endpoint-url.js';
 import type { Logger } from '../lib/logger.js';
 import type { AdminMember } from '../member/admin-member.js';
 import type { Certificates } from '../tls/certificates.js';
-import { identityProblem } from '#common/platform/server-identity.js';
 
 export interface ClientUrlParts {
   readonly admin: Pick<AdminMember, 'publish'>;

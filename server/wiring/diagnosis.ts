@@ -1,4 +1,5 @@
 /** Connects the diagnosis service to the parts of the member that it reports on. */
+import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
@@ -9,7 +10,6 @@ import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { PortCertificates } from './certificates.js';
 import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
-import { ownVersion } from '#common/platform/package-root.js';
 
 type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
 

@@ -6,7 +6,7 @@ import { afterAll, afterEach, expect, it, vi } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
-import { createDeferred } from '../../server/lib/deferred.js';
+import { createDeferred } from '../../common/deferred.js';
 import { nodeSecrets } from '../../server/secrets/node-secrets.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';

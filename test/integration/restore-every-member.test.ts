@@ -9,7 +9,7 @@ import { connect } from '../../client/index.js';
 import type { ServerDependencies } from '../../server/bootstrap/start.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
-import { createDeferred } from '../../server/lib/deferred.js';
+import { createDeferred } from '../../common/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { fetchDescription } from '../../server/rpc/peer/describe.js';
 import { startServer } from '../../server/server.js';

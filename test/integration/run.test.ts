@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { exitCodes, FatalError, type ExitReason } from '../../server/host/exit-codes.js';
-import { InvariantError } from '../../server/lib/assert.js';
+import { InvariantError } from '../../common/assert.js';
 import type { Clock } from '../../server/lib/clock.js';
-import { createDeferred, type Deferred } from '../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../common/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { run, stopTimeoutMs, type HostProcess } from '../../server/run.js';

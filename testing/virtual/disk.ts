@@ -5,7 +5,7 @@
  * and counts as lost. A block whose sync failed does not become durable through a later sync.
  */
 import { type ByteString, byteStringFrom } from '../../server/lib/bytes.js';
-import { createDeferred } from '../../server/lib/deferred.js';
+import { createDeferred } from '../../common/deferred.js';
 import type { Random } from '../../server/lib/random.js';
 import { EngineError, type EngineOp } from '../../server/storage/engine/engine.js';
 import { chance, pick } from './draws.js';

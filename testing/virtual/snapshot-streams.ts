@@ -2,7 +2,7 @@
  * Transfers snapshots between members, chunk by chunk. A transfer fails at both ends when a process dies, a link is cut
  * or it stalls. The receiver's response may be lost even though all chunks arrived.
  */
-import { createDeferred, type Deferred } from '../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../common/deferred.js';
 import type { OutgoingSnapshot, PeerReceiver } from '../../server/node/ports.js';
 import type { NodeId } from '../../server/raft/types.js';
 import type { SimProcess } from './process.js';

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { createDeferred } from '#common/deferred.js';
 import type { LeaseId } from '../../core/ids.js';
 import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.js';
 import type { DiscoveredMembers } from '../../core/member-rotation.js';
@@ -12,7 +13,6 @@ import { withTimeout } from '../waiting.js';
 import type { GrantedLease, HeldLease, LeaseEvents } from '../stream/kept-lease.js';
 import type { Keeper } from '../stream/lease-keeper.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { createDeferred } from '../../lib/deferred.js';
 import type { Logger } from '../../lib/logger.js';
 import { LEASES_MAX, LeaseTable, sharedClock } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';

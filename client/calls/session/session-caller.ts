@@ -2,13 +2,13 @@
  * Sends requests over a session, which applies each write at most once despite retries. It keeps one main stream,
  * preferably to the leader, and batches the requests of one tick into one frame. SessionLedger does the bookkeeping.
  */
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { ErrorCode } from '../../core/error-code.js';
 import type { MemberTime } from '../../core/member-time.js';
 import { deadlineAfter } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import type { Logger } from '../../lib/logger.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';

@@ -1,4 +1,4 @@
-import { createDeferred } from '../../lib/deferred.js';
+import { createDeferred } from '#common/deferred.js';
 import type { CallStatus, Stream, StreamHandler } from '../../transport/transport.js';
 
 /** Lets one consumer read the messages of a gRPC stream at its own pace, with backpressure. */

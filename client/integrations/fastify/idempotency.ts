@@ -4,13 +4,13 @@
  */
 import { finished } from 'node:stream/promises';
 import type { FastifyReply, FastifyRequest, onSendHookHandler, RouteOptions } from 'fastify';
+import { createDeferred } from '#common/deferred.js';
 import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { identifyCaller, computeDigest, HttpError, formatRoute, setRetryAfter, unavailable } from './http.js';
 import { restore, responseStatus, type StoredResponse, captureResponse } from './stored-response.js';
 

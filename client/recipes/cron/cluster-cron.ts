@@ -3,12 +3,12 @@
  * (scheduled time) in the cluster. `client.cron` uses the same keys, so a schedule can move between the two APIs.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { createDeferred } from '#common/deferred.js';
 import { get } from '../../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import { commitWithRetries } from '../runtime/retry.js';
-import { createDeferred } from '../../lib/deferred.js';
 import type { Logger } from '../../lib/logger.js';
 import { LATE_MS } from './calendar.js';
 import type { CronPorts } from './cron-ports.js';

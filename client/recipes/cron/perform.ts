@@ -1,4 +1,5 @@
 /** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
+import { createDeferred } from '#common/deferred.js';
 import { canceled } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
@@ -6,7 +7,6 @@ import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout } from '../locks/stop-timeout.js';
 import { afterAbort } from '../runtime/stopping.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronPorts } from './cron-ports.js';
 import type { Attempt } from './schedule-state.js';

@@ -1,4 +1,5 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
+import { createDeferred } from '#common/deferred.js';
 import { cmp, type Condition } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
@@ -6,7 +7,6 @@ import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { type Attempt, readScheduleState, type CurrentSpec } from './schedule-state.js';
 import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimParts } from './claim.js';

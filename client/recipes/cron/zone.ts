@@ -1,7 +1,7 @@
 /** Converts between instants and the local times of a time zone. See local-times.ts for their representation. */
+import { assert } from '#common/assert.js';
 import { invalid } from '../../core/numbers.js';
 import type { QuorateError } from '../../core/quorate-error.js';
-import { assert } from '../../lib/assert.js';
 import { DAY_MS } from './days.js';
 import { SECOND_MS } from './local-times.js';
 

@@ -1,4 +1,5 @@
 /** The lifecycle that mirrors and configurations share: one watch in the background, listeners, and a final error. */
+import { createDeferred } from '#common/deferred.js';
 import type { Kv } from '../../api/kv.js';
 import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -8,7 +9,6 @@ import { type Revision, revision } from '../../core/ids.js';
 import type { OptionPolicy } from '../../core/option-names.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { RetryPorts } from '../runtime/retry.js';
-import { createDeferred } from '../../lib/deferred.js';
 import type { KeyRange } from '../../wire/key-range.js';
 
 export interface LiveViewPorts extends RetryPorts, OptionPolicy {

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { createDeferred } from '#common/deferred.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { WatchBatch } from '../../api/watch.js';
@@ -9,7 +10,6 @@ import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { WatchEvent } from '../../wire/watch-wire.js';

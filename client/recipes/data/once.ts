@@ -1,4 +1,5 @@
 /** Runs a function under a lock, and stores its result in a transaction that requires that lock. */
+import { assert } from '#common/assert.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
@@ -17,7 +18,6 @@ import type { Grant } from '../locks/grant.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
 import { isLoss } from '../runtime/under-lease.js';
-import { assert } from '../../lib/assert.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Mutex } from '../locks/mutex.js';

@@ -1,3 +1,4 @@
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Lease } from '../../api/lease.js';
 import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
@@ -7,7 +8,6 @@ import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
-import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { type ReleasePorts, releaseAbandoned, release } from './release.js';

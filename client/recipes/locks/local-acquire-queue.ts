@@ -1,7 +1,7 @@
 /** Queues the acquire calls of one mutex object in call order (the `queue` option). */
+import { createDeferred } from '#common/deferred.js';
 import { KeyedQueue } from '../../calls/keyed-queue.js';
 import type { Clock } from '../../lib/clock.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { checkMs } from '../../core/numbers.js';
 import type { AcquireOptions } from './acquire.js';
 import type { Grant } from './grant.js';

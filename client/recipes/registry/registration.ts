@@ -1,5 +1,6 @@
 /** Keeps the key of one service instance, and its DNS record, equal to the instance's state. */
 import { isIP } from 'node:net';
+import { createDeferred } from '#common/deferred.js';
 import { cmp, del, type Op, put } from '../../api/txn.js';
 import { orInvalid } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -10,7 +11,6 @@ import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { randomId } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { checkName, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';

@@ -1,7 +1,7 @@
 /** Tracks a client's running callbacks and workers, so that `client.close` can stop them and wait for them. */
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import { stopReason } from './stopping.js';
 
 /** A callback of the application, or a worker or schedule that starts such callbacks. */

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { createDeferred } from '../../lib/deferred.js';
+import { createDeferred } from '#common/deferred.js';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { tooLargeText } from '../../rpc/framing/message-frame.js';

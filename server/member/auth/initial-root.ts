@@ -5,8 +5,8 @@
  * the setup is complete, a member rejects client requests and does not publish its client URLs. The replicated state
  * therefore shows whether a cluster is new: it has no published client URLs and no data.
  */
+import { createDeferred } from '#common/deferred.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { createDeferred } from '../../lib/deferred.js';
 import type { Logger } from '../../lib/logger.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';

@@ -2,7 +2,7 @@
  * Drives the watch hub: publishes the events of applied entries, loads history for watchers that are behind, and wakes
  * the readers of streams that have output. It works in time slices and yields to the event loop between them.
  */
-import { InvariantError } from '../../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import type { Clock } from '../../lib/clock.js';
 import { HeapAccount } from '../../lib/heap-account.js';
 import { NOBODY } from '../../state/model/caller.js';

@@ -1,7 +1,7 @@
 /** Adapts a watch stream to `for await`, for the lock and election services that run inside the member. */
+import { createDeferred } from '#common/deferred.js';
 import { abortError } from '../../lib/aborted.js';
 import type { ByteString } from '../../lib/bytes.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RequestOptions, WatchOutput, WatchRefusal, WatchSource, WatchSpec } from '../member.js';
 import { isWatchFault } from '../member.js';

@@ -1,7 +1,7 @@
 /** Encodes and decodes the commands in log entries. An unknown or malformed command stops the node. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as wire from '@quorate/proto/quorate/internal/command.js';
-import { InvariantError, assertNever } from '../../lib/assert.js';
+import { InvariantError, assertNever } from '#common/assert.js';
 import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';

@@ -2,7 +2,7 @@
  * Packs several commands into one log entry, so they share the per-entry cost of replication and storage. The commands
  * are applied in order, exactly as if each had its own entry.
  */
-import { InvariantError } from '../../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
 import type { Command } from '../../state/model/command.js';

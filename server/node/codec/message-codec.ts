@@ -1,6 +1,6 @@
 /** Converts Raft messages between the core's types and the protobuf messages that members exchange. */
 import type * as wire from '@quorate/proto/quorate/internal/raft.js';
-import { InvariantError, assertNever } from '../../lib/assert.js';
+import { InvariantError, assertNever } from '#common/assert.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { AppendRequest, Message, SnapshotMeta } from '../../raft/types.js';
 import { snapshotMetaFrom, snapshotMetaMessage } from '../../storage/codec/codec.js';

@@ -1,6 +1,6 @@
 /** Converts transactions, their comparisons and their operations to and from the messages of the log. */
 import type * as wire from '@quorate/proto/quorate/internal/command.js';
-import { InvariantError, assertNever } from '../../lib/assert.js';
+import { InvariantError, assertNever } from '#common/assert.js';
 import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type {

@@ -12,7 +12,7 @@
  * that survives a leader change precedes all entries of the successor. While a lease's expiry is in flight, its
  * renewals wait for the outcome.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import type { LogIndex, Term } from '../../raft/types.js';

@@ -2,7 +2,7 @@
  * The node's single write queue to the store, with group commit: while one batch is being written, new writes collect
  * in the next. Log entries, hard state, applied state and trims share a batch, so they cannot be reordered.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type MemoryBudget, USUAL_BUDGET } from '../../lib/memory-budget.js';
 import type { Ready } from '../../raft/ready.js';
 import type { Entry, HardState, Message, SnapshotMeta } from '../../raft/types.js';

@@ -2,7 +2,7 @@
  * Sends snapshots to peers that are far behind, and receives snapshots into a staging area. A received snapshot
  * replaces the live state only through the save queue, after the Raft core has accepted it.
  */
-import { InvariantError } from '../../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import type { Logger } from '../../lib/logger.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
 import type { LogIndex, NodeId, SnapshotMeta, Term } from '../../raft/types.js';

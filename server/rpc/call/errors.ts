@@ -5,7 +5,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import { Outcome } from '@quorate/proto/quorate/v1/session.js';
-import { InvariantError } from '../../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import { QuorateError, type ErrorCode } from '../../lib/quorate-error.js';
 import type { Refusal } from '../../state/model/refusal.js';
 import { MalformedMessage } from '../framing/codec.js';

@@ -3,7 +3,7 @@
  * request over a limit fails with TOO_MANY_REQUESTS. Shutdown uses it to wait for the last request.
  */
 import { getHeapStatistics } from 'node:v8';
-import { createDeferred, type Deferred } from '../../lib/deferred.js';
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { HeapAccount } from '../../lib/heap-account.js';
 

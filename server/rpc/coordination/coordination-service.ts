@@ -1,7 +1,7 @@
 /** The gRPC service quorate.v1.Coordination: locks, semaphores and elections. */
 import { CoordinationDefinition, GrantObserveRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { createDeferred } from '#common/deferred.js';
 import { byteStringFrom } from '../../lib/bytes.js';
-import { createDeferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
 import {

@@ -6,7 +6,7 @@ import type { Http2Server, ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionInjector, Server, ServerCredentials } from '@grpc/grpc-js';
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import type { MemoryBudget } from '../call/partial-message.js';

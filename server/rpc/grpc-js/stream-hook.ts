@@ -1,6 +1,6 @@
 /** Inspects each HTTP/2 request before grpc-js does: some are not gRPC, and some would crash or exhaust the process. */
 import { constants, type Http2Server, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import { hasGrpcContentType, timeoutMsFrom } from '../framing/headers.js';

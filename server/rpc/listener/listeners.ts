@@ -3,7 +3,7 @@
  * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { createDeferred } from '../../lib/deferred.js';
+import { createDeferred } from '#common/deferred.js';
 import { type EndpointUrl, isSecure } from '../../lib/endpoint-url.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { HeapAccount } from '../../lib/heap-account.js';

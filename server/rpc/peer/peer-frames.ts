@@ -1,6 +1,6 @@
 /** Encodes and decodes the gRPC messages (frames) between peers: the hello handshake and all later traffic. */
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
-import { assertNever } from '../../lib/assert.js';
+import { assertNever } from '#common/assert.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
 import { memberName } from '../../lib/member-name.js';

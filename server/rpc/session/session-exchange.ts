@@ -13,7 +13,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import type { Leadership as WireLeadership, Open } from '@quorate/proto/quorate/v1/session.js';
-import { InvariantError } from '../../lib/assert.js';
+import { InvariantError } from '#common/assert.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';

@@ -6,7 +6,7 @@
  * Invariants: an entry is in the queue of each lock that it requested. Until it is lost, it is attached to a lease that
  * exists. After each command, every remaining waiter is blocked by a holder or by a waiter ahead of it.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { Heap } from '../../lib/heap.js';
 import { grantBytes } from '../heap-bytes.js';

@@ -4,7 +4,7 @@
  *
  * Invariant: every live key with a lease is attached to exactly that lease, and the lease exists.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { LEASE_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-bytes.js';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';

@@ -2,7 +2,7 @@
  * Physical compaction: incrementally removes the versions that no read can reach from memory and disk, except those
  * that a pinned read needs. Each member proceeds at its own pace, which affects neither responses nor hashes.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { StateWrite } from '../model/result.js';
 import { STRIDE } from './key-history.js';

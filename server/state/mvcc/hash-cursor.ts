@@ -3,7 +3,7 @@
  * even if this member has not removed them yet, so members with equal `revision` and `compactedRevision` get equal
  * hashes.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import { CRC32, CRC_START, crcOver, crcWith } from '../../lib/crc.js';
 import type { Revision } from '../model/result.js';

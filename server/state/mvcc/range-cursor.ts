@@ -3,7 +3,7 @@
  * fetch old values and build the result. The cursor reads at a fixed position in history and pins it until done, so
  * concurrent writes and compactions do not change the result.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { RangeQuery } from '../model/command.js';
 import type { KeyValue, RangeResult, Revision } from '../model/result.js';

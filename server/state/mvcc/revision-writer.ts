@@ -2,7 +2,7 @@
  * Performs the writes of one request. They share one main revision and are numbered from 0 within it. The first write
  * advances the store revision, so a request without writes leaves it unchanged. The caller validates beforehand.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { DeleteRangeCommand, PutCommand } from '../model/command.js';
 import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.js';

@@ -2,7 +2,7 @@
  * The MVCC store: every key with its history, the store revision and the compacted revision. RevisionWriter modifies it
  * during apply, Compaction removes old versions, and RangeCursor and HashCursor read it.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { GrantTable } from '../grant/grant-table.js';
 import { LeaseTable } from '../lease/lease-table.js';

@@ -3,7 +3,7 @@
  * new, a retry or invalid, and it expires idle sessions. Its time advances only through log commands. Only apply may
  * modify the table.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { SESSION_BYTES } from '../heap-bytes.js';
 import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';

@@ -7,7 +7,7 @@
  * Invariant: a reply is kept for exactly the numbers in (settled, applied]. If `settled` exceeds `applied`, the client
  * has abandoned the writes in between, and the next write follows `settled`.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.js';
 import { replyBytes } from './reply-size.js';
 import { SETTLED_WHEN_CLOSED, WINDOW_REPLIES } from './session-limits.js';

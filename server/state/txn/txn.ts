@@ -3,7 +3,7 @@
  * ones, see the state before the transaction. Nothing is written until the chosen branches are valid, so no rollback is
  * needed.
  */
-import { assertNever } from '../../lib/assert.js';
+import { assertNever } from '#common/assert.js';
 import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.js';
 import type { Compare, CompareResult, PlainOp, TxnCommand } from '../model/command.js';
 import { FROM_KEY_ON, isSingleKey } from '../model/key-range.js';

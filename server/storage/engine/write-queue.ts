@@ -10,7 +10,7 @@
  *   U2 unsynced, fsynced  WAL: U1 [U1 U2]   if the first U1 is lost, the second one restores it
  *   S3 synced             WAL: ... [S3]     all earlier writes were durable before S3 was issued
  */
-import { createDeferred, type Deferred } from '../../lib/deferred.js';
+import { createDeferred, type Deferred } from '#common/deferred.js';
 import { isDiskFull } from '../files.js';
 import { EngineError, engineLimits, type EngineOp } from './engine.js';
 

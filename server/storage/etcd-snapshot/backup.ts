@@ -2,7 +2,7 @@
  * Exports the replicated state in the format of `etcdctl snapshot save`, which etcd can restore. The file is written in
  * two passes, so the export reads two iterators over the same snapshot of the state.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { SessionRecord } from '../../state/session/session-table.js';

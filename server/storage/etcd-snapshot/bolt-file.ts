@@ -3,7 +3,7 @@
  * twice: once to compute the layout and once to write it. They are not kept in memory.
  */
 import { createHash } from 'node:crypto';
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { bucketValue, type LeafElement, PAGE_BYTES, writeLeaf, writeMeta } from './bolt-page.js';
 import { type Allocate, BoltTree } from './bolt-tree.js';
 

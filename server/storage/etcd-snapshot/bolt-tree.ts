@@ -5,7 +5,7 @@
  * etcd fails when it later modifies the file unless these invariants hold: a branch has at least two children, its keys
  * are the first keys of its children, and all leaves have the same depth.
  */
-import { assert } from '../../lib/assert.js';
+import { assert } from '#common/assert.js';
 import { type BranchElement, ELEMENT_BYTES, HEADER_BYTES, type LeafElement } from './bolt-page.js';
 import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
 

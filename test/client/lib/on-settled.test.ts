@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../client/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { onSettled } from '../../../client/lib/on-settled.js';
 
 it.each(['resolve', 'reject'] as const)('onSettled calls %s only on the waiters that have not left', async (end) => {

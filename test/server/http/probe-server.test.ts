@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ProbeServer } from '../../../server/http/probe-server.js';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { endpointUrl, parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 import type { Check, Health } from '../../../server/member/health.js';
 import { ListenError } from '../../../server/rpc/listener/bind-all.js';

@@ -5,7 +5,7 @@
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../server/lib/assert.js';
+import { InvariantError } from '../../../common/assert.js';
 import { WireReader } from '../../../server/lib/wire-reader.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../../server/lib/wire-writer.js';
 

@@ -1,6 +1,6 @@
 /** Tests what members report about themselves and their peers, on a virtual clock. */
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { ClusterEvents, EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
 import { type ClusterEvent, type MemberReport, RENEWALS_MAX } from '../../../server/member/diagnosis/diagnosis.js';
 import { NOBODY } from '../../../server/state/model/caller.js';

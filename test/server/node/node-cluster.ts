@@ -2,7 +2,7 @@
  * An in-process cluster for tests: the real node, state machine and store on in-memory disks, a virtual clock and a
  * simulated network. Tests can drop, duplicate and delay messages, cut links, fail disks, and pause or crash members.
  */
-import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../common/deferred.js';
 import type { HeapAccount } from '../../../server/lib/heap-account.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../server/lib/assert.js';
+import { InvariantError } from '../../../common/assert.js';
 import { raftConfig, requestTimeoutMs, tickMs } from '../../../server/node/options.js';
 import { assertConfig } from '../../../server/raft/config.js';
 import { TEST_OPTIONS } from './node-cluster.js';

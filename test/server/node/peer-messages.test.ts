@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import type { PeerMessage } from '../../../server/node/ports.js';
 import type { Message } from '../../../server/raft/types.js';
 import { NodeCluster, type RunningMember } from './node-cluster.js';

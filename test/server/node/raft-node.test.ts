@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { USUAL_BUDGET } from '../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../server/node/limits.js';

@@ -2,7 +2,7 @@
  * Tests sessions on a cluster: exactly-once writes across leader changes, restarts and snapshots; fresh reads; expiry.
  */
 import { afterEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { SessionWrite, WriteReply } from '../../../server/member/session-member.js';
 import type { Stamp } from '../../../server/state/model/command.js';

@@ -2,7 +2,7 @@
  * Cluster-wide safety checks: Raft's five safety properties, the durability that each sent message implies, and the
  * linearizability of reads. They see every member's memory and disk, and run after every step.
  */
-import { assert } from '../../../server/lib/assert.js';
+import { assert } from '../../../common/assert.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { ReadState } from '../../../server/raft/ready.js';
 import { quorumSize } from '../../../server/raft/quorum.js';

@@ -2,7 +2,7 @@
  * Formats messages, entries and Readys for golden tests and simulator traces. The format is stable: decimal IDs,
  * fields in a fixed order, and data shown as its length unless it is short printable text.
  */
-import { assertNever } from '../../../server/lib/assert.js';
+import { assertNever } from '../../../common/assert.js';
 import type { PeerStatus } from '../../../server/raft/progress.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { Ready } from '../../../server/raft/ready.js';

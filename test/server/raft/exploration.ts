@@ -3,7 +3,7 @@
  * Then the faults stop, and the cluster must converge on one leader and one log. The seed determines everything,
  * including which faults are enabled, so a failure reproduces exactly.
  */
-import { assert } from '../../../server/lib/assert.js';
+import { assert } from '../../../common/assert.js';
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { RaftConfig } from '../../../server/raft/config.js';
 import { describeMessage } from './describe.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { InvariantError } from '../../../server/lib/assert.js';
+import { InvariantError } from '../../../common/assert.js';
 import { ENTRY_OVERHEAD_BYTES, RaftLog } from '../../../server/raft/log.js';
 import type { Entry } from '../../../server/raft/types.js';
 

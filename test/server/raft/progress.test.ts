@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { InvariantError } from '../../../server/lib/assert.js';
+import { InvariantError } from '../../../common/assert.js';
 import { Progress } from '../../../server/raft/progress.js';
 
 const LIMITS = { messagesMax: 2, bytesMax: 100 };

@@ -3,7 +3,7 @@
  * when each message is delivered, dropped or duplicated. The checks of invariants.ts and cluster-checks.ts run after
  * every step of a member.
  */
-import { assert } from '../../../server/lib/assert.js';
+import { assert } from '../../../common/assert.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { RaftConfig } from '../../../server/raft/config.js';
 import { describeMessage, describeReady } from './describe.js';

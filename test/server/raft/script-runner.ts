@@ -2,7 +2,7 @@
  * Runs the commands of golden files on a cluster. After each command, the affected members process their Readys.
  * Messages stay in flight until a command delivers them. Disk writes complete at once unless a command holds them.
  */
-import { InvariantError } from '../../../server/lib/assert.js';
+import { InvariantError } from '../../../common/assert.js';
 import { RAFT_DEFAULTS } from '../../../server/raft/config.js';
 import { describeMessage, describePeer, describeStatus } from './describe.js';
 import type { ConfChange } from '../../../server/raft/membership.js';

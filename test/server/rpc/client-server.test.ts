@@ -13,7 +13,7 @@ import {
   MaintenanceDefinition,
 } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { TestClock } from '../../../server/testing/test-clock.js';
 import { servedServices } from '../../../server/rpc/client-services.js';

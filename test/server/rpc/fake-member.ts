@@ -1,6 +1,6 @@
 /** A Member that returns the results that a test sets, and records its calls. */
 import { QuorateError } from '../../../server/lib/quorate-error.js';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import type {
   Admin,
   DeleteRangeReply,

@@ -1,5 +1,5 @@
 /** A SessionMember that records its calls and lets a test complete them one by one. */
-import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Consistency, RangeReply, RequestOptions } from '../../../server/member/member.js';
 import type {

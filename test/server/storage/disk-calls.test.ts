@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import { DiskCalls } from '../../../server/storage/disk-calls.js';
 import type { EngineBinding } from '../../../server/storage/engine/engine-binding.js';
 import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';

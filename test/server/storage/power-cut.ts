@@ -1,7 +1,7 @@
 /**
  * Simulates a power failure at the n-th crash point: before a write or fsync, or around a write of the identity file.
  */
-import { createDeferred } from '../../../server/lib/deferred.js';
+import { createDeferred } from '../../../common/deferred.js';
 import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
 import type { MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
 

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { exitReasonForFatal, startFailure } from '../../../server/wiring/exit-mapping.js';
-import { InvariantError } from '../../../server/lib/assert.js';
+import { InvariantError } from '../../../common/assert.js';
 import { diskFailure, loopFailure } from '../../../server/node/fatal.js';
 import { LostEntriesError } from '../../../server/raft/log.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';

@@ -9,7 +9,7 @@ import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
 import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { type Revision, revision } from '../../../../client/core/ids.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
-import { createDeferred } from '../../../../client/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { namespaceFrom } from '../../../../client/wire/key-range.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 import { ScriptedMembers } from '../../scripted-streams.js';

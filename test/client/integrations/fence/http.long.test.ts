@@ -15,7 +15,7 @@ import {
   requestClaim,
 } from '../../../../client/integrations/fence/index.js';
 import { QuorateError } from '../../../../client/index.js';
-import { createDeferred } from '../../../../client/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { requireDatabase, useDatabase } from './databases.js';
 import { createRegisters, openPool, openRegister } from './postgres-register.js';
 import { testNoLostUpdates, type Register, unheld } from './two-holders.js';

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Connection, Pool, PoolConfig, Submittable } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.js';
-import { createDeferred } from '../../../../client/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { connect, del, type FeedSink, put, QuorateError } from '../../../../client/index.js';
 import { startServer } from '../../../../server/index.js';
 import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../../recipes/feed/postgres-copy.js';

@@ -19,7 +19,7 @@ import {
   type QuorateRouteConfig,
 } from '../../../../client/integrations/fastify/index.js';
 import type { Client } from '../../../../client/index.js';
-import { createDeferred } from '../../../../client/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { startServer } from '../../../../server/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { startWithClients, waitFor } from '../../fixture.js';

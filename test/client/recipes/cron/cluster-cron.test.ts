@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type ConnectOptions } from '../../../../client/index.js';
 import { clusterCron } from '../../../../client/cron-index.js';
 import { systemClock } from '../../../../client/lib/clock.js';
-import { createDeferred } from '../../../../client/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import { type RunningServer, startServer } from '../../../../server/index.js';
 import { NodeCronJob, type Start, until } from './node-cron-job.js';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, type TestContext } from 'vitest';
 import { connect } from '../../../../client/index.js';
-import { createDeferred } from '../../../../client/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { until } from '../../../harness/cluster.js';
 import { requirePeer, useMembers } from '../../../harness/etcd.js';
 import { isExploring } from '../../../harness/seed.js';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import type { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { Logins } from '../../../../server/member/auth/logins.js';

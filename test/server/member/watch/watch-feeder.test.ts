@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Event } from '../../../../server/state/model/result.js';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { checkWatches } from '../../../verification/checkers/watch-checker.js';
 import { spec } from '../../watch/hub-kit.js';

@@ -1,7 +1,7 @@
 /** Tests that members with diverged state are detected and stop serving. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { compareBigints } from '../../../../server/lib/bytes.js';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LIMITS } from '../../../../server/node/limits.js';

@@ -2,7 +2,7 @@ import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { CompareResult, LogCommand, SortOrder, SortTarget } from '@quorate/proto/quorate/internal/command.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
+import { InvariantError } from '../../../../common/assert.js';
 import { NewerReleaseError } from '../../../../server/lib/newer-release-error.js';
 import { decodeCommand, encodeCommand } from '../../../../server/node/codec/command-codec.js';
 import type { Command } from '../../../../server/state/model/command.js';

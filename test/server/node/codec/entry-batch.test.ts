@@ -1,7 +1,7 @@
 import { LogBatch, LogCommand } from '@quorate/proto/quorate/internal/command.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
+import { InvariantError } from '../../../../common/assert.js';
 import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
 import { batchLengths, commandsIn, encodeBatch } from '../../../../server/node/codec/entry-batch.js';
 import { LIMITS } from '../../../../server/node/limits.js';

@@ -1,7 +1,7 @@
 import * as wire from '@quorate/proto/quorate/internal/raft.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
+import { InvariantError } from '../../../../common/assert.js';
 import { WireWriter } from '../../../../server/lib/wire-writer.js';
 import { appendSize, writeAppend } from '../../../../server/node/codec/append-codec.js';
 import { messageFromWire, messageToWire } from '../../../../server/node/codec/message-codec.js';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
-import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { InvariantError } from '../../../../common/assert.js';
+import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../../server/node/limits.js';
 import { type SavedBatch, SaveQueue } from '../../../../server/node/persist/save-queue.js';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { InvariantError } from '../../../../common/assert.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import type { OutgoingSnapshot } from '../../../../server/node/ports.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';

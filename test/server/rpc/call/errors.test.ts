@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
+import { InvariantError } from '../../../../common/assert.js';
 import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
 import { toSessionFailure } from '../../../../server/rpc/session/session-failure.js';
 import { MalformedMessage } from '../../../../server/rpc/framing/codec.js';

@@ -2,7 +2,7 @@ import { Client, credentials, Metadata, Server, ServerCredentials } from '@grpc/
 import { KVDefinition, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
 import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';

@@ -9,7 +9,7 @@ import {
 import { gzipSync } from 'node:zlib';
 import { PutRequest, PutResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { receiveOverheadBytes } from '../../../../server/rpc/client-services.js';
 import { TestServer } from '../test-server.js';
 import { header } from '../fake-member.js';

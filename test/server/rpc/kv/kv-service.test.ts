@@ -12,7 +12,7 @@ import {
   TxnResponse,
 } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { InvariantError } from '../../../../server/lib/assert.js';
+import { InvariantError } from '../../../../common/assert.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { KeyValue } from '../../../../server/state/model/result.js';

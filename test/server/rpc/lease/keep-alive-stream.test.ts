@@ -1,7 +1,7 @@
 /** How a keepalive stream orders and batches its responses. lease-service.test.ts tests it over a real connection. */
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { expect, it } from 'vitest';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { KeepAliveStream } from '../../../../server/rpc/lease/keep-alive-stream.js';

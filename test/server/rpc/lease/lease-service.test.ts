@@ -2,7 +2,7 @@
 import { type ClientDuplexStream, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { LeaseDefinition, LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { renewalsPerStreamMax } from '../../../../server/rpc/lease/keep-alive-stream.js';

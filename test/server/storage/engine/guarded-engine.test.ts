@@ -2,7 +2,7 @@
  * Tests that GuardedEngine never closes a binding with calls in flight, calls it only while open, and maps its errors.
  */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.js';
 import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.js';
 import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.js';

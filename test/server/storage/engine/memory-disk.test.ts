@@ -1,6 +1,6 @@
 /** Tests that the simulated disk loses only the data that a real disk may lose. */
 import { describe, expect, test } from 'vitest';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { WritePipeline } from '../../../../server/storage/engine/write-pipeline.js';
 

@@ -1,6 +1,6 @@
 /** Tests the write queue: one write in flight, group commit, and no batch durable without the earlier ones. */
 import { describe, expect, test } from 'vitest';
-import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { EngineError, engineLimits, type EngineOp } from '../../../../server/storage/engine/engine.js';
 import { WriteQueue } from '../../../../server/storage/engine/write-queue.js';
 import { failureOf } from '../member-kit.js';

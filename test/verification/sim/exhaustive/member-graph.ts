@@ -4,7 +4,7 @@
  * new member the inputs that first led to the state and then applying the new input.
  */
 import { createHash } from 'node:crypto';
-import { InvariantError, assert } from '../../../../server/lib/assert.js';
+import { InvariantError, assert } from '../../../../common/assert.js';
 import { describeMessage } from '../../../server/raft/describe.js';
 import type { LogIndex, Message, NodeId, Role, Term } from '../../../../server/raft/types.js';
 import type { DiskImage } from '../../../server/raft/fake-disk.js';

@@ -3,7 +3,7 @@
  * It checks all single-member invariants after every call. Work that needs no sync happens immediately, because
  * delaying it could only delay messages, which the network model already does.
  */
-import { assert } from '../../../../server/lib/assert.js';
+import { assert } from '../../../../common/assert.js';
 import type { RaftConfig } from '../../../../server/raft/config.js';
 import type { Core } from '../../../../server/raft/core.js';
 import { checkState, checkStep } from '../../../../server/raft/invariants.js';

@@ -1,5 +1,5 @@
 /** Enumerates the inputs that a member can receive next, and how much of the search bounds each one uses. */
-import { assert } from '../../../../server/lib/assert.js';
+import { assert } from '../../../../common/assert.js';
 import type { NodeId } from '../../../../server/raft/types.js';
 import type { Bounds } from './bounds.js';
 import { USED, countOf, crashOf, crashesOf, hasCrashed } from './budget.js';

@@ -2,7 +2,7 @@
  * Exposes the private `Core` of a `Raft`, which the search needs in order to compare complete states. It captures the
  * core by wrapping `resetElectionTimeout`, which the constructor calls. Behavior and production code are unchanged.
  */
-import { assert } from '../../../../server/lib/assert.js';
+import { assert } from '../../../../common/assert.js';
 import type { Random } from '../../../../server/lib/random.js';
 import type { RaftConfig } from '../../../../server/raft/config.js';
 import { Core, type RaftInit } from '../../../../server/raft/core.js';

@@ -3,7 +3,7 @@
  * proposals, message deliveries, disk writes and crashes. A lost message is one that is never delivered. Every step is
  * checked, so the first violation found has a shortest trace.
  */
-import { InvariantError, assert } from '../../../../server/lib/assert.js';
+import { InvariantError, assert } from '../../../../common/assert.js';
 import type { ConfState } from '../../../../server/raft/types.js';
 import type { DiskImage } from '../../../server/raft/fake-disk.js';
 import type { Bounds } from './bounds.js';

@@ -3,7 +3,7 @@
  * state (member-graph.ts), the history (histories.ts), the used budget (budget.ts), and the in-flight messages in no
  * particular order.
  */
-import { assert } from '../../../../server/lib/assert.js';
+import { assert } from '../../../../common/assert.js';
 import type { NodeId } from '../../../../server/raft/types.js';
 import type { History, Histories } from './histories.js';
 import type { MemberGraph, MemberState, Step } from './member-graph.js';

@@ -1,6 +1,6 @@
 /** The parent's handle on one worker process. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { bundle, type SourceEdits } from './bundle.js';
 import { failedRun } from './failed-run.js';
 import type { Plan } from '../plan/plan-types.js';

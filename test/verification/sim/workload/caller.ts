@@ -3,7 +3,7 @@
  * client is recorded as indeterminate, and a later response does not change that record.
  */
 import type { Caller as UserId } from '../../../../server/state/model/caller.js';
-import { createDeferred } from '../../../../server/lib/deferred.js';
+import { createDeferred } from '../../../../common/deferred.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import { describeCall, describeOutcome } from './describe-call.js';

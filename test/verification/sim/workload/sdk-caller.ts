@@ -5,7 +5,7 @@
 import type { Client } from '../../../../client/client.js';
 import { isQuorateError, type QuorateError } from '../../../../client/core/quorate-error.js';
 import type { Consistency } from '../../../../client/wire/request.js';
-import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { putsOf } from '../../checkers/operation-facts.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
 import type { WorkloadPorts } from '../world/workload-ports.js';

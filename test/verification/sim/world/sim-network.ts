@@ -1,5 +1,5 @@
 /** The simulator's network between the members: it traces messages, and loses, duplicates, delays or replays them. */
-import { assertNever } from '../../../../server/lib/assert.js';
+import { assertNever } from '../../../../common/assert.js';
 import type { Random } from '../../../../server/lib/random.js';
 import type { PeerMessage, StateCheck } from '../../../../server/node/ports.js';
 import { describeMessage } from '../../../server/raft/describe.js';

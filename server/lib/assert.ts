@@ -1,1 +1,0 @@
-export * from '#common/assert.js';
