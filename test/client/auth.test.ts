@@ -181,7 +181,7 @@ it('a client follows a leader change after its auth token has expired', async ()
   await cluster.run(client.close());
 });
 
-it('a client gets AUTHENTICATION_FAILED after a password change, and recovers when it is reverted', async () => {
+it('a client gets AUTHENTICATION_FAILED after a password change, until the old password is restored', async () => {
   const { cluster, change } = await started();
   await change(enable);
   const alice = await cluster.connect(as('alice'));

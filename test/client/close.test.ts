@@ -336,7 +336,7 @@ describe('client.close', () => {
     ['while the cluster responds', false],
     ['while the cluster does not respond', true],
   ])('%s', (_name, isSilent) => {
-    it.each(rows)('settles a pending %s, and leaks no timer or call', async (_method, row) => {
+    it.each(rows)('ends a pending call of %s, and leaks no timer or RPC', async (_method, row) => {
       const clock = new CountingClock();
       const transport = new SilenceableTransport(server.door);
       const client = await connect('m:1', { clock, transport });

@@ -22,7 +22,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('the client against a 3-member c
   });
   afterAll(() => client.close());
 
-  it('sets isExactlyOnce only for Quorate', () => {
+  it('reports exactly-once writes (isExactlyOnce) on Quorate, but not on etcd', () => {
     expect(client.isExactlyOnce).toBe(program === 'quorate');
   });
 
@@ -52,7 +52,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('the client against a 3-member c
     expect(await client.kv.count({ prefix: '' })).toBe(1);
   });
 
-  it('increments a counter with a TTL, and a mirror sees the key expire', async () => {
+  it('increments a counter with a TTL, and a watch-backed cache (client.mirror) sees the key expire', async () => {
     const value = {
       '~standard': { version: 1, vendor: 'test', validate: (given: unknown) => ({ value: given }) },
     } as const;
@@ -167,7 +167,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('the client against a 3-member c
     expect(client.stats().watches).toBe(0);
   });
 
-  it('yields `resync` for a watch from a compacted revision', async () => {
+  it('yields a `resync` marker, which signals missed events, for a watch from a compacted revision', async () => {
     const { revision } = await client.kv.put('c', '1');
     for (let count = 0; count < 5; count += 1) await client.kv.put('c', String(count));
     const now = await client.kv.put('c', 'last');

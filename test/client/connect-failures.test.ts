@@ -78,7 +78,7 @@ describe('the error of a failed connect', () => {
     ['https against plain text', () => listening(createHttp2Server()), 'HTTPS://', 'use http://'],
     // The label is too long for DNS, so the lookup fails without a query.
     ['an unknown host', async () => `${'x'.repeat(64)}.invalid:2379`, 'Http://', 'the host name was not found'],
-  ])('names the endpoint and the reason for %s', async (_name, start, scheme, reason) => {
+  ])('names the endpoint and the reason when the cause is %s', async (_name, start, scheme, reason) => {
     const address = await start();
     const error = await failureOf(connect(`${scheme}${address}`, untilFailed(1)));
     expect(error).toMatchObject({ name: 'QuorateError', code: 'UNAVAILABLE', outcome: 'notApplied' });
@@ -109,7 +109,7 @@ describe('the error of a failed connect', () => {
     expect(error.detail).toMatch(/: no answer; .*: connection refused/);
   });
 
-  it('reports a refused connection when credentials are set', async () => {
+  it('reports "connection refused" for a closed port, even if connect begins with a login', async () => {
     const address = await freeAddress();
     const auth = { user: 'u', password: 'p' };
     // The timeout is only checked between attempts.
@@ -159,7 +159,7 @@ describe('connect argument validation', () => {
     ['a:1', { logger: null }, 'logger has no method debug'],
     ['a:1', { logger: { warn: () => undefined } }, 'logger has no method debug'],
     ['a:1', { name: 5 }, 'name must be text'],
-  ])('rejects the endpoints %j with the options %j', async (target, options, detail) => {
+  ])('rejects invalid endpoints or options with INVALID_ARGUMENT: connect(%j, %j)', async (target, options, detail) => {
     const error = await failureOf(connect(target as string, options as ConnectOptions));
     expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(detail) });
   });

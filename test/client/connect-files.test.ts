@@ -16,7 +16,7 @@ it.each([
   ['a byte order mark', Buffer.from('\ufeffsecret\n')],
   ['UTF-16', Buffer.from('\ufeffsecret\r\n', 'utf16le')],
   ['a last empty line', Buffer.from('secret\n\n')],
-])('connect reads a password file with %s', async (_, content) => {
+])('connect extracts the exact password from a password file that has %s', async (_, content) => {
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('QUORATE_ENDPOINTS', 'a:1');
   vi.stubEnv('QUORATE_USER', 'alice');

@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 it.each([new AbortController(), 'text', null])(
-  'connect refuses the signal %j with INVALID_ARGUMENT',
+  'connect rejects with INVALID_ARGUMENT if `signal` is not an AbortSignal: %j',
   async (signal) => {
     const options = { signal } as unknown as ConnectOptions;
     await expect(connect(server, options)).rejects.toMatchObject({
@@ -27,7 +27,10 @@ it.each([new AbortController(), 'text', null])(
 it.each([
   ['orAborted', (work: Promise<never>, signal: AbortSignal) => orAborted(work, signal)],
   ['withTimeout', (work: Promise<never>, signal: AbortSignal) => withTimeout(systemClock, { signal }, work)],
-])('%s causes no unhandled rejection if the signal is invalid', async (_name, wait) => {
-  const work = Promise.reject<never>(new Error('later'));
-  await expect(wait(work, {} as AbortSignal)).rejects.toThrow('signal must be an AbortSignal');
-});
+])(
+  'the promise helper %s rejects an invalid AbortSignal without causing an unhandled rejection',
+  async (_name, wait) => {
+    const work = Promise.reject<never>(new Error('later'));
+    await expect(wait(work, {} as AbortSignal)).rejects.toThrow('signal must be an AbortSignal');
+  },
+);

@@ -58,9 +58,12 @@ describe('connect', () => {
       [],
     ],
     ['nothing without options', 'http://a:1', {}, []],
-  ])('warns of %s', async (_name, endpoint, options, expected) => {
-    expect(await warningsOf(endpoint, options)).toEqual(expected.map((text) => expect.stringContaining(text)));
-  });
+  ])(
+    'logs warnings only for ignored or inconsistent options: it warns of %s',
+    async (_name, endpoint, options, expected) => {
+      expect(await warningsOf(endpoint, options)).toEqual(expected.map((text) => expect.stringContaining(text)));
+    },
+  );
 });
 
 it('a client accepts one options object for several methods, and warns once of an option without effect', async () => {

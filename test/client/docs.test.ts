@@ -94,7 +94,7 @@ describe('the documentation', () => {
   it.each([
     { name: 'README.md 1', linesMax: 10 },
     { name: 'client/README.md 1', linesMax: 22 },
-  ])('keeps the example $name within $linesMax lines', async ({ name, linesMax }) => {
+  ])('keeps the README code example $name within $linesMax lines', async ({ name, linesMax }) => {
     const example = (await runnableBlocks()).find((block) => block.name === name);
     expect(example?.code.trim().split('\n').length).toBeLessThanOrEqual(linesMax);
   });

@@ -127,7 +127,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     expect(new Set(slots).size).toBe(slots.length);
   });
 
-  it('two instances of the HTTP API charge a repeated request once, and share a rate limit', async (context) => {
+  it('two instances of the payment API charge only once per idempotency key, and share a rate limit', async (context) => {
     const programs = start(context, 'http-api.js', ['a', 'b']);
     const urls = await Promise.all(
       programs.map(async (program) => (await program.untilPrinted(/listens on (\S+)/))[1]),
@@ -205,7 +205,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     );
   });
 
-  it('one relay publishes the outbox, and the next relay repeats no message', async (context) => {
+  it('outbox-relay: one instance publishes the messages, and its successor repeats none of them', async (context) => {
     const a = startOne(context, 'outbox-relay.js', 'a');
     await a.untilPrinted(/order of a/);
     const b = startOne(context, 'outbox-relay.js', 'b');

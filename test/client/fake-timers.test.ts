@@ -18,7 +18,7 @@ afterAll(() => server.stop());
 it.each([
   { where: 'in this process', reach: () => server, options: undefined },
   { where: 'over gRPC, which needs setImmediate', reach: () => server.clientUrls, options: { toFake: [...TIMERS] } },
-])("a client works under Vitest's fake timers $where", async ({ reach, options }) => {
+])("a client works under Vitest's fake timers when it connects to a member $where", async ({ reach, options }) => {
   vi.useFakeTimers(options);
   const client = await connect(reach());
   await client.kv.put('a', '1');

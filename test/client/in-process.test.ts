@@ -189,7 +189,7 @@ describe('a client of an in-process member', () => {
   });
 
   it.each(['start', 'end', 'asyncStart', 'asyncEnd', 'error'] as const)(
-    'publishes to a tracing channel whose only subscriber is on %s',
+    'publishes requests to a Node.js TracingChannel even if only its %s event has a subscriber',
     async (name) => {
       const traced: unknown[] = [];
       const listen = (message: unknown): void => void traced.push(message);
@@ -223,7 +223,7 @@ describe('a client of an in-process member', () => {
     await fresh.stop();
   });
 
-  it('ends status() with `closed`, and marks its leases as lost, on close', async () => {
+  it('emits a final `closed` status event and marks its leases as lost when it closes', async () => {
     const other = await connect(server);
     const published: string[] = [];
     const listening = (async () => {

@@ -51,18 +51,18 @@ describe('duration options', () => {
 });
 
 describe('the ttl of a lease', () => {
-  it.each([2 ** 31, 2 ** 33])('can be %d ms', async (ttl) => {
+  it.each([2 ** 31, 2 ** 33])('can exceed the signed 32-bit range: %d ms', async (ttl) => {
     const lease = await client.lease.grant({ ttl });
     expect(lease.ttlMs).toBe(Math.ceil(ttl / 1_000) * 1_000);
     await lease.revoke();
   });
 
-  it.each([2 ** 53, 1e25, Infinity])('is rejected with LEASE_TTL_TOO_LARGE at %d ms', async (ttl) => {
+  it.each([2 ** 53, 1e25, Infinity])('is rejected with LEASE_TTL_TOO_LARGE above the maximum: %d ms', async (ttl) => {
     await expect(client.lease.grant({ ttl })).rejects.toMatchObject({ code: 'LEASE_TTL_TOO_LARGE' });
     await expect(client.mutex('m').acquire({ ttl })).rejects.toMatchObject({ code: 'LEASE_TTL_TOO_LARGE' });
   });
 
-  it.each([0, -1, NaN])('is rejected with INVALID_ARGUMENT at %d ms', async (ttl) => {
+  it.each([0, -1, NaN])('is rejected with INVALID_ARGUMENT unless it is positive: %d ms', async (ttl) => {
     const refusal = { code: 'INVALID_ARGUMENT', detail: `ttl must be above 0, in milliseconds, not ${ttl}` };
     await expect(client.lease.grant({ ttl })).rejects.toMatchObject(refusal);
     await expect(client.mutex('m').acquire({ ttl })).rejects.toMatchObject(refusal);

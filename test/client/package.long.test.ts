@@ -113,14 +113,14 @@ describe('the npm packages', () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it.each(['quorate', '@quorate/client'])('%s passes publint and attw', async (name) => {
+  it.each(['quorate', '@quorate/client'])('%s passes the package linters publint and attw', async (name) => {
     const archive = join(folder, archiveOf(name));
     expect((await run(bin('publint'), ['run', archive, '--strict'])).stdout).toContain('All good!');
     // The worker thread's entry point is never loaded with `require`.
     await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer'], { env });
   });
 
-  it('control: a package with a missing export target fails publint and attw', async () => {
+  it('control: a package with a missing export target fails the linters publint and attw', async () => {
     const broken = join(folder, 'broken');
     await mkdir(broken);
     const manifest = { name: 'broken', version: '0.1.0', type: 'module', license: 'Apache-2.0' };
@@ -191,7 +191,7 @@ describe('the npm packages', () => {
     expect((await run(process.execPath, args, { cwd: folder })).stdout).toBe('3 true\n');
   });
 
-  describe.each(compilers)('under $name', ({ tsc, resolutions }) => {
+  describe.each(compilers)('with the compiler $name', ({ tsc, resolutions }) => {
     it.each(resolutions)(
       'type-check with every docs example under the module resolution $name',
       async ({ name, options }) => {

@@ -84,7 +84,7 @@ async function download(admin: AdminClient): Promise<string> {
 const NO_EFFECT = [REFUSED, rejection('NO_LEADER'), rejection('TOO_MANY_REQUESTS')];
 
 it.each<Reply>([...NO_EFFECT, RESET, 'hang', rejection('TIMEOUT')])(
-  'an admin read fails over to the next member after %j',
+  'an admin read is retried on the next member when the first member fails with %j',
   async (failure) => {
     const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
     expect((await admin.maintenance.status()).endpoint).toBe('b:1');
@@ -93,14 +93,17 @@ it.each<Reply>([...NO_EFFECT, RESET, 'hang', rejection('TIMEOUT')])(
   },
 );
 
-it.each(NO_EFFECT)('an admin write fails over after %j, which had no effect', async (failure) => {
-  const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
-  await admin.roles.add('billing');
-  expect(members(sent)).toEqual(['a:1', 'b:1']);
-});
+it.each(NO_EFFECT)(
+  'an admin write is retried on the next member if its error proves it was not applied: %j',
+  async (failure) => {
+    const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
+    await admin.roles.add('billing');
+    expect(members(sent)).toEqual(['a:1', 'b:1']);
+  },
+);
 
 it.each<Reply>([RESET, 'hang', rejection('OUTCOME_UNKNOWN')])(
-  'an admin write is not resent after %j',
+  'an admin write is not resent after a failure that leaves its outcome unknown: %j',
   async (failure) => {
     const { admin, sent } = scripted(() => failure);
     await expect(admin.members.add(['http://c:2380'])).rejects.toMatchObject({ outcome: 'unknown', member: 'a:1' });
@@ -115,7 +118,7 @@ it('a rejected admin write is not resent when too little time is left for the re
   expect(sent).toHaveLength(6);
 });
 
-it('without a leader, local reads succeed and a write reports NO_LEADER with the error of each member', async () => {
+it("without a leader, local admin reads succeed, and a write fails with NO_LEADER and each member's error", async () => {
   const { admin } = scripted(({ member, method }) => {
     if (member === 'a:1') return REFUSED;
     return method === 'UserDelete' ? rejection('NO_LEADER') : EMPTY;
@@ -169,7 +172,7 @@ it('the admin client logs in at a reachable member, and again when its token has
   );
 });
 
-it('calls with an endpoint share one login at that member, so a frozen member cannot delay them', async () => {
+it('admin calls pinned to one endpoint share one login there, so another member that hangs cannot delay them', async () => {
   const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? 'hang' : token('t')), { auth });
   const options = { endpoint: 'b:1', timeout: 2_000 };
   await Promise.all([admin.users.list(options), admin.roles.list(options)]);
@@ -180,7 +183,7 @@ it('calls with an endpoint share one login at that member, so a frozen member ca
   ]);
 });
 
-it('a call with an unreachable endpoint reports that member and logs in nowhere else', async () => {
+it('an admin call pinned to an unreachable endpoint reports its address, and logs in at no other member', async () => {
   const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? 'hang' : REFUSED), { auth });
   const expected = { code: 'UNAVAILABLE', member: 'b:1', detail: 'connection refused', outcome: 'notApplied' };
   await expect(admin.users.list({ endpoint: 'b:1', timeout: 2_000 })).rejects.toMatchObject(expected);
@@ -200,7 +203,7 @@ it.each(['NOT_ON_LEARNER', 'NO_LEADER'])(
   },
 );
 
-it("a call to a learner uses a concurrent call's token while its own login waits for a frozen member", async () => {
+it("an admin call to a learner uses a concurrent call's auth token if its own login hangs at another member", async () => {
   const logins: Record<string, Reply> = { 'a:1': 'hang', 'b:1': token('t'), 'c:1': rejection('NOT_ON_LEARNER') };
   const { admin, sent } = scripted(({ member, method }) => (method === 'Authenticate' && logins[member]) || EMPTY, {
     auth,
@@ -212,14 +215,17 @@ it("a call to a learner uses a concurrent call's token while its own login waits
 it.each([
   [{}, 1],
   [{ auth }, 4],
-])('an admin call fails with INVALID_AUTH_TOKEN if a new login does not help, with %j', async (options, calls) => {
-  const { admin, sent } = scripted(
-    ({ method }) => (method === 'Authenticate' ? token('t') : rejection('INVALID_AUTH_TOKEN')),
-    options,
-  );
-  await expect(admin.users.list()).rejects.toMatchObject({ code: 'INVALID_AUTH_TOKEN' });
-  expect(sent).toHaveLength(calls);
-});
+])(
+  'an admin call fails with INVALID_AUTH_TOKEN if the member rejects every token (client options %j)',
+  async (options, calls) => {
+    const { admin, sent } = scripted(
+      ({ method }) => (method === 'Authenticate' ? token('t') : rejection('INVALID_AUTH_TOKEN')),
+      options,
+    );
+    await expect(admin.users.list()).rejects.toMatchObject({ code: 'INVALID_AUTH_TOKEN' });
+    expect(sent).toHaveLength(calls);
+  },
+);
 
 it('the admin client lists the error of each member once when no member accepts the login', async () => {
   const { admin } = scripted(() => REFUSED, { auth });
@@ -270,11 +276,11 @@ it.each<[string, (admin: AdminClient) => Promise<unknown>]>([
   expect(sent).toEqual([]);
 });
 
-it('createAdmin refuses an option that only connect has', () => {
+it('createAdmin throws on `namespace`, an option that only connect() supports', () => {
   expect(() => createAdmin('a:1', { namespace: 'app/' } as never)).toThrow('createAdmin has no option "namespace"');
 });
 
-it('a failed write moves later calls to the next member while another call is logging in again', async () => {
+it('the admin client switches to the next member after a failed write, even during a concurrent token refresh', async () => {
   let valid = 'first';
   const { admin, sent } = scripted(
     (call) => {

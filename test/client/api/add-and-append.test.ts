@@ -5,7 +5,7 @@ import { errorOf, startWithClients } from '../fixture.js';
 import { connectCustom } from '../fixture-internals.js';
 import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.js';
 
-describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
+describe.each(['Quorate', 'etcd'])('kv.add (atomic increment) on %s', (server) => {
   const open = async () => {
     const { cluster } = await startWithClients();
     return {
@@ -36,16 +36,19 @@ describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
     ['1', 0.5, {}, 'INVALID_ARGUMENT'],
     ['1', 1, { min: 2, max: 1 }, 'INVALID_ARGUMENT'],
     ['1', 1, { max: 5, lease: 'x' }, 'INVALID_ARGUMENT'],
-  ])('rejects %s + %d with %o as %s', async (value, delta, options, code) => {
-    const { cluster, client } = await open();
-    await client.kv.put('n', value);
-    expect(await errorOf(cluster, client.kv.add('n', delta, options))).toMatchObject({ code, outcome: 'notApplied' });
-    expect((await client.kv.get('n'))?.text()).toBe(value);
-  });
+  ])(
+    'rejects an invalid addition: stored value %s, delta %d and options %o fail with %s',
+    async (value, delta, options, code) => {
+      const { cluster, client } = await open();
+      await client.kv.put('n', value);
+      expect(await errorOf(cluster, client.kv.add('n', delta, options))).toMatchObject({ code, outcome: 'notApplied' });
+      expect((await client.kv.get('n'))?.text()).toBe(value);
+    },
+  );
 });
 
 describe('a transaction', () => {
-  it('adds and appends atomically, and returns keys without the namespace', async () => {
+  it('increments a counter and appends a sequential key atomically, and omits the namespace from that key', async () => {
     const { cluster, client } = await startWithClients();
     const sell = client
       .txn()
@@ -63,7 +66,7 @@ describe('a transaction', () => {
     expect(await errorOf(cluster, countIs(100_001))).toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
-  it('rejects add, append and count comparisons with UNSUPPORTED on etcd, without a request', async () => {
+  it('that uses a Quorate extension (add, append, key count comparison) fails locally with UNSUPPORTED on etcd', async () => {
     const { cluster } = await startWithClients();
     const client = await connectCustom(cluster, 'etcd', { wrapTransport: asEtcd });
     const { sent } = client.stats();
@@ -82,7 +85,7 @@ describe('a transaction', () => {
   });
 });
 
-it('kv.add works and kv.append is UNSUPPORTED while a down member blocks enabling new features', async () => {
+it('while a down member keeps a new cluster from enabling extensions, kv.add works and kv.append is UNSUPPORTED', async () => {
   const cluster = new SdkCluster(3, SLOW_TICKS);
   await cluster.startAll();
   const other = await cluster.connect();

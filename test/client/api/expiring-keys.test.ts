@@ -9,7 +9,7 @@ import { asEtcd } from '../etcd-transport.js';
 import { errorOf, startWithClients } from '../fixture.js';
 import { connectCustom } from '../fixture-internals.js';
 
-describe('a key with a ttl', () => {
+describe('writing a key with the `ttl` option', () => {
   const writes: Record<string, (client: Client, ttl: number) => Promise<unknown>> = {
     put: (client, ttl) => client.kv.put('k', '1', { ttl }),
     txn: (client, ttl) =>
@@ -31,7 +31,7 @@ describe('a key with a ttl', () => {
           [name, 'etcd'],
         ] as const,
     ),
-  )('from %s on %s outlives its client, and expires within 2 s after the ttl', async (name, server) => {
+  )('through %s on %s creates a key that outlives its client and expires at most 2 s late', async (name, server) => {
     const { cluster, other } = await startWithClients();
     const client = await connectCustom(cluster, 'writer', {
       namespace: 'app/',
@@ -46,7 +46,7 @@ describe('a key with a ttl', () => {
     expect(await other.kv.count('k')).toBe(0);
   });
 
-  it('shares a lease with keys of close deadlines, up to 2,000', async () => {
+  it('shares one lease among up to 2,000 keys that expire at about the same time', async () => {
     const { client } = await startWithClients();
     await Promise.all(
       Array.from({ length: 2_500 }, (_, key) => client.kv.put(`k/${key}`, '', { ttl: 86_400_000 + key })),
@@ -55,7 +55,7 @@ describe('a key with a ttl', () => {
     expect(new Set(entries.map(({ lease }) => lease)).size).toBe(2);
   });
 
-  it('does not grant a lease for each write that is denied', async () => {
+  it('reuses the lease after PERMISSION_DENIED, instead of granting one lease per denied write', async () => {
     const kinds: string[] = [];
     const call = async ({ kind }: { kind: string }): Promise<never> => {
       kinds.push(kind);
@@ -81,13 +81,13 @@ describe('a key with a ttl', () => {
     expect(kinds).toEqual(['leaseGrant', 'put', 'put']);
   });
 
-  it('is written in call order, although its lease must be granted first', async () => {
+  it('is not overtaken by a later write while it waits for its lease to be granted', async () => {
     const { client } = await startWithClients();
     await Promise.all([client.kv.put('k', 'first', { ttl: 5_000 }), client.kv.put('k', 'second')]);
     expect((await client.kv.get('k'))?.text()).toBe('second');
   });
 
-  it('gets a new lease if the shared one is gone, unless that would overwrite a later write', async () => {
+  it('retries with a new lease if its lease was revoked, unless the retry would overwrite a later write', async () => {
     const { client, other } = await startWithClients();
     const revoke = async (): Promise<void> =>
       other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
@@ -100,7 +100,7 @@ describe('a key with a ttl', () => {
     expect((await client.kv.get('k'))?.text()).toBe('4');
   });
 
-  it('counts the ttl of an operation from each commit', async () => {
+  it('in a transaction that is committed twice restarts the TTL at the second commit', async () => {
     const { cluster, client } = await startWithClients();
     const txn = client.txn().then(put('k', '', { ttl: 2_000 }));
     await txn.commit();
@@ -110,7 +110,7 @@ describe('a key with a ttl', () => {
     expect(await client.kv.count('k')).toBe(1);
   });
 
-  it('keeps its expiry through update and add', async () => {
+  it('sets an expiry time that later kv.update and kv.add calls do not change', async () => {
     const { cluster, client } = await startWithClients();
     await client.kv.put('k', '1', { ttl: 2_000 });
     expect(await client.kv.update('k', () => '2')).toMatchObject({ isWritten: true, value: '2' });
@@ -126,7 +126,7 @@ describe('a key with a ttl', () => {
     { ttl: '5' as never },
     { ttl: 5, keepLease: true },
     { ttl: 5, lease: leaseId('0000000000000001') },
-  ])('rejects %o without a request', async (options) => {
+  ])('rejects the invalid options %o without sending a request', async (options) => {
     const { cluster, client } = await startWithClients();
     const { sent } = client.stats();
     for (const call of [client.kv.put('k', '', options), client.kv.update('k', () => '', options)].map((one) =>

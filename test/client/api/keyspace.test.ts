@@ -60,7 +60,7 @@ class Setup {
   }
 }
 
-describe('Keyspace', () => {
+describe('Keyspace (a key prefix with schema-validated values)', () => {
   it('writes a valid value as JSON under its prefix, and rejects an invalid value', async () => {
     const setup = new Setup();
     await setup.users().put('a', { name: 'ann' });

@@ -61,7 +61,7 @@ describe('the lease of a key', () => {
     });
   });
 
-  it('makes kv.update retry with an absent key if it is revoked between the read and the write', async () => {
+  it('can be revoked between the read and the write of kv.update, which then retries and sees no key', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     await client.kv.put('ended', '1', { lease });
     const seen: (string | undefined)[] = [];

@@ -33,7 +33,7 @@ beforeEach(async ({ task }) => {
 });
 afterEach(() => client.close());
 
-it('reads return the state at the revision option, and refuse two different revisions', async () => {
+it('reads return the state at the `revision` option, and reject a `consistency.revision` that differs from it', async () => {
   const { revision } = await client.kv.put('r/a', 'old');
   await client.kv.put('r/a', 'new');
   const { revision: later } = await client.kv.put('r/b', 'new');
@@ -114,12 +114,12 @@ const ignored: readonly (readonly [method: string, name: string])[] = [
   ['watch', 'revision'],
 ];
 
-it.each(ignored)('%s accepts the unknown option %s with a warning', async (method, name) => {
+it.each(ignored)('the SDK method %s ignores the unknown option %s and logs a warning', async (method, name) => {
   await calls[method]?.({ [name]: 1 });
   expect(warnings).toEqual([expect.stringContaining(`ignores "${name}"`)]);
 });
 
-it.each(ignored)('%s rejects the unknown option %s with strictOptions', async (method, name) => {
+it.each(ignored)('with strictOptions, the SDK method %s rejects the unknown option %s', async (method, name) => {
   await useStrictClient();
   await expectRejected(name, () => calls[method]?.({ [name]: 1 }));
 });
@@ -132,18 +132,21 @@ it.each([
   ['kv.delete', 'revision'],
   ['del', 'limit'],
   ['del', 'revision'],
-])('%s rejects %s, because ignoring it could lose data', async (method, name) => {
-  await expectRejected(name, () => calls[method]?.({ [name]: 1 }));
-});
+])(
+  'the write method %s rejects the unsupported option %s, because ignoring it could lose data',
+  async (method, name) => {
+    await expectRejected(name, () => calls[method]?.({ [name]: 1 }));
+  },
+);
 
-it('methods that never accepted unknown options reject them', async () => {
+it('kv.add, counter.get and a put in client.transact reject unknown options even without strictOptions', async () => {
   const options: object = { timeOut: 1 };
   await expectRejected('timeOut', () => client.kv.add('k', 1, options));
   await expectRejected('timeOut', () => client.counter('c').get(options));
   await expectRejected('timeOut', () => client.transact((transaction) => transaction.put('k', 'v', options)));
 });
 
-it('strictOptions applies to connect, and not to other clients', async () => {
+it('strictOptions rejects unknown options of connect and of later calls, but only for its own client', async () => {
   await expectRejected('timeOut', () => open({ strictOptions: true, timeOut: 1 }));
   await expect(open({ strictOptions: 'false' })).rejects.toThrow('strictOptions must be true or false');
   const strict = await open({ strictOptions: true });
@@ -153,7 +156,7 @@ it('strictOptions applies to connect, and not to other clients', async () => {
   await strict.close();
 });
 
-it('a client warns once per option name, up to a limit', async () => {
+it('a client warns only once about each unknown option name, and caps the total number of these warnings', async () => {
   await client.kv.get('k', { a: 1 } as object);
   await client.kv.put('k', 'v', { a: 1, b: 1 } as object);
   expect(warnings).toEqual([expect.stringContaining('"a"'), expect.stringContaining('"b"')]);
@@ -174,7 +177,7 @@ it.each<[string, (body: (handle: object) => Promise<void>) => Promise<unknown>]>
           .catch(reject);
       }),
   ],
-])('a %s passed as options sets no expiry and no read revision', async (_, hold) => {
+])('a %s object passed as the options of a KV call is not misread as a `ttl` or `revision` option', async (_, hold) => {
   await hold(async (handle) => {
     await client.kv.put('h/a', '1', handle);
     await client.kv.update('h/a', () => '2', handle);
@@ -190,7 +193,7 @@ it.each<[string, (body: (handle: object) => Promise<void>) => Promise<unknown>]>
   });
 });
 
-it('a lock or lease passed as options causes a warning, or an error with strictOptions', async () => {
+it('passing a lock or lease object as the options of kv.put logs a warning, or fails with strictOptions', async () => {
   await client.mutex('m').run((lock) => client.kv.put('a', 'v', lock));
   expect(warnings).toContainEqual(expect.stringContaining('ignores "token"'));
   await useStrictClient();
@@ -198,7 +201,7 @@ it('a lock or lease passed as options causes a warning, or an error with strictO
   await expectRejected('id', () => client.kv.put('k', 'v', lease));
 });
 
-it('queue.add rejects a lease as options, whose ID would deduplicate the jobs', async () => {
+it('queue.add rejects a lease object as its options, because the lease ID would be misread as the job ID', async () => {
   const lease: object = await client.lease.grant({ ttl: 60_000 });
   await expectRejected('revision', () => client.queue('q', { value: z.number() }).add(1, lease));
 });

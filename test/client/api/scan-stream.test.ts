@@ -66,7 +66,7 @@ describe('a scan of a large range', () => {
     expect(pages()).toBe(3);
   });
 
-  it('reads pages from a server without RangeStream', async () => {
+  it('falls back to paginated reads if the server lacks the RangeStream RPC', async () => {
     streamFault = 'unknown';
     expect(await cluster.run(keysOf(client.kv.scan(ALL)))).toBe(KEYS.join());
     expect(pages()).toBe(PAGES);

@@ -3,8 +3,8 @@ import { type Status, StatusEmitter } from '../../../client/api/status.js';
 
 const connected = (member: string): Status => ({ kind: 'connected', member });
 
-describe('StatusEmitter', () => {
-  it('delivers each later status to every listener until it is closed', async () => {
+describe('StatusEmitter (the source of client.status() events)', () => {
+  it('sends each listener the events emitted after it subscribed, and ends with `closed`', async () => {
     const emitter = new StatusEmitter();
     emitter.emit(connected('early'));
     const first = emitter.listen(undefined);

@@ -73,7 +73,7 @@ describe('client.txn()', () => {
   });
 });
 
-describe('a keyspace', () => {
+describe('a keyspace (typed view of a key prefix)', () => {
   it('infers its value types from the schema', () => {
     interface User {
       readonly name: string;

@@ -81,15 +81,15 @@ class Setup {
   }
 }
 
-describe('Watch', () => {
-  it('yields `synced` and then events when no start revision is given', async () => {
+describe('client.watch', () => {
+  it('without a start revision yields a `synced` marker with the current revision, and then events', async () => {
     const setup = new Setup([[began(7), events(8, 'a', 'b'), events(9, 'c')]]);
     expect(await setup.all({})).toEqual(['synced @7', 'a b', 'c']);
     expect(setup.opened).toEqual(['undefined']);
     expect([setup.ended > 0, setup.isOver]).toEqual([true, true]);
   });
 
-  it('omits `synced` with `from`, and yields `resync` after a compaction', async () => {
+  it('with a start revision yields no initial `synced` marker, and reports a compaction with a `resync` marker', async () => {
     const setup = new Setup([[began(7), events(5, 'a'), compacted(20), events(20, 'b')]]);
     expect(await setup.all({ from: revision(5) })).toEqual(['a', 'resync @20', 'b']);
     expect(setup.opened).toEqual(['5']);
@@ -133,7 +133,7 @@ describe('Watch', () => {
     expect(setup.opened).toEqual(['8']);
   });
 
-  it('yields only `synced` for an empty range with initial: true', async () => {
+  it('with initial: true yields only the end-of-snapshot marker `synced` for an empty range', async () => {
     expect(await new Setup([[]], [page([], 7)]).all({ initial: true })).toEqual(['synced @7']);
   });
 

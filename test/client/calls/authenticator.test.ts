@@ -22,7 +22,7 @@ function authenticator(credentials: Credentials, answers: ReadonlyMap<string, re
   return new Authenticator(credentials, new MemberRotation([...answers.keys()], { below: () => 0 }), connectionTo);
 }
 
-it('Authenticator tries the next member after a malformed response', async () => {
+it("the SDK's login tries the next member after a malformed response", async () => {
   const token = Buffer.from(AuthenticateResponse.encode(AuthenticateResponse.fromPartial({ token: 'good' })).finish());
   const answers = new Map([
     ['a:1', [OK, Buffer.from([10, 9])] as const],
@@ -34,7 +34,7 @@ it('Authenticator tries the next member after a malformed response', async () =>
 });
 
 it.each([{}, { user: 'u' }, { username: 'u', password: 'p' }])(
-  'Authenticator rejects the incomplete credentials %j only if authentication is enabled',
+  "the SDK's login rejects the incomplete credentials %j only if authentication is enabled",
   async (given) => {
     const requested = (text: string): Promise<void> => {
       const status: CallStatus = { name: 'INVALID_ARGUMENT', text, wasSent: true };

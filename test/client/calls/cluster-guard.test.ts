@@ -74,30 +74,36 @@ it.each([
   ['down', 50],
   ['leaderless', 50],
   ['silent', 250],
-] as const)('with an endpoint that is %s, connect and a write take at most %i ms', async (state, ms) => {
-  const setup = new Setup({}, { clusterId: 2n, state });
-  const startedAt = setup.clock.now();
-  await setup.run((await setup.connect()).kv.put('k', 'v'));
-  expect(setup.clock.now() - startedAt).toBeLessThanOrEqual(ms);
-});
+] as const)(
+  'if one endpoint is %s during the cluster ID check, connect and a write take at most %i ms',
+  async (state, ms) => {
+    const setup = new Setup({}, { clusterId: 2n, state });
+    const startedAt = setup.clock.now();
+    await setup.run((await setup.connect()).kv.put('k', 'v'));
+    expect(setup.clock.now() - startedAt).toBeLessThanOrEqual(ms);
+  },
+);
 
 it.each([
   ['a stale member', { state: 'leaderless' }, { clusterId: 2n }],
   ['a proxy that blocks probes', { state: 'down' }, { clusterId: 2n, state: 'withoutStatus' }],
-] as const)('the client follows a replaced cluster despite %s', async (_, a, b) => {
-  const setup = new Setup({}, {});
-  const { kv } = await setup.connect();
-  Object.assign(setup, { a, b });
-  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 2 });
-});
+] as const)(
+  'the client switches to a new cluster that has replaced the old one at its endpoints, despite %s',
+  async (_, a, b) => {
+    const setup = new Setup({}, {});
+    const { kv } = await setup.connect();
+    Object.assign(setup, { a, b });
+    expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 2 });
+  },
+);
 
-it('connect waits for a slow cluster that has accepted the connection', async () => {
+it("connect waits for a slow endpoint's cluster ID, and fails with MULTIPLE_CLUSTERS if that ID differs", async () => {
   await expect(new Setup({}, { clusterId: 2n, state: 'slow' }).connect()).rejects.toMatchObject({
     code: 'MULTIPLE_CLUSTERS',
   });
 });
 
-it('a leader election does not send a write to another cluster', async () => {
+it('during a leader election, a write does not fail over to an endpoint that belongs to another cluster', async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   Object.assign(setup, { a: { state: 'leaderless' }, b: { clusterId: 2n } });
@@ -115,7 +121,7 @@ it('a write that times out while the cluster IDs of the endpoints are checked is
   expect(setup.calls).not.toContain('Put b');
 });
 
-it('a write that another cluster has applied has an unknown outcome, and the client recovers', async () => {
+it('a write answered by another cluster has an unknown outcome, and writes resume once that member is down', async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   setup.a = { clusterId: 2n };

@@ -3,7 +3,7 @@ import { History } from '../../../client/calls/history.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 
-it('History rechecks instead of reporting a rollback if a watch advances during its revision query', async () => {
+it("the SDK's revision rollback check queries again, with no false alarm, if a watch advances during its query", async () => {
   const events: string[] = [];
   const answers: ((newest: Revision) => void)[] = [];
   const history = new History({

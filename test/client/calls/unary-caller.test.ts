@@ -130,7 +130,7 @@ async function failureOf(setup: Setup, call: Promise<unknown>, ms = 10_000): Pro
   return error;
 }
 
-describe('UnaryCaller', () => {
+describe("UnaryCaller (the SDK's unary etcd RPCs)", () => {
   it('sends Put and Range with their timeouts, and decodes the responses', async () => {
     const setup = new Setup(putAnswer, getAnswer);
     const done = setup.put();

@@ -8,7 +8,7 @@ function entryAt(deadlineAt: number): WheelEntry {
   return entry;
 }
 
-describe('DeadlineWheel', () => {
+describe('DeadlineWheel (a timer wheel for request timeouts)', () => {
   it('returns the earliest deadline as nextAt', () => {
     const wheel = new DeadlineWheel();
     expect(wheel.nextAt).toBe(Infinity);

@@ -15,7 +15,7 @@ describe('endpoint parsing', () => {
     ['unix:///run/A.sock,unix:/run/A.sock', ['unix:///run/A.sock'], undefined],
     ['unixs://localhost:2379,unix:a/b', ['unix://localhost:2379', 'unix://a/b'], true],
     ['unix:2379', ['unix:2379'], undefined],
-  ])('parses %s', (text, addresses, isSecure) => {
+  ])('extracts the normalized addresses and the TLS mode from %s', (text, addresses, isSecure) => {
     expect(parseEndpoints(text)).toEqual({ addresses, isSecure });
   });
 
@@ -37,7 +37,7 @@ describe('endpoint parsing', () => {
     '::1:2379',
     'a b:1',
     'http://a,https://b',
-  ])('rejects %j', (text) => {
+  ])('rejects the malformed endpoint list %j', (text) => {
     expect(() => parseEndpoints(text)).toThrow('INVALID_ARGUMENT');
   });
 

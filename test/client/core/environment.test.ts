@@ -3,7 +3,7 @@ import { environmentSettings } from '../../../client/core/environment.js';
 
 const read = (path: string): string => `what ${path} holds`;
 
-describe('environmentSettings', () => {
+describe('client settings from environment variables', () => {
   it.each([
     [{ QUORATE_ENDPOINTS: 'a,b:1' }, { endpoints: 'a,b:1' }],
     [
@@ -23,7 +23,7 @@ describe('environmentSettings', () => {
     [{ ETCDCTL_CACERT: 'ca' }, { endpoints: '127.0.0.1:2379', tls: { caFile: 'ca' } }],
     [{ QUORATE_ENDPOINTS: 'a', QUORATE_USER: ':' }, { endpoints: 'a' }],
     [{ QUORATE_ENDPOINTS: '', ETCDCTL_ENDPOINTS: 'b' }, { endpoints: 'b' }],
-  ])('parses %o', (environment, settings) => {
+  ])('take the endpoints, credentials and TLS files from %o', (environment, settings) => {
     expect(environmentSettings(environment, read)).toEqual(settings);
   });
 
@@ -31,7 +31,7 @@ describe('environmentSettings', () => {
     [{ ETCDCTL_DISCOVERY_SRV: 'example.test' }, 'is not supported'],
     [{}, 'no endpoint given'],
     [{ QUORATE_ENDPOINTS: 'a', QUORATE_USER: 'u' }, 'QUORATE_USER is set without a password'],
-  ])('rejects %o', (environment, message) => {
+  ])('are rejected if they are incomplete or unsupported: %o', (environment, message) => {
     expect(() => environmentSettings(environment, read)).toThrow(message);
   });
 });

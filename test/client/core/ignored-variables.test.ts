@@ -14,14 +14,17 @@ async function warningsWith(variables: Readonly<Record<string, string>>): Promis
 }
 
 describe('connect() without endpoints', () => {
-  it('warns that ETCDCTL_ENDPOINTS does not use the QUORATE_ login', async () => {
+  it('warns that it ignores QUORATE_USER and QUORATE_PASSWORD if the endpoints come from ETCDCTL_ENDPOINTS', async () => {
     const variables = { ETCDCTL_ENDPOINTS: '127.0.0.1:1', QUORATE_USER: 'alice', QUORATE_PASSWORD: 'secret' };
     expect(await warningsWith(variables)).toEqual([
       expect.stringContaining('ignoring QUORATE_USER, QUORATE_PASSWORD:'),
     ]);
   });
 
-  it.each(['QUORATE', 'ETCDCTL'])('logs no warning if all variables start with %s_', async (prefix) => {
-    expect(await warningsWith({ [`${prefix}_ENDPOINTS`]: '127.0.0.1:1', [`${prefix}_USER`]: 'a:b' })).toEqual([]);
-  });
+  it.each(['QUORATE', 'ETCDCTL'])(
+    'logs no warning if all its environment variables share the prefix %s_',
+    async (prefix) => {
+      expect(await warningsWith({ [`${prefix}_ENDPOINTS`]: '127.0.0.1:1', [`${prefix}_USER`]: 'a:b' })).toEqual([]);
+    },
+  );
 });

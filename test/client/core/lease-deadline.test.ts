@@ -4,7 +4,7 @@ import { LeaseDeadline, type Moment } from '../../../client/core/lease-deadline.
 /** Returns a moment whose wall clock is ahead by `slept`, the time for which the machine was suspended. */
 const at = (now: number, slept = 0): Moment => ({ now, wall: 1_000_000 + now + slept });
 
-describe('LeaseDeadline', () => {
+describe("LeaseDeadline (the client's estimate of a lease's expiry)", () => {
   it('counts the TTL from the send time, minus a margin for clock drift', () => {
     const deadline = new LeaseDeadline(at(100), 10_000);
     expect(deadline.remainingMs(at(100))).toBe(9_900);
@@ -27,7 +27,7 @@ describe('LeaseDeadline', () => {
     expect(deadline.lostAt).toBe(14_900);
   });
 
-  it('stays lost when a renewal response arrives after the deadline', () => {
+  it('keeps the lease marked as lost when a renewal response arrives after the deadline', () => {
     const deadline = new LeaseDeadline(at(0), 1_000);
     expect(deadline.state(at(990))).toBe('lost');
     deadline.renewed(at(980), 1_000);
@@ -35,14 +35,14 @@ describe('LeaseDeadline', () => {
     expect(deadline.remainingMs(at(991))).toBe(0);
   });
 
-  it('is lost immediately after end()', () => {
+  it('marks the lease as lost as soon as end() is called', () => {
     const deadline = new LeaseDeadline(at(0), 1_000);
     deadline.end();
     expect(deadline.state(at(1))).toBe('lost');
     expect(deadline.lostAt).toBe(-Infinity);
   });
 
-  it('is at risk after a system suspend, until the next renewal', () => {
+  it('marks the lease as at risk after a system suspend, until the next renewal', () => {
     const deadline = new LeaseDeadline(at(0), 10_000);
     expect(deadline.state(at(100, 20_000))).toBe('atRisk');
     expect(deadline.remainingMs(at(100, 20_000))).toBe(0);

@@ -12,7 +12,7 @@ function addressesTried(rotation: MemberRotation, count: number): readonly strin
   });
 }
 
-describe('MemberRotation with discovered members', () => {
+describe('SDK failover to members discovered from the cluster', () => {
   it('tries them after all configured endpoints have failed', () => {
     const rotation = new MemberRotation(['a', 'b'], first);
     rotation.learn(['b', 'c', 'd', undefined]);
@@ -46,7 +46,7 @@ describe('MemberRotation with discovered members', () => {
     expect(rotation.current).toBe('a');
   });
 
-  it('shares them with the other rotations of the client', () => {
+  it('shares the discovered addresses among all endpoint selectors of one client', () => {
     const discovered = { addresses: [] };
     const [one, other] = [new MemberRotation(['a'], first, discovered), new MemberRotation(['a'], first, discovered)];
     one.learn(['b']);
@@ -54,7 +54,7 @@ describe('MemberRotation with discovered members', () => {
   });
 });
 
-describe('MemberRotation: a single endpoint, such as a load balancer,', () => {
+describe('in SDK failover, a sole configured endpoint (such as a load balancer)', () => {
   it('is tried again after a dropped connection, before the advertised addresses', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
@@ -62,7 +62,7 @@ describe('MemberRotation: a single endpoint, such as a load balancer,', () => {
     expect(addressesTried(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
   });
 
-  it('is tried after each advertised address while it refuses connections at once', () => {
+  it('is retried after each advertised member address for as long as it fails fast', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
     const tried = Array.from({ length: 7 }, () => {
@@ -73,7 +73,7 @@ describe('MemberRotation: a single endpoint, such as a load balancer,', () => {
     expect(tried).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
   });
 
-  it('is still tried after each advertised address when one attempt times out between refusals', () => {
+  it('keeps being retried after each advertised member address, even if one of its attempts times out', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b', 'c']);
     const tried = [true, false, false, false, false].map((isQuick) => {
@@ -83,7 +83,7 @@ describe('MemberRotation: a single endpoint, such as a load balancer,', () => {
     expect(tried).toEqual(['a', 'service', 'b', 'service', 'c']);
   });
 
-  it('is used again as soon as it answers', () => {
+  it('is preferred over the advertised member addresses as soon as it responds again', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
     addressesTried(rotation, 1);

@@ -3,14 +3,14 @@ import { MemberTime } from '../../../client/core/member-time.js';
 
 const noon = Date.UTC(2026, 0, 1, 12);
 
-it('MemberTime has no estimate until a member sends a timestamp', () => {
+it('the SDK has no estimate of the server time until a member sends a timestamp', () => {
   const time = new MemberTime();
   expect(time.wallTime(5)).toBeUndefined();
   time.update(0, 5);
   expect(time.wallTime(6)).toBeUndefined();
 });
 
-it('MemberTime extrapolates the latest server timestamp with the monotonic clock', () => {
+it('the SDK estimates the server time from the latest server timestamp and its own monotonic clock', () => {
   const time = new MemberTime();
   time.update(noon, 1_000);
   expect([time.wallTime(1_000), time.wallTime(3_601_000)]).toEqual([noon, noon + 3_600_000]);

@@ -18,7 +18,7 @@ describe('the outcome of a retried write', () => {
     [['lost', 'refused', 'provedApplied'], 'applied'],
     [['provedApplied', 'lost'], 'applied'],
     [['provedApplied', 'refused'], 'applied'],
-  ])('for the attempts %j is %s', (ends, outcome) => {
+  ])('combines the results of all attempts: %j gives %s', (ends, outcome) => {
     expect(afterAll(ends)).toBe(outcome);
   });
 });

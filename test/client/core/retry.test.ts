@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { BACKOFF_CAP_MS, backoffMs } from '../../../client/core/backoff.js';
 import { RetryBudget } from '../../../client/core/retry-budget.js';
 
-describe('backoff', () => {
+describe('the jittered exponential retry backoff', () => {
   it.each([
     [1, 50],
     [2, 100],

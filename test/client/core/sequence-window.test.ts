@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { SequenceWindow } from '../../../client/core/sequence-window.js';
 import { seededRandom } from '../../../server/lib/random.js';
 
-describe('SequenceWindow', () => {
-  it('assigns numbers from 1, and advances `settled` only over consecutive completed writes', () => {
+describe('SequenceWindow (sequence numbers of in-flight writes)', () => {
+  it('counts from 1, and advances its completion watermark only over consecutive completed writes', () => {
     const window = new SequenceWindow(8);
     expect([window.assign(), window.assign(), window.assign()]).toEqual([1, 2, 3]);
     window.applied(2);
@@ -12,7 +12,7 @@ describe('SequenceWindow', () => {
     expect(window.settled).toBe(2);
   });
 
-  it('is full exactly when its size is reached', () => {
+  it('assigns no number beyond the window size until the oldest write completes', () => {
     const window = new SequenceWindow(2);
     window.assign();
     expect(window.isFull).toBe(false);
@@ -23,7 +23,7 @@ describe('SequenceWindow', () => {
     expect(window.assign()).toBe(3);
   });
 
-  it('holds back the write after an abandoned one until all earlier writes have completed', () => {
+  it('holds back the successor of an abandoned write until all earlier writes have completed', () => {
     const window = new SequenceWindow(8);
     for (let count = 0; count < 3; count += 1) window.assign();
     window.abandoned(2);
@@ -34,7 +34,7 @@ describe('SequenceWindow', () => {
     expect(window.mayFollow(3)).toBe(true);
   });
 
-  it('allows a write whose predecessor is applied', () => {
+  it('lets a write be sent once its direct predecessor is applied, even if an earlier write is pending', () => {
     const window = new SequenceWindow(8);
     for (let count = 0; count < 3; count += 1) window.assign();
     window.applied(2);

@@ -212,7 +212,7 @@ class World {
   }
 }
 
-describe('SessionLedger under random faults', () => {
+describe("SessionLedger (the SDK's record of pending requests) under random faults", () => {
   const seeds = Array.from({ length: runs({ always: 100, exploring: 300 }) }, (_, seed) => seed + 1);
   it('applies no write twice, and reports one correct outcome to each caller', () => {
     const reported = new Map<string, number>();

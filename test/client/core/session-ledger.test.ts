@@ -39,7 +39,7 @@ const sent = (ledger: SessionLedger<Entry>, now = 0, bytesMax = never): readonly
     .take(now, bytesMax)
     .map(({ name, number, sequence, isVoid }) => `${isVoid ? 'void of ' : ''}${name} #${number} s${sequence}`);
 
-describe('SessionLedger', () => {
+describe("SessionLedger (the SDK's record of pending requests)", () => {
   it('assigns a request number to every request, and a sequence number to every write', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'r', 'b');
@@ -108,7 +108,7 @@ describe('SessionLedger', () => {
     expect(sent(ledger, 1_050)).toEqual(['a #3 s1', 'b #4 s2']);
   });
 
-  it('resends at once a write that a new leader has overwritten', () => {
+  it('resends a write without backoff if a new leader has dropped its proposal', () => {
     const ledger = begun();
     submitted(ledger, 'a');
     sent(ledger);
@@ -138,7 +138,7 @@ describe('SessionLedger', () => {
     expect(sent(ledger, 50)).toEqual(['a #3 s1', 'b #4 s2']);
   });
 
-  it('resends the write after a permanently rejected one once all earlier writes have completed', () => {
+  it('resends the successor of a permanently rejected write only after all earlier writes have completed', () => {
     const ledger = begun();
     const [, b] = submitted(ledger, 'a', 'b', 'c');
     sent(ledger);
@@ -170,7 +170,7 @@ describe('SessionLedger', () => {
   });
 });
 
-describe('SessionLedger.giveUp', () => {
+describe("abandoning a request in the SDK's exactly-once session", () => {
   const outcomes = (ledger: SessionLedger<Entry>, ...entries: readonly Entry[]): readonly Outcome[] =>
     entries.map((entry) => ledger.giveUp(entry));
 
@@ -195,7 +195,7 @@ describe('SessionLedger.giveUp', () => {
     expect(ledger.settled).toBe(2);
   });
 
-  it('ignores a late error for the write, and completes on the reply to the no-op that replaces it', () => {
+  it('ignores a late error for an abandoned write, and waits for the reply to the no-op that cancels it', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -207,7 +207,7 @@ describe('SessionLedger.giveUp', () => {
     expect(ledger.inFlightCount).toBe(0);
   });
 
-  it('still sends the replacing no-op if the write is rejected first', () => {
+  it('sends a no-op to cancel a sent write, even if the write is rejected before the no-op goes out', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -216,7 +216,7 @@ describe('SessionLedger.giveUp', () => {
     expect(sent(ledger)).toEqual(['void of a #2 s1']);
   });
 
-  it('resends the replacing no-op after a reconnect', () => {
+  it('resends the no-op that cancels an abandoned write after a reconnect', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -227,7 +227,7 @@ describe('SessionLedger.giveUp', () => {
     expect(sent(ledger)).toEqual(['void of a #3 s1']);
   });
 
-  it('sends no replacing no-op if every attempt of the write was rejected', () => {
+  it('sends no cancellation for a write whose attempts were all rejected', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -238,7 +238,7 @@ describe('SessionLedger.giveUp', () => {
     expect(sent(ledger, 50)).toEqual(['b #2 s2']);
   });
 
-  it('cancels a read', () => {
+  it('cancels a sent read on the server, with the outcome `notApplied`', () => {
     const ledger = begun();
     const [r] = submitted(ledger, 'r') as [Entry];
     sent(ledger);
@@ -256,7 +256,7 @@ describe('SessionLedger.giveUp', () => {
   });
 });
 
-describe('SessionLedger: a write whose first attempt is lost and whose retry is rejected', () => {
+describe('an exactly-once write whose first attempt is lost and whose retry is rejected', () => {
   /** Returns a write whose first attempt was lost, and whose second attempt failed permanently. */
   function lostThenRejected(): { readonly ledger: SessionLedger<Entry>; readonly a: Entry } {
     const ledger = begun();
@@ -270,33 +270,33 @@ describe('SessionLedger: a write whose first attempt is lost and whose retry is 
     return { ledger, a };
   }
 
-  it('fails only after a no-op has consumed its sequence number', () => {
+  it('fails only after a no-op has taken its sequence number, so the lost attempt cannot apply', () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.answered(3)).toBe(a);
     expect(a.refusal).toEqual(final);
     expect(ledger.settled).toBe(1);
   });
 
-  it('is `notApplied` if the no-op that replaces it returns the same error', () => {
+  it('has the outcome `notApplied` if the no-op sent to cancel it gets the same error as the retry', () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.refused(3, final, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('notApplied');
   });
 
-  it('stays `unknown` if the no-op that replaces it fails with another error', () => {
+  it('has an unknown outcome if the no-op sent to cancel it gets a different error than the retry', () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.refused(3, { ...final, code: 'UNIMPLEMENTED' }, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('unknown');
   });
 
-  it('stays `unknown` if the caller stops waiting', () => {
+  it('has an unknown outcome if the caller stops waiting', () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.giveUp(a)).toBe('unknown');
     expect(a.refusal).toBeUndefined();
   });
 });
 
-describe('SessionLedger.expired', () => {
+describe("the expiry of the SDK's exactly-once session", () => {
   it('marks possibly applied writes as `unknown`, and moves other requests to the new session', () => {
     const ledger = begun();
     const [a, b, c] = submitted(ledger, 'a', 'b', 'c', 'r') as [Entry, Entry, Entry, Entry];
@@ -315,7 +315,7 @@ describe('SessionLedger.expired', () => {
     expect(sent(ledger)).toEqual(['r #5 s0', 'c #6 s1', 'd #7 s2']);
   });
 
-  it('drops the pending no-ops of abandoned writes', () => {
+  it('drops the pending no-op requests that were meant to cancel abandoned writes', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);

@@ -4,7 +4,7 @@ import { StreamRotation } from '../../../client/core/stream-rotation.js';
 
 const first = { below: () => 0 };
 
-it('StreamRotation moves to the next endpoint once per failed member', () => {
+it("the SDK's stream failover advances by only one endpoint if the same member's failure is reported twice", () => {
   const rotation = new StreamRotation(['a', 'b'], first);
   rotation.failed('a');
   rotation.failed('a');
@@ -13,7 +13,7 @@ it('StreamRotation moves to the next endpoint once per failed member', () => {
   expect(rotation.current).toBe('a');
 });
 
-it('StreamRotation alternates between a discovered working member and the configured endpoints', () => {
+it("the SDK's stream failover alternates between a discovered working member and the configured endpoints", () => {
   const discovered: DiscoveredMembers = { addresses: ['x', 'y'] };
   const rotation = new StreamRotation(['a', 'b'], first, discovered);
   discovered.fallbackMember = 'x';

@@ -8,20 +8,20 @@ const recorded = `00-${trace}-${span}-01`;
 const id = '0123456789abcdef0123456789abcdef';
 
 it.each([undefined, 7, '', 'x', `${recorded} `, `01-${trace}-${span}-01`, `00-${'0'.repeat(32)}-${span}-01`])(
-  'checkedTraceparent returns undefined for the invalid value %j',
+  'the validation of a W3C traceparent returns undefined for the invalid value %j',
   (text) => {
     expect(checkedTraceparent(text)).toBeUndefined();
   },
 );
 
-it('tracedAttempt embeds a traceparent in a lock request ID within the length limit', () => {
+it('the ID of a lock request embeds the trace and span IDs, and stays within its length limit', () => {
   const attempt = tracedAttempt(id, recorded);
   expect(attempt).toBe(`0123456789abcd-${trace}-${span}`);
   expect(attempt).toHaveLength(ATTEMPT_LENGTH_MAX);
   expect(traceparentOf(attempt)).toBe(recorded);
 });
 
-it('tracedAttempt does not embed an unsampled trace', () => {
+it('the ID of a lock request does not embed the IDs of an unsampled trace', () => {
   expect(tracedAttempt(id, `00-${trace}-${span}-00`)).toBe(id);
   for (const other of [id, '', 'my own name', `${id}${id}`]) expect(traceparentOf(other)).toBeUndefined();
 });

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { WatchPosition } from '../../../client/core/watch-position.js';
 
-describe('WatchPosition', () => {
-  it('starts after the first creation revision, and ignores those of later streams', () => {
+describe('WatchPosition (the revision at which a watch resumes)', () => {
+  it('starts after the revision of the first `created` response, and ignores those after reconnects', () => {
     const position = new WatchPosition(undefined);
     expect(position.next).toBeUndefined();
     position.began(41);

@@ -64,7 +64,7 @@ async function inSpan(name: string, work: () => Promise<unknown>): Promise<void>
 
 const named = (name: string): readonly ReadableSpan[] => spans.getFinishedSpans().filter((span) => span.name === name);
 
-it('instrument() creates one span per request as a child of the active span, without keys or values', async () => {
+it('OpenTelemetry instrumentation creates one span per request as a child of the active span, without keys or values', async () => {
   await inSpan('the program', async () => {
     await client.kv.put('secret', 'hidden');
     await client.txn().then(put('secret', '1'), put('secret2', '2')).commit();
@@ -87,7 +87,7 @@ it('instrument() creates one span per request as a child of the active span, wit
   expect(JSON.stringify(received)).not.toMatch(/secret|hidden/);
 });
 
-it('instrument() links the span of a lock waiter to the span of the holder', async () => {
+it('OpenTelemetry instrumentation links the span of a lock waiter to the span of the holder', async () => {
   const [first, second] = [client.mutex('contended'), other.mutex('contended')];
   const holder = await first.acquire();
   const isQueued = nextResponse('grantAcquire');
@@ -109,7 +109,7 @@ it('instrument() links the span of a lock waiter to the span of the holder', asy
   expect(names).toEqual(new Set(['acquire mutex', 'release lock', 'grant lease']));
 });
 
-it('instrument() records request durations and lock wait times as separate metrics', async () => {
+it('OpenTelemetry instrumentation records request durations and lock wait times as separate metrics', async () => {
   await client.kv.put('k', 'v');
   await client.mutex('measured').run(() => undefined);
   await reader.forceFlush();
@@ -146,7 +146,7 @@ async function valuesOf(metric: string): Promise<Record<string, unknown>> {
   );
 }
 
-it('instrument() records the number of ready instances in a service registry', async () => {
+it('OpenTelemetry instrumentation records the number of ready instances in a service registry', async () => {
   const registry = client.registry('api');
   await registry.register({ address: 'a:1' });
   await registry.register({ address: 'b:1', check: () => false });
@@ -154,7 +154,7 @@ it('instrument() records the number of ready instances in a service registry', a
   expect(await valuesOf('registry.instances')).toEqual({ 'quorate.name=api': 1 });
 });
 
-it('instrument() records the number of partitions that a worker owns, until it stops', async () => {
+it('OpenTelemetry instrumentation records the number of partitions that a worker owns, until it stops', async () => {
   const stopping = new AbortController();
   const running = client.partitions('mail', { count: 3 }).run(() => undefined, { signal: stopping.signal });
   await expect.poll(() => valuesOf('partitions.owned')).toEqual({ 'quorate.name=mail': 3 });
@@ -163,7 +163,7 @@ it('instrument() records the number of partitions that a worker owns, until it s
   expect(await valuesOf('partitions.owned')).toEqual({ 'quorate.name=mail': 0 });
 });
 
-it('instrument() counts the jobs of a queue by outcome, and records the queue depth', async () => {
+it('OpenTelemetry instrumentation counts the jobs of a queue by outcome, and records the queue depth', async () => {
   const queue = client.queue('jobs', { value: z.string() });
   for (const id of ['good', 'bad', 'bad']) await queue.add(id, { id });
   expect(await valuesOf('queue.depth')).toEqual({ 'quorate.name=jobs': 2 });
@@ -184,7 +184,7 @@ it('instrument() counts the jobs of a queue by outcome, and records the queue de
   expect(await valuesOf('queue.depth')).toEqual({ 'quorate.name=jobs': 1 });
 });
 
-it('instrument() counts the snapshots and events of a change feed, and records its lag', async () => {
+it('OpenTelemetry instrumentation counts the snapshots and events of a change feed, and records its lag', async () => {
   const stopping = new AbortController();
   let lag = 0;
   await client.feed('copy', { prefix: 'fed/' }).consume(
@@ -201,7 +201,7 @@ it('instrument() counts the snapshots and events of a change feed, and records i
   expect(await valuesOf('feed.lag')).toEqual({ 'quorate.name=copy': lag });
 });
 
-it("instrument() propagates the trace ID to the member's slow request log", async () => {
+it("OpenTelemetry instrumentation propagates the trace ID to the member's slow request log", async () => {
   const slow: (LogFields | undefined)[] = [];
   const warn = (message: string, fields?: LogFields): void => void (message === 'slow request' && slow.push(fields));
   const busy = await startServer({ dataDir: ':memory:' }, { logger: { ...silentLogger, warn } });
@@ -223,7 +223,7 @@ it("instrument() propagates the trace ID to the member's slow request log", asyn
   );
 });
 
-it('instrument() is idempotent, and its stop function ends tracing', async () => {
+it('OpenTelemetry instrumentation is idempotent, and its stop function ends tracing', async () => {
   expect(await instrument()).toBe(stop);
   stop();
   await client.kv.put('k', 'v');
@@ -233,7 +233,7 @@ it('instrument() is idempotent, and its stop function ends tracing', async () =>
   expect(spans.getFinishedSpans()).toHaveLength(1);
 });
 
-it('the stop function of instrument() ends open spans, and does not stop a later instrument()', async () => {
+it('stopping OpenTelemetry instrumentation ends open spans, and does not affect a later instrument() call', async () => {
   const held = await client.mutex('left').acquire();
   const isQueued = nextResponse('grantAcquire');
   const waiter = other.mutex('left').acquire();
@@ -248,7 +248,7 @@ it('the stop function of instrument() ends open spans, and does not stop a later
   await (await waiter).release();
 });
 
-it('instrument() records metrics if the global meter provider is registered later', async () => {
+it('OpenTelemetry instrumentation records metrics if the global meter provider is registered later', async () => {
   stop();
   const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);
   const later = new PeriodicExportingMetricReader({ exporter, exportIntervalMillis: 3_600_000 });
@@ -266,7 +266,7 @@ it('instrument() records metrics if the global meter provider is registered late
   await sdk.shutdown();
 });
 
-it('loadApi names the package to install if @opentelemetry/api is missing or too old', async () => {
+it('the OpenTelemetry loader names the package to install if @opentelemetry/api is missing or too old', async () => {
   const missing = loadApi(() => Promise.reject(new Error('Cannot find package')));
   await expect(missing).rejects.toThrow(/^UNSUPPORTED: traces need .* npm install @opentelemetry\/api$/);
   await expect(loadApi(async () => ({ trace }))).rejects.toThrow('is too old; traces need @opentelemetry/api 1.9');
@@ -277,6 +277,6 @@ it.each([
   ['10.0.0.1:2379', { 'server.address': '10.0.0.1', 'server.port': 2379 }],
   ['[::1]:2379', { 'server.address': '::1', 'server.port': 2379 }],
   [undefined, {}],
-])('serverAttributes converts %s to the server.address and server.port attributes', (member, attributes) =>
+])('the member address %s maps to the OpenTelemetry attributes server.address and server.port', (member, attributes) =>
   expect(serverAttributes(member)).toEqual(attributes),
 );

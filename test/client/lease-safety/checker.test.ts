@@ -54,12 +54,12 @@ describe('the lease safety checker', () => {
   });
 });
 
-describe("the lease safety checker's test of the abort signal", () => {
+describe("the checker that measures how late a lost lease's AbortSignal fires", () => {
   it('counts the event loop iterations between the earliest possible expiry and the abort', () => {
     expect(checkOne({ turns: [4_399, 4_400, 4_410, 4_420], signalledAt: 4_415 }).lateIterations).toBe(2);
   });
 
-  it('counts a missing abort only if the lease has expired', () => {
+  it('counts a signal that never fired as late only if the lease has expired', () => {
     const turns = [4_500, 4_510, 4_520];
     expect(checkOne({ turns }).lateIterations).toBe(0);
     expect(checkOne({ turns }, { goneAt: 4_505 })).toMatchObject({

@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { onAbort } from '../../../client/lib/on-abort.js';
 
-describe('onAbort', () => {
+describe('onAbort (registers callbacks on an AbortSignal)', () => {
   it('shares one listener among all callbacks, and removes it with the last callback', () => {
     const received: number[] = [];
     const { signal } = new AbortController();

@@ -2,20 +2,23 @@ import { expect, it } from 'vitest';
 import { createDeferred } from '../../../common/deferred.js';
 import { onSettled } from '../../../client/lib/on-settled.js';
 
-it.each(['resolve', 'reject'] as const)('onSettled calls %s only on the waiters that have not left', async (end) => {
-  const work = createDeferred<Error>();
-  const calls: string[] = [];
-  const wait = (name: string) =>
-    onSettled(work.promise, {
-      resolve: (value) => calls.push(`${name} resolve ${String(value)}`),
-      reject: (error) => calls.push(`${name} reject ${String(error)}`),
-    });
-  for (const leave of [wait('left'), wait('left too')]) leave();
-  const leaveLate = wait('reusing');
-  work[end](new Error('x'));
-  await Promise.allSettled([work.promise]);
-  leaveLate();
-  wait('late');
-  await Promise.allSettled([work.promise]);
-  expect(calls).toEqual([`reusing ${end} Error: x`, `late ${end} Error: x`]);
-});
+it.each(['resolve', 'reject'] as const)(
+  'onSettled (a removable promise handler) calls %s only on handlers that were not removed',
+  async (end) => {
+    const work = createDeferred<Error>();
+    const calls: string[] = [];
+    const wait = (name: string) =>
+      onSettled(work.promise, {
+        resolve: (value) => calls.push(`${name} resolve ${String(value)}`),
+        reject: (error) => calls.push(`${name} reject ${String(error)}`),
+      });
+    for (const leave of [wait('left'), wait('left too')]) leave();
+    const leaveLate = wait('reusing');
+    work[end](new Error('x'));
+    await Promise.allSettled([work.promise]);
+    leaveLate();
+    wait('late');
+    await Promise.allSettled([work.promise]);
+    expect(calls).toEqual([`reusing ${end} Error: x`, `late ${end} Error: x`]);
+  },
+);

@@ -19,10 +19,13 @@ it.each<[string, 0 | 1, modRevision: number, revision: number, broken: readonly 
   ['an older state of the store', 0, 5, 7, ['backwards']],
   ['an older state of the key', 1, 6, 8, ['backwards']],
   ['a key that is newer than the header revision', 1, 10, 9, ['torn']],
-])('the session consistency checker classifies a read that returns %s', (_, key, modRevision, revision, broken) => {
-  const seen = state();
-  expect(seen.read(seen.floor(key), modRevision, revision)).toEqual(broken);
-});
+])(
+  'the session consistency checker reports the violated guarantees, if any, of a read that returns %s',
+  (_, key, modRevision, revision, broken) => {
+    const seen = state();
+    expect(seen.read(seen.floor(key), modRevision, revision)).toEqual(broken);
+  },
+);
 
 it('the session consistency checker compares a read with the state seen when the read was sent', () => {
   const seen = state();

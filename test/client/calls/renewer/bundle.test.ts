@@ -23,38 +23,42 @@ const requireInModules = `import { createRequire } from 'node:module'; const req
 describe.each([
   ['esm', '@quorate/client/renewer'],
   ['cjs', 'quorate/renewer'],
-] as const)('an application bundled as %s with %s', { timeout: 60_000 }, (format, renewer) => {
-  let folder = '';
+] as const)(
+  'an application bundled in the format %s with the worker entry point %s',
+  { timeout: 60_000 },
+  (format, renewer) => {
+    let folder = '';
 
-  beforeAll(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'quorate-bundle-'));
-    await writeFile(join(folder, 'package.json'), JSON.stringify({ type: format === 'esm' ? 'module' : 'commonjs' }));
-    await writeFile(join(folder, 'main.ts'), program);
-    await build({
-      entryPoints: { main: join(folder, 'main.ts'), renewer },
-      outdir: folder,
-      format,
-      bundle: true,
-      platform: 'node',
-      conditions: ['quorate-source'],
-      nodePaths: [join(root, 'node_modules')],
-      absWorkingDir: root,
-      logLevel: 'error',
-      banner: format === 'esm' ? { js: requireInModules } : {},
+    beforeAll(async () => {
+      folder = await mkdtemp(join(tmpdir(), 'quorate-bundle-'));
+      await writeFile(join(folder, 'package.json'), JSON.stringify({ type: format === 'esm' ? 'module' : 'commonjs' }));
+      await writeFile(join(folder, 'main.ts'), program);
+      await build({
+        entryPoints: { main: join(folder, 'main.ts'), renewer },
+        outdir: folder,
+        format,
+        bundle: true,
+        platform: 'node',
+        conditions: ['quorate-source'],
+        nodePaths: [join(root, 'node_modules')],
+        absWorkingDir: root,
+        logLevel: 'error',
+        banner: format === 'esm' ? { js: requireInModules } : {},
+      });
+    }, 60_000);
+    afterAll(() => rm(folder, { recursive: true, force: true }));
+
+    const message = async (): Promise<string> => {
+      const { stdout } = await run(process.execPath, [join(folder, 'main.js'), String(await freePort())]);
+      return stdout;
+    };
+
+    it('starts the lease renewal thread from renewer.js, and explains the fix if that file is missing', async () => {
+      expect(await message()).toMatch(/^UNAVAILABLE/);
+      await rm(join(folder, 'renewer.js'));
+      expect(await message()).toMatch(
+        /^INVALID_ARGUMENT: the thread of leaseRenewer 'worker' failed to start \(Cannot find module .*renewer\.js'.*\)\. For a bundle, build/,
+      );
     });
-  }, 60_000);
-  afterAll(() => rm(folder, { recursive: true, force: true }));
-
-  const message = async (): Promise<string> => {
-    const { stdout } = await run(process.execPath, [join(folder, 'main.js'), String(await freePort())]);
-    return stdout;
-  };
-
-  it('starts the lease renewal thread from renewer.js, and explains the fix if that file is missing', async () => {
-    expect(await message()).toMatch(/^UNAVAILABLE/);
-    await rm(join(folder, 'renewer.js'));
-    expect(await message()).toMatch(
-      /^INVALID_ARGUMENT: the thread of leaseRenewer 'worker' failed to start \(Cannot find module .*renewer\.js'.*\)\. For a bundle, build/,
-    );
-  });
-});
+  },
+);

@@ -2,8 +2,8 @@ import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
 import { LeaseTable } from '../../../../client/calls/renewer/lease-table.js';
 
-describe('LeaseTable', () => {
-  it('shares the written slots with another instance on the same memory', () => {
+describe('LeaseTable (lease renewal times shared between threads)', () => {
+  it('reads the entries that another instance wrote to the same shared memory', () => {
     const table = new LeaseTable();
     table.write(0, { sent: { now: 12_345.6789, wall: 1_700_000_000_000.5 }, ttlMs: 2_000 });
     table.write(4_095, { sent: { now: 1, wall: 2 }, ttlMs: 3 });

@@ -115,7 +115,7 @@ const errorOf = (call: Promise<unknown>): Promise<QuorateError> =>
     },
   );
 
-describe('SessionCaller', () => {
+describe("SessionCaller (the SDK's exactly-once request stream)", () => {
   it('batches the requests of one event loop tick into one frame', async () => {
     const { caller, clock, cluster, stats } = await Setup.open();
     const chained = caller.call(get('k'), {}).then(() => undefined);
@@ -246,7 +246,7 @@ describe('SessionCaller', () => {
   });
 });
 
-describe('SessionCaller retries', () => {
+describe("retries in the SDK's exactly-once session", () => {
   it.each(['beforeApply', 'afterApply'] as const)(
     'apply a write exactly once when the stream breaks (%s)',
     async (cut) => {
@@ -343,8 +343,8 @@ describe('SessionCaller retries', () => {
   });
 });
 
-describe('SessionCaller error outcomes', () => {
-  it('reports `unknown` for a sent write that times out, and cancels the write in the background', async () => {
+describe('the error outcome in an SDK session', () => {
+  it('is `unknown` for a sent write that times out, and the SDK cancels that write in the background', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = ({ request }) => (request?.$case === 'put' ? { delayMs: 1_000 } : undefined);
     const error = errorOf(setup.put('k', 'v', { timeout: 100 }));
@@ -357,7 +357,7 @@ describe('SessionCaller error outcomes', () => {
     expect(setup.stats).toMatchObject({ inFlight: 0, waiting: 0 });
   });
 
-  it("does not apply the caller's expired timeout to the background cancellation of a write", async () => {
+  it('is `unknown` for a timed-out write, whose background cancellation does not inherit the expired timeout', async () => {
     const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
@@ -376,7 +376,7 @@ describe('SessionCaller error outcomes', () => {
     expect(await put).toHaveProperty('revision');
   });
 
-  it('reports `notApplied` for a write that was never sent', async () => {
+  it('is `notApplied` for a write that was never sent', async () => {
     const setup = await Setup.open();
     for (const member of setup.cluster.members.values()) member.stop();
     await setup.clock.advance(10);
@@ -391,7 +391,7 @@ describe('SessionCaller error outcomes', () => {
     });
   });
 
-  it('reports `notApplied` for a write whose attempts were all rejected until the timeout', async () => {
+  it('is `notApplied` for a write whose attempts were all rejected until the timeout', async () => {
     const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
@@ -403,7 +403,7 @@ describe('SessionCaller error outcomes', () => {
     expect((await error).attempts).toBeGreaterThan(1);
   });
 
-  it('reports `notApplied` for LEASE_NOT_FOUND, without a retry', async () => {
+  it('is `notApplied` for LEASE_NOT_FOUND, without a retry', async () => {
     const setup = await Setup.open();
     const error = errorOf(setup.caller.call(put('k', 'v', true), {}));
     await setup.clock.advance(10);
@@ -415,7 +415,7 @@ describe('SessionCaller error outcomes', () => {
     });
   });
 
-  it('reports a rejected retry as `notApplied` only after it has canceled the lost first attempt', async () => {
+  it('is `notApplied` for a rejected retry only after the SDK has canceled the lost first attempt', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ cut: 'beforeApply' });
     setup.cluster.leader = 'b:1';
@@ -427,7 +427,7 @@ describe('SessionCaller error outcomes', () => {
     expect(setup.arrivals('b:1')).toEqual(['put 1', 'void 1']);
   });
 
-  it('succeeds if the retry is rejected but the first attempt was applied', async () => {
+  it('is not reported, and the write succeeds, if its retry is rejected but its first attempt was applied', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ cut: 'afterApply' });
     setup.cluster.member('b:1').fault = ({ request }) =>
@@ -437,7 +437,7 @@ describe('SessionCaller error outcomes', () => {
     expect(await done).toEqual({ revision: 2 });
   });
 
-  it('reports `applied` for REPLY_TOO_LARGE', async () => {
+  it('is `applied` for a write that fails with REPLY_TOO_LARGE, since only its response is missing', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ refuse: failure('REPLY_TOO_LARGE', Outcome.APPLIED) });
     const error = errorOf(setup.put('k'));
@@ -445,7 +445,7 @@ describe('SessionCaller error outcomes', () => {
     expect(await error).toMatchObject({ code: 'REPLY_TOO_LARGE', outcome: 'applied', retryable: false });
   });
 
-  it('reports `notApplied` for a read that times out', async () => {
+  it('is `notApplied` for a read that times out', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 10_000 });
     const error = errorOf(setup.caller.call(get('k'), { timeout: 50 }));
@@ -455,7 +455,7 @@ describe('SessionCaller error outcomes', () => {
   });
 });
 
-describe('SessionCaller with an AbortSignal', () => {
+describe('an SDK session call with an AbortSignal', () => {
   it('rejects with CANCELED and the abort reason as cause', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 1_000 });
@@ -491,7 +491,7 @@ describe('SessionCaller with an AbortSignal', () => {
   });
 });
 
-describe('SessionCaller read balancing', () => {
+describe('read load balancing in an SDK session', () => {
   const reads = (setup: Setup, address: string): number =>
     setup.arrivals(address).filter((arrival) => arrival === 'read 0').length;
 
@@ -572,7 +572,7 @@ describe('SessionCaller read balancing', () => {
     for (const member of setup.cluster.members.values()) expect(member.streams.size).toBe(0);
   });
 
-  it('continues in one new session after the session expires', async () => {
+  it('opens a single new session for all members after the old session expires', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     setup.cluster.sessions.clear();
@@ -584,8 +584,8 @@ describe('SessionCaller read balancing', () => {
   });
 });
 
-describe('SessionCaller failover', () => {
-  it('leaves a member that stops reading, even if the blocked request has already timed out', async () => {
+describe("failover of the SDK's session stream", () => {
+  it('switches away from a member that stops reading requests, even if the blocked request has timed out', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isBlocked = true;
     const read = errorOf(setup.caller.call(get('k'), { timeout: 500 }));
@@ -598,7 +598,7 @@ describe('SessionCaller failover', () => {
     expect(setup.arrivals('b:1')).toEqual(['put 1']);
   });
 
-  it('leaves a member that stops responding', async () => {
+  it('switches away from a member that stops responding', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isSilent = true;
     const done = setup.put('k', 'v', { timeout: 10_000 });
@@ -622,7 +622,7 @@ describe('SessionCaller failover', () => {
     expect(setup.stats).toMatchObject({ sent: 1, retries: 0, reconnects: 0 });
   });
 
-  it('leaves an unresponsive member even if only a long-polling lock request is pending', async () => {
+  it('switches away from an unresponsive member even if only a long-polling lock request is pending', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isSilent = true;
     const waiting = errorOf(setup.caller.call(grantAwait('a', Buffer.from('n'), 1, 'granted'), { timeout: 4_900 }));
@@ -635,7 +635,7 @@ describe('SessionCaller failover', () => {
     });
   });
 
-  it('leaves a partitioned member that has no leader', async () => {
+  it('switches away from a partitioned member that has no leader', async () => {
     const setup = await Setup.open();
     const cutOff = setup.cluster.member('a:1');
     cutOff.knowsLeader = false;
@@ -663,7 +663,7 @@ describe('SessionCaller failover', () => {
     expect(setup.events.filter(({ kind }) => kind === 'connected')).toHaveLength(1);
   });
 
-  it('leaves a member that accepts the stream but never completes the handshake', async () => {
+  it('switches away from a member that accepts the stream but never completes the handshake', async () => {
     const setup = new Setup();
     setup.cluster.member('a:1').isSilent = true;
     const opening = setup.caller.start(5_000);
@@ -695,7 +695,7 @@ describe('SessionCaller failover', () => {
     expect(await errorOf(none.put('k'))).toMatchObject({ code: 'CLOSED' });
   });
 
-  it('detects a server without the Session service, such as etcd', async () => {
+  it("detects a server that lacks Quorate's Session gRPC service, such as etcd", async () => {
     const setup = new Setup();
     setup.cluster.member('a:1').isPlain = true;
     const opening: Promise<Protocol> = setup.caller.start(5_000);
@@ -718,7 +718,7 @@ describe('SessionCaller failover', () => {
   });
 });
 
-describe('SessionCaller after its session expires', () => {
+describe('the SDK, after its exactly-once session expires,', () => {
   it('rejects in-flight writes with an unknown outcome, and opens a new session', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 50 });
@@ -775,7 +775,7 @@ describe('SessionCaller after its session expires', () => {
     expect(setup.events.findLast(({ kind }) => kind === 'connected')).toMatchObject({ member: 'a:1' });
   });
 
-  it('fails no call if none was in flight', async () => {
+  it('completes the next write without an error if no call was in flight at the expiry', async () => {
     const setup = await Setup.open();
     const first = setup.put('k');
     await setup.clock.advance(10);
@@ -789,7 +789,7 @@ describe('SessionCaller after its session expires', () => {
   });
 });
 
-describe('SessionCaller.close', () => {
+describe("closing the SDK's session stream", () => {
   it('waits for pending calls, rejects new calls and ends the stream', async () => {
     const setup = await Setup.open();
     const done = setup.put('k');

@@ -69,8 +69,8 @@ class Setup {
   }
 }
 
-describe('LeaseKeeper', () => {
-  it('renews a third of the TTL after the last acknowledged keepalive was sent', async () => {
+describe("LeaseKeeper (the SDK's keepalive loop)", () => {
+  it('sends the next keepalive TTL/3 after it sent the last acknowledged one', async () => {
     const setup = new Setup();
     const lease = setup.keep();
     await setup.clock.advance(2_999);
@@ -263,7 +263,7 @@ describe('LeaseKeeper', () => {
   });
 });
 
-describe('a lease with releaseOnDisconnect', () => {
+describe('a releaseOnDisconnect lease (revoked a grace period after its stream breaks)', () => {
   async function renewed(bindingEpoch: string | undefined): Promise<{ setup: Setup; lease: KeptLease }> {
     const setup = Object.assign(new Setup(), { bindingEpoch });
     const lease = setup.keep(1n, 9_000, 500);
@@ -274,7 +274,7 @@ describe('a lease with releaseOnDisconnect', () => {
     return { setup, lease };
   }
 
-  it('tries other members without backoff after a broken stream, and is lost before the grace ends', async () => {
+  it('reconnects without backoff, and is reported lost before that period ends if all attempts fail', async () => {
     const { setup, lease } = await renewed('1.1');
     for (let attempt = 0; attempt < 45; attempt += 1) {
       expect([lease.state, setup.members.last.isOver]).toEqual(['held', false]);
@@ -284,7 +284,7 @@ describe('a lease with releaseOnDisconnect', () => {
     expect(setup.events.at(-1)).toBe('452 1 lost');
   });
 
-  it('leaves a silent member in time to renew through the next one', async () => {
+  it('fails over from an unresponsive member in time to be renewed', async () => {
     const { setup, lease } = await renewed('1.1');
     setup.members.last.end();
     await setup.clock.advance(300);
@@ -294,7 +294,7 @@ describe('a lease with releaseOnDisconnect', () => {
     expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
   });
 
-  it('stays with a reachable member whose response takes most of the grace', async () => {
+  it('waits for a slow but reachable member for most of that period', async () => {
     const { setup, lease } = await renewed('1.1');
     setup.members.last.end();
     await setup.clock.advance(10);
@@ -305,7 +305,7 @@ describe('a lease with releaseOnDisconnect', () => {
     expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
   });
 
-  it('starts the grace period if the stream that it left after a timeout breaks', async () => {
+  it('starts that period when its old stream, kept open after a keepalive timeout, breaks', async () => {
     const { setup, lease } = await renewed('1.1');
     const bound = setup.members.last;
     await setup.clock.advance(4_600);
@@ -315,7 +315,7 @@ describe('a lease with releaseOnDisconnect', () => {
     expect(lease.state).toBe('lost');
   });
 
-  it.each(['renewal', 'release', 'close'])('cancels the stream that it left after a %s', async (event) => {
+  it.each(['renewal', 'release', 'close'])('keeps a timed-out stream open until the next %s', async (event) => {
     const { setup, lease } = await renewed('1.1');
     const bound = setup.members.last;
     await setup.clock.advance(4_600);
@@ -331,14 +331,17 @@ describe('a lease with releaseOnDisconnect', () => {
     { graceMs: 500, token: 't', refreshes: 3 },
     { graceMs: 500, token: undefined, refreshes: 0 },
     { graceMs: undefined, token: 't', refreshes: 0 },
-  ])('logs in $refreshes times in ten minutes with the grace $graceMs and the token $token', async (row) => {
-    const setup = Object.assign(new Setup(), { token: row.token });
-    setup.keep(1n, 3_600_000, row.graceMs);
-    await setup.clock.advance(600_000);
-    expect(setup.refreshes).toBe(row.refreshes);
-  });
+  ])(
+    'refreshes an existing auth token periodically: $refreshes times in 10 min (grace $graceMs, token $token)',
+    async (row) => {
+      const setup = Object.assign(new Setup(), { token: row.token });
+      setup.keep(1n, 3_600_000, row.graceMs);
+      await setup.clock.advance(600_000);
+      expect(setup.refreshes).toBe(row.refreshes);
+    },
+  );
 
-  it('logs a warning if the periodic login fails', async () => {
+  it('logs a warning if its periodic auth token refresh fails', async () => {
     const setup = Object.assign(new Setup(), { token: 't', loginError: new QuorateError('AUTHENTICATION_FAILED') });
     setup.keep(1n, 3_600_000, 500);
     await setup.clock.advance(60_000);

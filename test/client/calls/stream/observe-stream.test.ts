@@ -41,7 +41,7 @@ class Setup {
   }
 }
 
-describe('ObserveStream', () => {
+describe('ObserveStream (follows the holders of a lock or election)', () => {
   it('yields only the latest state, and never an older one', async () => {
     const setup = new Setup();
     setup.deliver(3, 1);
@@ -53,7 +53,7 @@ describe('ObserveStream', () => {
     expect(await setup.next()).toBe('6: ');
   });
 
-  it('reconnects to another member with the last version that it has seen', async () => {
+  it('resumes on another member from the last state version that it received', async () => {
     const setup = new Setup();
     setup.deliver(7, 1);
     setup.members.last.end();

@@ -3,7 +3,7 @@ import { type RangeStreamParts, streamRange } from '../../../../client/calls/str
 import type { Connection } from '../../../../client/transport/transport.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
-it('streamRange logs a malformed response, cancels the stream and ends', async () => {
+it("the SDK's RangeStream reader logs a malformed response, cancels the stream and ends", async () => {
   const events: string[] = [];
   const truncated = Uint8Array.of(0x0a, 0x7f);
   const stream: Connection['stream'] = (_method, _metadata, handler) => ({

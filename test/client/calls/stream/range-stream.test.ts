@@ -33,8 +33,8 @@ async function afterFirstChunk(header?: { revision: bigint }) {
   return { clock, call, chunks };
 }
 
-describe('streamRange', () => {
-  it('waits 2 seconds for the member, not counting the time of the consumer', async () => {
+describe("the SDK's RangeStream reader", () => {
+  it('gives up after waiting 2 seconds for a chunk, not counting the time that the consumer spends', async () => {
     const { clock, call, chunks } = await afterFirstChunk();
     await clock.advance(30_000);
     const next = chunks.next();
@@ -45,7 +45,7 @@ describe('streamRange', () => {
     expect(await next).toMatchObject({ done: true });
   });
 
-  it('waits for the status after the last chunk before it cancels the stream', async () => {
+  it('waits for the gRPC status after the last chunk before it cancels the stream', async () => {
     const { clock, call, chunks } = await afterFirstChunk({ revision: 1n });
     await chunks.return();
     expect(call.isCanceled).toBe(false);

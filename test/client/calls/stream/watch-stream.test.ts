@@ -111,7 +111,7 @@ async function watchOfFormerCluster() {
 }
 
 describe('the watch stream', () => {
-  it('delivers the creation revision and then events, and closes after its last watch', async () => {
+  it('delivers the revision at which a watch was created and then its events, and closes after its last watch', async () => {
     const setup = new Setup();
     expect(setup.requested).toBe('+0');
     expect(setup.members.last.metadata).toEqual({ hasleader: 'true' });
@@ -141,7 +141,7 @@ describe('the watch stream', () => {
     expect(setup.reconnects).toEqual(['a:1 UNAVAILABLE: Connection dropped']);
   });
 
-  it('resumes after the creation revision if it breaks before the first event', async () => {
+  it('resumes after the revision at which the watch was created if it breaks before the first event', async () => {
     const setup = new Setup();
     setup.created(7);
     setup.members.last.end();
@@ -199,7 +199,7 @@ describe('the watch stream', () => {
     ],
     ['an unexpected status', () => ({ name: 'DATA_LOSS', text: 'boom', wasSent: true }) as const],
     ['an end with status OK', () => ({ name: 'OK', text: '', wasSent: true }) as const],
-  ])('reconnects after %s', async (_name, status) => {
+  ])('reconnects when the member ends it with %s', async (_name, status) => {
     const setup = new Setup();
     setup.members.last.end(status());
     await setup.clock.advance(10);
@@ -340,7 +340,7 @@ describe('the watch stream', () => {
     expect(setup.members.streams.length).toBe(1);
   });
 
-  it('resyncs when the cluster revision has gone back, but not when one member lags', async () => {
+  it('reports a history gap and restarts if the cluster revision has gone back, but not if one member lags', async () => {
     const setup = new Setup();
     let newest = revision(20);
     let questions = 0;
@@ -368,7 +368,7 @@ describe('the watch stream', () => {
     expect(await setup.next()).toBe('k4');
   });
 
-  it('does not resync again if it has already resynced on a restored cluster', async () => {
+  it('reports the history gap only once when it reconnects to a cluster that was restored from a backup', async () => {
     const { setup, newest } = await watchOfFormerCluster();
     setup.created(100, 0, 2);
     setup.deliver({ watchId: 0n, canceled: true, compactRevision: 100n });
@@ -405,7 +405,7 @@ describe('the watch stream', () => {
   });
 });
 
-it('a watch does not resync when only its member lags behind its start revision', async () => {
+it('a watch reports no history gap if its member, but not the cluster, is behind the start revision', async () => {
   const setup = new Setup(21);
   setup.history.begin(() => Promise.resolve(revision(20)));
   setup.created(5);

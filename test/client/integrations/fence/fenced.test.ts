@@ -90,8 +90,8 @@ const body = (trace: Trace) => async (): Promise<string> => {
   return 'result';
 };
 
-describe('fenced()', () => {
-  it('checks the lock before connecting and before COMMIT, and writes the token first (PostgreSQL)', async () => {
+describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () => {
+  it('checks the lock before connecting and before COMMIT, and writes the token before any data (PostgreSQL)', async () => {
     const trace = new Trace();
     expect(await fenced(new PgFake(trace), trace.claim(), body(trace))).toBe('result');
     const before = ['assertHeld', 'connect', 'assertHeld', 'BEGIN', 'SAVEPOINT', 'INSERT'];
@@ -110,7 +110,7 @@ describe('fenced()', () => {
     { fails: 'INSERT', rest: ['ROLLBACK', 'release'] },
     { fails: 'body', rest: ['ROLLBACK', 'release'] },
     { fails: 'connect', rest: [] },
-  ])('rethrows an error from $fails, and never commits', async ({ fails, rest }) => {
+  ])('rethrows an error from the step $fails, and never commits', async ({ fails, rest }) => {
     const trace = new Trace(fails);
     await expect(fenced(new PgFake(trace), trace.claim(), body(trace))).rejects.toThrow(`${fails} failed`);
     expect(trace.events.slice(trace.events.indexOf(fails) + 1)).toEqual(rest);
@@ -141,7 +141,7 @@ describe('fenced()', () => {
     expect(trace.events).toEqual(['assertHeld']);
   });
 
-  it('releases the connection unchanged if the lock is lost before the transaction (MySQL)', async () => {
+  it('returns the connection to the pool without writing if the lock is lost before BEGIN (MySQL)', async () => {
     const trace = new Trace();
     let requested = 0;
     const assertHeld = (): void => {
@@ -200,7 +200,7 @@ describe('fenced()', () => {
       error: failure({ code: 'ER_LOCK_DEADLOCK', sqlState: '40001' }),
       code: 'ROLLED_BACK',
     },
-  ])('reports $name at COMMIT as $code, and closes the connection', async ({ error, code }) => {
+  ])('maps a COMMIT that fails with $name to the error $code, and closes the connection', async ({ error, code }) => {
     const trace = new Trace('COMMIT', error);
     const outcome = code === 'ROLLED_BACK' ? 'notApplied' : 'unknown';
     const late = fenced(new PgFake(trace), trace.claim(), body(trace));
@@ -216,7 +216,7 @@ describe('fenced()', () => {
     { what: 'token 0', name: 'n', token: 0 },
     { what: 'a fractional token', name: 'n', token: 1.5 },
     { what: 'a token above MAX_SAFE_INTEGER', name: 'n', token: 2 ** 53 },
-  ])('rejects $what and sends nothing', async ({ name, token }) => {
+  ])('rejects an invalid resource name or token without a query: $what', async ({ name, token }) => {
     const trace = new Trace();
     const refused = fenced(new PgFake(trace), trace.claim(token, name), body(trace));
     await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
@@ -226,7 +226,7 @@ describe('fenced()', () => {
     expect(trace.events).toEqual([]);
   });
 
-  it('accepts a name of 255 bytes', async () => {
+  it('accepts a resource name of the maximum length, 255 bytes', async () => {
     const trace = new Trace();
     expect(await fenced(new PgFake(trace), trace.claim(1, 'a'.repeat(255)), body(trace))).toBe('result');
   });
@@ -247,7 +247,7 @@ class RedisFake {
   }
 }
 
-describe('fencedRedis()', () => {
+describe('fencedRedis() (Redis commands guarded by a fencing token)', () => {
   it('checks the lock, then sends one EVAL that declares every key', async () => {
     const trace = new Trace();
     const commands = [['SET', 'k', 'v'] as const, ['DEL', 'l'] as const];
@@ -258,12 +258,12 @@ describe('fencedRedis()', () => {
   it.each([
     { replies: [0], code: 'FENCED' },
     { replies: ['0'], code: 'FENCED' },
-  ])('rejects with FENCED if the script returns $replies', async ({ replies, code }) => {
+  ])('rejects with FENCED if its Lua script reports a stale token by returning $replies', async ({ replies, code }) => {
     const trace = new Trace();
     await expect(fencedRedis(new RedisFake(trace, replies), trace.claim(), [])).rejects.toMatchObject({ code });
   });
 
-  it('accepts a script status that the driver returns as a string', async () => {
+  it('accepts a Lua script status that the driver returns as a string', async () => {
     const trace = new Trace();
     expect(await fencedRedis(new RedisFake(trace, ['1', '7']), trace.claim(), [['INCR', 'k']])).toEqual(['7']);
   });
@@ -278,7 +278,7 @@ describe('fencedRedis()', () => {
     expect(received).toEqual(['eval']);
   });
 
-  it('routes by the fence key on Redis Cluster, and to the master with Sentinel', async () => {
+  it('routes by the key that stores the token on Redis Cluster, and to the master with Sentinel', async () => {
     const received: unknown[] = [];
     const reply = async (...parameters: readonly unknown[]): Promise<unknown> => {
       received.push(parameters.slice(0, -2));
@@ -302,7 +302,7 @@ describe('fencedRedis()', () => {
       lengths: Array<number>(13).fill(7_997),
       detail: /at most 100000 .* these have/,
     },
-  ])('rejects $what and sends nothing', async ({ lengths, detail }) => {
+  ])('rejects oversized input before sending it: $what', async ({ lengths, detail }) => {
     const redis = { call: (): never => expect.unreachable() };
     const commands = lengths.map((length): RedisCommand => ['SADD', 'k', ...Array<string>(length).fill('m')]);
     const refused = fencedRedis(redis, new Trace().claim(), commands);

@@ -15,7 +15,7 @@ const received = (value: string | undefined): { 'fencing-token'?: string } =>
 
 describe('the Fencing-Token header', () => {
   it.each(['billing/close', 'a', 'a;b', 'a, b', '100 %', 'größe', 'line\nbreak', '😀', '%2F'])(
-    'round-trips the name %j and the token',
+    'round-trips the resource name %j and the token',
     (name) => {
       const header = fencingHeader({ name, grant: unheld(42) })['Fencing-Token'];
       expect(header).toMatch(/^[\x21-\x7e]+;42$/);
@@ -23,7 +23,7 @@ describe('the Fencing-Token header', () => {
     },
   );
 
-  it('does not escape a slash in the name', () => {
+  it('does not escape a slash in the resource name', () => {
     expect(fencingHeader({ name: 'billing/close', grant: unheld(7) })).toEqual({ 'Fencing-Token': 'billing/close;7' });
   });
 
@@ -55,7 +55,7 @@ describe('the Fencing-Token header', () => {
     'A;1',
     '%;1',
     '%61%;1',
-  ])('is rejected with the value %j', (value) => {
+  ])('is rejected if it is malformed: %j', (value) => {
     expect(() => claimOf(received(value), 'a')).toThrow('INVALID_ARGUMENT');
   });
 
@@ -64,7 +64,7 @@ describe('the Fencing-Token header', () => {
   });
 });
 
-describe('fenceStatus', () => {
+describe('fenceStatus (the HTTP status for a fencing error)', () => {
   it('maps FENCED to 409, INVALID_ARGUMENT to 400 and other errors to undefined', () => {
     expect(fenceStatus(new QuorateError('FENCED'))).toBe(409);
     expect(fenceStatus(new QuorateError('INVALID_ARGUMENT'))).toBe(400);
@@ -107,7 +107,7 @@ async function pass(header: string | undefined, claim: () => Promise<unknown>): 
   });
 }
 
-describe('the fenceRequests middleware', () => {
+describe('the HTTP middleware that checks fencing tokens', () => {
   it('passes on a request whose token the store accepts, and exposes the token', async () => {
     expect(await pass('a;5', async () => undefined)).toMatchObject({ name: 'a', grant: { token: 5 } });
   });
@@ -129,7 +129,7 @@ describe('the fenceRequests middleware', () => {
     expect(await pass('a;5', () => Promise.reject(failure))).toBe(failure);
   });
 
-  it('is required: requestClaim throws for a request that did not go through it', () => {
+  it('must have run before requestClaim() reads the token of a request, or that call throws', () => {
     expect(() => requestClaim({} as IncomingMessage)).toThrow('INVALID_ARGUMENT');
   });
 });

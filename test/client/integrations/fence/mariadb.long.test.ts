@@ -41,7 +41,7 @@ async function openRegister(pool: Pool): Promise<TransactionalRegister & { reado
   };
 }
 
-describe.skipIf(!requireDatabase('mariadb'))('fenced() on MySQL', () => {
+describe.skipIf(!requireDatabase('mariadb'))('a MySQL transaction guarded by a fencing token', () => {
   const port = useDatabase('mariadb');
   const pools: Pool[] = [];
   const open = (options: PoolOptions = {}): Pool => {
@@ -101,7 +101,7 @@ describe.skipIf(!requireDatabase('mariadb'))('fenced() on MySQL', () => {
     await register.write(9, 4);
   });
 
-  it('blocks a newer lock holder until the older one has committed, and shows it that write', async () => {
+  it('blocks a newer lock holder until the older one commits, so the newer one reads the committed write', async () => {
     const register = await openRegister(pool);
     await register.write(1, 5);
     const claimed = createDeferred<void>();
@@ -114,7 +114,7 @@ describe.skipIf(!requireDatabase('mariadb'))('fenced() on MySQL', () => {
     await older;
   });
 
-  it('distinguishes names that differ in case or trailing spaces', async () => {
+  it('distinguishes resource names that differ in case or trailing spaces', async () => {
     const claim = (name: string, token: number): Claim => ({ name, grant: unheld(token) });
     await fenced(pool, claim('Name', 9), async () => undefined);
     await fenced(pool, claim('name', 1), async () => undefined);

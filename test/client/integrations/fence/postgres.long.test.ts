@@ -28,7 +28,7 @@ function openCursor(text: string, onRow: () => void): Submittable {
   return cursor;
 }
 
-describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
+describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded by a fencing token', () => {
   const port = useDatabase('postgres');
   const pools: Pool[] = [];
   const open = (config: PoolConfig = {}): Pool => {
@@ -74,7 +74,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(3);
   });
 
-  it('blocks a newer lock holder until the older one has committed, and shows it that write', async () => {
+  it('blocks a newer lock holder until the older one commits, so the newer one reads the committed write', async () => {
     const register = await openRegister(pool);
     const claimed = createDeferred<void>();
     const older = register.increment(1, async () => {
@@ -139,7 +139,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('rejects with OUTCOME_UNKNOWN after a hidden COMMIT, and does not commit later statements', async () => {
+  it('rejects with OUTCOME_UNKNOWN if the callback hides a COMMIT behind a comment, and commits nothing later', async () => {
     const register = await openRegister(pool);
     const { name } = register;
     const unseen = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
@@ -225,7 +225,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
     await register.write(2, 2);
   });
 
-  it('creates its table without errors under concurrent createFences calls', async () => {
+  it('has its token table created without errors by concurrent createFences() calls', async () => {
     await pool.query('CREATE SCHEMA aside');
     const many = open({ max: 8, options: '-c search_path=aside' });
     const together = (work: () => Promise<unknown>): Promise<unknown> => Promise.all(Array.from({ length: 8 }, work));
@@ -250,7 +250,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
     expect(small.idleCount).toBe(1);
   });
 
-  it("rolls back a feed's batch that fails halfway, and the next consumer fences the first and applies it once", async () => {
+  it('rolls back a change feed batch that fails halfway, and the next consumer applies that batch exactly once', async () => {
     const member = await startServer({ dataDir: ':memory:' });
     const client = await connect(member, { timeout: 60_000 });
     onTestFinished(() => client.close().then(() => member.stop()));
@@ -291,7 +291,7 @@ describe.skipIf(!requireDatabase('postgres'))('fenced() on PostgreSQL', () => {
     expect(deliveries).toEqual(['resync', 'synced', 'put d/b', 'delete d/a']);
   });
 
-  it("delivers a feed's events again after the database has lost their commits", async () => {
+  it('receives the events of a change feed again after a database restore has lost them', async () => {
     const member = await startServer({ dataDir: ':memory:' });
     const client = await connect(member, { timeout: 60_000 });
     onTestFinished(() => client.close().then(() => member.stop()));

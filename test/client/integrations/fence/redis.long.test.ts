@@ -31,7 +31,7 @@ function plainly(redis: RedisClient, [command = '', ...args]: readonly string[])
   return 'call' in redis ? redis.call(command, ...args) : redis.sendCommand([command, ...args]);
 }
 
-describe.skipIf(!requireDatabase('redis'))('fencedRedis() on Redis', () => {
+describe.skipIf(!requireDatabase('redis'))('a Redis write guarded by a fencing token', () => {
   const port = useDatabase('redis');
 
   describe.each(['ioredis', 'ioredis with a prefix', 'redis'])('with the driver %s', (driver) => {
@@ -114,7 +114,7 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis() on Redis', () => {
   });
 });
 
-describe.skipIf(!requireDatabase('redis'))('fencedRedis() with the keyPrefix option of ioredis', () => {
+describe.skipIf(!requireDatabase('redis'))('a fenced Redis write with the keyPrefix option of ioredis', () => {
   const port = useDatabase('redis');
   const clients: Redis[] = [];
   const open = (Driver: typeof Redis, keyPrefix = ''): Redis => {
@@ -128,7 +128,7 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis() with the keyPrefix opt
   it.each([
     { release: '5.8', Driver: OldRedis as unknown as typeof Redis },
     { release: '6', Driver: Redis },
-  ])("prefixes the fence key and every command's key in ioredis $release", async ({ Driver }) => {
+  ])("prefixes the token's key and every command's key in ioredis $release", async ({ Driver }) => {
     const plain = open(Redis);
     await plain.flushall();
     await fencedRedis(open(Driver, 'app:'), claim, [
@@ -178,7 +178,7 @@ describe.skipIf(!requireDatabase('redis cluster'))('fencedRedis() on Redis Clust
   const port = useDatabase('redis cluster');
 
   it.each(['ioredis', 'redis'])(
-    'requires one hash tag for the name and all keys, with the driver %s',
+    'requires one hash tag for the resource name and all keys, with the driver %s',
     async (driver) => {
       const url = `redis://127.0.0.1:${port()}`;
       const redis = driver === 'redis' ? createCluster({ rootNodes: [{ url }] }) : new Cluster([url]);

@@ -81,13 +81,13 @@ const refusalOf = (response: Response): unknown => [
   response.headers['retry-after'],
 ];
 
-describe('fastifyQuorate', () => {
+describe('the Fastify plugin', () => {
   let ownClient: FastifyQuorateOptions;
   beforeEach(async () => {
     ownClient = await connectSettings(cluster, 'app');
   });
 
-  it('closes its own client after the onClose hooks of later plugins, and leaves a given client open', async () => {
+  it('closes its own client after the onClose hooks of later plugins, and leaves a user-supplied client open', async () => {
     const app = await drive(create(ownClient));
     app.addHook('onClose', () => app.quorate.kv.put('app/last', 'words'));
     await drive(app.close());
@@ -133,7 +133,7 @@ describe('fastifyQuorate', () => {
     [{ endpoint: 'a:1' }, 'fastifyQuorate has no option "endpoint"'],
     [{ readiness: true }, "readiness must be a path such as '/ready', not true"],
     [{ connectTimeout: 60_000 }, "connectTimeout must be below Fastify's pluginTimeout of 10000 ms, not 60000"],
-  ])('rejects the options %o', async (options, message) => {
+  ])('rejects the invalid options %o', async (options, message) => {
     await expect(create(options as FastifyQuorateOptions)).rejects.toThrow(message);
   });
 
@@ -144,13 +144,13 @@ describe('fastifyQuorate', () => {
     [{ rateLimit: { max: 1 } }, 'rateLimit has no option "max"'],
     [{ rateLimit: { limit: 1, window: '1 minute' } }, 'window must be a whole number'],
     [{ rateLimit: { limit: 1, window: 100, whenUnavailable: 'skip' } }, "whenUnavailable must be 'reject' or 'allow'"],
-  ])('rejects the route option %o', async (quorate, message) => {
+  ])('rejects the invalid route option %o', async (quorate, message) => {
     const app = await create({ client });
     expect(() => addRoute(app, quorate as QuorateRouteConfig)).toThrow(`POST /orders/:id: ${message}`);
   });
 });
 
-describe('a Fastify idempotency key', () => {
+describe('a Fastify route with idempotency keys', () => {
   const idempotent = async (handler = count, options = {}, own = client): Promise<FastifyInstance> =>
     addRoute(await create({ client: own }), { idempotency: { scope, ...options } }, handler);
   const visible = ({ statusCode, headers, rawPayload }: Response): unknown => ({
@@ -177,7 +177,7 @@ describe('a Fastify idempotency key', () => {
     ['a response that an async handler sends but does not return', 200, async (_, reply) => void reply.send('sent')],
     ['a response from a callback', 200, (_, reply) => void sleep(50).then(() => void reply.send('late'))],
     ['a thrown client error', 402, () => Promise.reject(Object.assign(new Error('no funds'), { statusCode: 402 }))],
-  ])('replays %s on another instance', async (_, status, handler) => {
+  ])('replays the stored response to a retry on another instance: %s', async (_, status, handler) => {
     const first = await send(await idempotent(handler));
     const second = await send(await idempotent(handler, {}, other));
     expect(visible(second)).toEqual(visible(first));
@@ -185,7 +185,7 @@ describe('a Fastify idempotency key', () => {
     expect([first.statusCode, runs, logged]).toEqual([status, 1, []]);
   });
 
-  it('makes a concurrent request wait for the response, or get 409 after the timeout', async () => {
+  it('makes a concurrent duplicate wait for the response, or get 409 after the timeout', async () => {
     const app = await idempotent(() => sleep(15_000).then(() => 'done'));
     const [first, second] = [inject(app), sleep(100).then(() => inject(app))];
     const third = sleep(12_000).then(() => inject(app));
@@ -203,13 +203,13 @@ describe('a Fastify idempotency key', () => {
     expect((await send(app, { body: { cents: 1 } })).json()).toEqual({ run: 1 });
   });
 
-  it('compares only what fingerprint returns', async () => {
+  it('accepts a retry with a different body if the custom `fingerprint` function returns the same value', async () => {
     const app = await idempotent(count, { fingerprint: () => 'same' });
     await send(app, { body: { sentAt: 1 } });
     expect((await send(app, { body: { sentAt: 2 } })).json()).toEqual({ run: 1 });
   });
 
-  it('is scoped by caller, whatever characters the caller and the key contain, and stored as a hash', async () => {
+  it('keeps the keys of different callers apart, whatever characters they contain, and stores them as hashes', async () => {
     const app = await idempotent();
     for (const [user, key] of [
       ['a', 'b/c'],
@@ -226,7 +226,7 @@ describe('a Fastify idempotency key', () => {
     expect(runs).toBe(5);
   });
 
-  it('must have 1 to 255 characters, and may be absent only if it is not required', async () => {
+  it('accepts keys of 1 to 255 characters, and a request without a key only if the key is optional', async () => {
     const app = await idempotent();
     for (const key of [undefined, '', 'k'.repeat(256)]) {
       const response = await send(app, { headers: { 'idempotency-key': key } });
@@ -240,7 +240,7 @@ describe('a Fastify idempotency key', () => {
     ]);
   });
 
-  it('expires after its ttl', async () => {
+  it('forgets a key after its ttl', async () => {
     const app = await idempotent(count, { ttl: 5_000 });
     await send(app);
     await cluster.advance(30_000);
@@ -261,7 +261,7 @@ describe('a Fastify idempotency key', () => {
     ['a stream', async () => Readable.from(['text'])],
     ['a body above 64 KiB', async () => 'x'.repeat(65_537)],
     ['a hijacked response', (_, reply) => void reply.hijack().raw.end('text')],
-  ])('sends %s once, and responds to a retry with 409', async (_, handler) => {
+  ])('sends a response that cannot be stored (%s) once, and responds to a retry with 409', async (_, handler) => {
     const app = await idempotent(handler);
     expect((await send(app)).body).toMatch(/^(text|x{65537})$/);
     expect(refusalOf(await send(app))).toEqual([409, 'QUORATE_IDEMPOTENCY_NO_REPLAY', undefined]);
@@ -294,7 +294,7 @@ describe('a Fastify idempotency key', () => {
     expect(response.body).not.toContain('m1');
   });
 
-  it('sends the response of a handler during which the outage began, and logs that it is not stored', async () => {
+  it('sends the response if the cluster goes down during the handler, and logs that it may not be stored', async () => {
     const app = await idempotent(async () => {
       cluster.kill('m1');
       return 'charged';
@@ -334,7 +334,7 @@ describe('a Fastify idempotency key', () => {
       expect([(await retry).body, runs]).toEqual(['charged', 1]);
     });
 
-    it('holds the key while a handler outlives its handlerTimeout', async () => {
+    it('does not run the handler for a retry while the first call is still running past its handlerTimeout', async () => {
       const { app, entered, finish } = await blocked({ handlerTimeout: 500 });
       const first = inject(app);
       await entered;
@@ -360,7 +360,7 @@ describe('a Fastify rate limit', () => {
     expect([(await send(one)).statusCode, runs]).toEqual([200, 4]);
   });
 
-  it('counts by IP address and route by default, HEAD as GET, and routes of one name together', async () => {
+  it('is per IP address and route by default, counts HEAD as GET, and can be shared among routes by name', async () => {
     const app = await create({ client });
     const config = (name?: string) => ({ quorate: { rateLimit: { limit: 1, window: 60_000, ...(name && { name }) } } });
     for (const url of ['/a', '/b']) app.get(url, { config: config() }, count);
@@ -372,7 +372,7 @@ describe('a Fastify rate limit', () => {
     expect([await status('/c'), await status('/d')]).toEqual([200, 429]);
   });
 
-  it('rejects or allows requests during an outage', async () => {
+  it("responds with 503 during a cluster outage, unless whenUnavailable is 'allow'", async () => {
     const strict = addRoute(await create({ client }), { rateLimit });
     const lenient = addRoute(await create({ client }), { rateLimit: { ...rateLimit, whenUnavailable: 'allow' } });
     cluster.kill('m1');

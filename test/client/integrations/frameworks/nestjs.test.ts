@@ -69,7 +69,7 @@ function start(options: QuorateModuleOptions, ...providers: NonNullable<ModuleMe
 
 const until = (holds: () => boolean): Promise<void> => waitFor(cluster, holds, 60_000);
 
-describe('QuorateModule', () => {
+describe('the NestJS module', () => {
   it('connects to an in-process member from forRootAsync, and closes its own client', async () => {
     const server = await startServer({ dataDir: ':memory:' });
     const config: DynamicModule = {
@@ -90,14 +90,14 @@ describe('QuorateModule', () => {
     await server.stop();
   });
 
-  it('leaves a given client open', async () => {
+  it('leaves a user-supplied client open on shutdown', async () => {
     const app = await start({ client });
     expect(app.get(Client)).toBe(client);
     await app.close();
     expect(client.state).toBe('connected');
   });
 
-  it('runs jobs inside all other hooks, and closes the client after all of them', async () => {
+  it('starts jobs after all bootstrap hooks, stops them before any shutdown hook, and closes the client last', async () => {
     class Worker {
       @LeaderOnly('leader')
       async lead(term: Term): Promise<void> {
@@ -141,7 +141,7 @@ describe('QuorateModule', () => {
     expect(app.get(Client).state).toBe('closed');
   });
 
-  it('names a job that outlasts shutdownTimeout, and continues the shutdown', async () => {
+  it('logs the name of a job that outlasts shutdownTimeout, and continues the shutdown', async () => {
     class Stuck {
       @LeaderOnly('leader')
       async lead(): Promise<void> {
@@ -165,7 +165,7 @@ describe('QuorateModule', () => {
     await until(() => app.get(Client).state === 'connected');
   });
 
-  it('reports an outage of an hour as down, logs little, and resumes all jobs afterwards', async () => {
+  it('reports its health as down during a one-hour outage, logs few messages, and then resumes all jobs', async () => {
     class Worker {
       @LeaderOnly('leader')
       async lead(term: Term): Promise<void> {
@@ -206,7 +206,7 @@ describe('QuorateModule', () => {
     [{ shutdownTimeout: -1 }, 'shutdownTimeout must be above 0, in milliseconds, not -1'],
     [{ client: Promise.resolve() }, 'client must be the awaited result of connect'],
     [{ client: { mutex: () => 1 }, namespace: 'a/' }, 'cannot combine client with namespace'],
-  ])('rejects the options %o', async (options, message) => {
+  ])('rejects the invalid options %o', async (options, message) => {
     await expect(start(options as QuorateModuleOptions)).rejects.toThrow(message);
   });
 
@@ -216,8 +216,8 @@ describe('QuorateModule', () => {
   });
 });
 
-describe('@ClusterCron', () => {
-  it('runs each tick in one of two applications, also as an inherited method of an aliased provider', async () => {
+describe('the NestJS decorator @ClusterCron', () => {
+  it('runs each tick in only one of two applications, even if the method is inherited and its provider aliased', async () => {
     class Base {
       @ClusterCron('tick', EVERY_SECOND)
       tick({ scheduledAt }: CronRun): void {
@@ -264,7 +264,7 @@ describe('@ClusterCron', () => {
   });
 });
 
-describe('@LeaderOnly', () => {
+describe('the NestJS decorator @LeaderOnly', () => {
   class Subscriber {
     term: Term | undefined;
     @LeaderOnly('leader')
@@ -296,7 +296,7 @@ describe('@LeaderOnly', () => {
     expect(events).toEqual(['starts', 'stops', 'starts']);
   });
 
-  it('ends the term of a method that throws, and campaigns again with a growing backoff', async () => {
+  it('gives up the leadership if the method throws, and campaigns again with a growing backoff', async () => {
     const terms: { readonly at: number; readonly term: Term }[] = [];
     class Failing {
       @LeaderOnly('leader')
@@ -314,7 +314,7 @@ describe('@LeaderOnly', () => {
     expect(errors()[0]).toContain('@LeaderOnly Failing.lead failed: no database');
   });
 
-  it('does not call a method again while it outlives its lost term', async () => {
+  it('does not call the method again while its call from a lost leadership term is still running', async () => {
     class Slow {
       @LeaderOnly('leader')
       async lead(): Promise<void> {
@@ -333,7 +333,7 @@ describe('@LeaderOnly', () => {
     expect(events).toEqual(['starts', 'returns', 'starts']);
   });
 
-  it('stops without an error when a given client closes', async () => {
+  it('stops without an error when a user-supplied client closes', async () => {
     class Waiting {
       @LeaderOnly('leader')
       async lead({ stopSignal }: Term): Promise<void> {
@@ -387,12 +387,12 @@ describe('a misconfigured NestJS job', () => {
     [() => LeaderOnly('a')(Worker, 'isStatic', descriptor), 'applies only to instance methods'],
     [() => WithLock('a')(descriptor.value, { kind: 'method' } as never, {}), 'needs experimentalDecorators'],
     [() => WithLock(''), '@WithLock needs a name'],
-  ])('is rejected by its decorator: %#', (decorate, message) => {
+  ])('makes its decorator throw an error that explains the mistake (case %#)', (decorate, message) => {
     expect(decorate).toThrow(message);
   });
 });
 
-describe('@WithLock', () => {
+describe('the NestJS decorator @WithLock', () => {
   @Injectable()
   class Accounts {
     @WithLock((account: string) => `accounts/${account}`)
@@ -404,7 +404,7 @@ describe('@WithLock', () => {
     }
   }
 
-  it('serializes the calls of one name across applications and scopes, but not those of other names', async () => {
+  it('serializes calls with the same lock name across applications and scopes, but not calls with other names', async () => {
     const one = (await start({ client }, Accounts)).get(Accounts);
     const scoped = await start({ client: other }, { provide: Accounts, useClass: Accounts, scope: Scope.REQUEST });
     const two = await scoped.resolve(Accounts);
@@ -416,7 +416,7 @@ describe('@WithLock', () => {
     expect(new Set(tokens.slice(0, 3)).size).toBe(3);
   });
 
-  it("uses the client of the instance's own application", async () => {
+  it('uses the client of the application that created the provider when two applications share a process', async () => {
     const one = (await start({ client }, Accounts)).get(Accounts);
     const two = (await start({ client: other }, Accounts)).get(Accounts);
     await cluster.advanceUntil(other.close());
@@ -424,7 +424,7 @@ describe('@WithLock', () => {
     expect(await cluster.advanceUntil(one.change('a'))).toBeGreaterThan(0);
   });
 
-  it('rejects a nested call of the same name, and releases the lock after that error', async () => {
+  it('rejects a nested call with the same lock name, and releases the lock after that error', async () => {
     const accounts = (await start({ client }, Accounts)).get(Accounts);
     const nested = accounts.change('a', () => accounts.change('a'));
     expect(await errorOf(cluster, nested)).toMatchObject({ code: 'GRANT_OWNED' });
@@ -451,7 +451,7 @@ describe('@WithLock', () => {
     expect(events).toEqual(['held']);
   });
 
-  it('explains an instance that Nest did not create, and currentLock outside a locked method', async () => {
+  it('throws a descriptive error on an object that Nest did not create, and for currentLock() outside a lock', async () => {
     await expect(new Accounts().change('a')).rejects.toThrow('@WithLock on Accounts.change has no client');
     expect(currentLock).toThrow('works only while a @WithLock method runs');
   });

@@ -86,7 +86,7 @@ class Instances {
   }
 }
 
-describe.runIf(requirePeer('quorate'))('the packed package', () => {
+describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
   const cluster = useMembers('quorate', 1);
   const endpoint = (): string => cluster().endpoints[0] ?? '';
   const write = (file: string, code = ''): Promise<void> =>
@@ -166,7 +166,7 @@ describe.runIf(requirePeer('quorate'))('the packed package', () => {
     return instances;
   }
 
-  it.concurrent('runs three NestJS instances under kills with no tick twice and no two leaders', async (context) => {
+  it.concurrent('repeats no cron tick and never has two leaders while NestJS instances are killed', async (context) => {
     // With this flag, `require` loads the CommonJS build, as in Jest. Without it, Node.js loads the ES modules.
     const flagsOf = (number: number): string[] => (number % 2 === 0 ? ['--no-experimental-require-module'] : []);
     await runUnderKills((number) =>
@@ -174,7 +174,7 @@ describe.runIf(requirePeer('quorate'))('the packed package', () => {
     );
   });
 
-  it.concurrent('runs three Fastify instances under kills with no tick twice and no two leaders', async (context) => {
+  it.concurrent('repeats no cron tick and never has two leaders while Fastify instances are killed', async (context) => {
     const receipts = new Set<string>();
     const charge = async (program: RunningProcess): Promise<void> => {
       const [, url] = await untilPrinted(program, /has started on (\S+)\n/);
@@ -196,7 +196,7 @@ describe.runIf(requirePeer('quorate'))('the packed package', () => {
   it.each([
     ['nestjs', "{ quorate: { status: 'up', state: 'connected' } }\n"],
     ['fastify', '201 true\n'],
-  ])('runs the program of the %s guide', async (guide, output) => {
+  ])('runs the example program of the %s guide with the expected output', async (guide, output) => {
     expect(await node(`${guide}-guide.js`)).toEqual({ stdout: expect.stringContaining(output), stderr: '' });
   });
 
@@ -256,7 +256,7 @@ describe.runIf(requirePeer('quorate'))('the packed package', () => {
     );
 
     it.runIf(needsExplore())(
-      'fails as an ES module without the banner, with the error that the guide quotes',
+      "fails as an ES module without esbuild's --banner flag, with the error that the guide quotes",
       async () => {
         await bundle(esm.replace(/--banner.*/, ''));
         await expect(node('dist/app.mjs')).rejects.toThrow('Dynamic require of "process" is not supported');

@@ -21,7 +21,7 @@ it('client.cron catches up a run missed during a deploy, even if the deploy chan
   expect(all.slots).toEqual(['00:00:40']);
 });
 
-it('schedules.trigger does not replace a scheduled run that is still delayed by `spread`', async () => {
+it('triggering a cron job manually does not replace a scheduled run that is waiting out its jitter (`spread`)', async () => {
   // The delay is a deterministic fraction of `spread`, and happens to be long for this slot.
   const { client } = await all.start('a', { rule: '0 3 * * * *', spread: 60_000 });
   await all.until(181);
@@ -31,7 +31,7 @@ it('schedules.trigger does not replace a scheduled run that is still delayed by 
   expect(all.slots).toHaveLength(2);
 });
 
-it("client.cron retries a failed run even with missed: 'skip'", async () => {
+it('client.cron retries a failed run even if it is configured to skip missed ticks', async () => {
   await all.start('a', { rule: '0 * * * * *', retries: 1, missed: 'skip' }, async () => {
     await all.sleep(11_000);
     throw new Error('broken');
@@ -40,7 +40,7 @@ it("client.cron retries a failed run even with missed: 'skip'", async () => {
   expect(all.starts).toHaveLength(2);
 });
 
-it('client.cron retries a run that fails after the next tick was skipped because of it', async () => {
+it('client.cron retries a failed run even if that run lasted so long that the next tick was skipped', async () => {
   let runs = 0;
   const job = async (): Promise<void> => {
     runs += 1;

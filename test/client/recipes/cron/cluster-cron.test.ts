@@ -41,7 +41,7 @@ function expectRising(numbers: readonly number[]): void {
 const logs = (name: string): readonly string[] => logged.filter((message) => message.includes(JSON.stringify(name)));
 
 // The tests run concurrently because each waits for seconds of real time.
-describe.concurrent('clusterCron', () => {
+describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
   beforeAll(async () => {
     server = await startServer({ dataDir: ':memory:' });
   });
@@ -89,7 +89,7 @@ describe.concurrent('clusterCron', () => {
       expect(job.starts.slice(length).every(({ client }) => client === second)).toBe(true);
     });
 
-    it.each(['client', 'cluster'] as const)('does not deadlock when a job closes its own %s', async (what) => {
+    it.each(['client', 'cluster'] as const)('does not deadlock when a job closes its own %s object', async (what) => {
       let isClosed = false;
       const client = await newClient();
       const job = newJob(async () => {
@@ -163,7 +163,7 @@ describe.concurrent('clusterCron', () => {
       }
     });
 
-    it('is not confused with an event listener that throws', async () => {
+    it('is distinguished from a node-cron event listener that throws, which does not fail the run', async () => {
       const client = await newClient();
       const job = newJob();
       const { task } = await job.on(client);
@@ -228,7 +228,7 @@ describe.concurrent('clusterCron', () => {
       expect(job.starts).toHaveLength(2);
     });
 
-    it('start no run after close(), even for a pending shouldRun call', async () => {
+    it('start no run after close(), even if node-cron has already requested permission for it', async () => {
       const client = await newClient();
       const { name } = newJob();
       const cluster = await clusterCron(client, { name, timezone: 'UTC' });
@@ -238,7 +238,7 @@ describe.concurrent('clusterCron', () => {
       expect(await client.schedules.history(name)).toEqual([]);
     });
 
-    it('reserve their name in the client until they are closed', async () => {
+    it('reserve the schedule name in the client until they are closed', async () => {
       const client = await newClient();
       const options = { name: newJob().name, timezone: 'UTC' };
       const cluster = await clusterCron(client, options);
@@ -277,7 +277,7 @@ describe.concurrent('clusterCron', () => {
       expect(logs(job.name)[0]).toContain('must be a function');
     });
 
-    it('provide no cluster run to a manual task.execute()', async () => {
+    it('make a manual task.execute() fail if the job requests its cluster-assigned run', async () => {
       const job = newJob();
       const { task } = await job.on(await newClient());
       await expect(task.execute()).rejects.toThrow('is not a run that the cluster assigned');

@@ -66,8 +66,8 @@ class InstanceGroup {
   }
 }
 
-describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) => {
-  it.each([1, 10, MANY])('takes six writes with %d instances', async (count) => {
+describe.each(['clusterCron', 'client.cron'] as const)('one cron job run scheduled by %s', (product) => {
+  it.each([1, 10, MANY])('costs six writes, whatever the number of instances (%d)', async (count) => {
     const group = new InstanceGroup(await startCluster({ members: 3 }));
     await group.start(product, count);
     await group.nextSlot();
@@ -78,7 +78,7 @@ describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) 
     }
   });
 
-  it('causes fewer than 20 transactions among many instances after the previous runner has closed', async () => {
+  it('costs fewer than 20 transactions when many instances compete to replace the instance that ran it last', async () => {
     const group = new InstanceGroup(await startCluster({ members: 3 }));
     await group.start(product, MANY);
     await group.nextSlot();

@@ -8,7 +8,7 @@ import { runs } from '../../../harness/seed.js';
 
 const DAY = 86_400_000;
 
-describe('cron days compared with node-cron', () => {
+describe('the days on which a cron rule fires', () => {
   it.each([
     '0 0 L * *',
     '0 0 L-3,L-29 * *',
@@ -19,7 +19,7 @@ describe('cron days compared with node-cron', () => {
     '0 0 * * 7#1,3#5',
     '0 0 29-31 * 1-5',
     '0 0 13,L * 5',
-  ])('are equal for the rule %s', async (rule) => {
+  ])('match those of the node-cron library for the rule %s', async (rule) => {
     const task = createTask(rule, () => undefined, { timezone: 'UTC' });
     const slots = slotsOf(parse(rule), 'UTC');
     // The range includes a leap year.
@@ -37,7 +37,7 @@ describe('cron days compared with node-cron', () => {
  * - It skips a day's run if the skipped local time is at the end of the day, as in America/Nuuk.
  * - It supports neither `L-3` nor ranges such as `22-2`.
  */
-describe('cron run times compared with croner', () => {
+describe('cron run times', () => {
   const options = {
     paused: true,
     // By default, croner accepts a day that matches either day field.
@@ -76,9 +76,12 @@ describe('cron run times compared with croner', () => {
 
   const anyInstant = fc.integer({ min: 0, max: Date.UTC(2100, 0) / 1_000 }).map((seconds) => seconds * 1_000);
 
-  it.each(['UTC', 'Asia/Kolkata'])('are equal in %s, which has no daylight saving time', (timezone) => {
-    compare(timezone, rule(anyMinutes, fc.oneof(fixedHours, fc.constantFrom('*', '*/5'))), anyInstant);
-  });
+  it.each(['UTC', 'Asia/Kolkata'])(
+    'match those of the croner library in %s, which has no daylight saving time',
+    (timezone) => {
+      compare(timezone, rule(anyMinutes, fc.oneof(fixedHours, fc.constantFrom('*', '*/5'))), anyInstant);
+    },
+  );
 
   it.each([
     ['Europe/Berlin', '2026-03-29T01:00Z', '2026-10-25T01:00Z'],
@@ -86,12 +89,15 @@ describe('cron run times compared with croner', () => {
     ['Australia/Lord_Howe', '2026-10-03T15:30Z', '2026-04-04T15:00Z'],
     ['Pacific/Chatham', '2026-09-26T14:00Z', '2026-04-04T14:00Z'],
     ['America/Havana', '2026-03-08T05:00Z', '2026-11-01T05:00Z'],
-  ])('are equal in %s, including around the DST changes at %s and %s', (timezone, ...changes) => {
-    const offsets = fc.integer({ min: -30 * 60, max: 6 * 60 }).map((minutes) => minutes * 60_000);
-    const around = fc
-      .tuple(fc.constantFrom(...changes), offsets)
-      .map(([change, offset]) => Date.parse(change) + offset);
-    const rules = fc.oneof(rule(fixedMinutes, fixedHours), rule(anyMinutes, fc.constant('*')));
-    compare(timezone, rules, fc.oneof(anyInstant, { weight: 3, arbitrary: around }));
-  });
+  ])(
+    'match those of the croner library in %s, including around the DST changes at %s and %s',
+    (timezone, ...changes) => {
+      const offsets = fc.integer({ min: -30 * 60, max: 6 * 60 }).map((minutes) => minutes * 60_000);
+      const around = fc
+        .tuple(fc.constantFrom(...changes), offsets)
+        .map(([change, offset]) => Date.parse(change) + offset);
+      const rules = fc.oneof(rule(fixedMinutes, fixedHours), rule(anyMinutes, fc.constant('*')));
+      compare(timezone, rules, fc.oneof(anyInstant, { weight: 3, arbitrary: around }));
+    },
+  );
 });

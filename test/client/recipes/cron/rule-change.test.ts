@@ -15,20 +15,23 @@ it.each<[CronOptions['missed'] & {}, string[]]>([
   ['once', ['00:00:40']],
   [{ all: 5 }, ['00:00:20', '00:00:40']],
   ['skip', []],
-])('a cron rule change with missed %j catches up only ticks that match both rules', async (missed, expected) => {
-  const { client } = await all.start('a', { rule: '*/20 * * * * *' });
-  await all.until(15);
-  await all.cluster.advanceUntil(client.close());
-  await all.until(55);
-  const next = await all.start('b', { rule: '*/10 * * * * *', missed });
-  await all.until(59);
-  expect(all.slots).toEqual(expected);
-  const [newest] = await next.client.schedules.history('job');
-  expect(newest?.state).toBe(missed === 'skip' ? 'missed' : 'succeeded');
-});
+])(
+  'after a cron rule change, only missed ticks that match both rules can be caught up (policy %j)',
+  async (missed, expected) => {
+    const { client } = await all.start('a', { rule: '*/20 * * * * *' });
+    await all.until(15);
+    await all.cluster.advanceUntil(client.close());
+    await all.until(55);
+    const next = await all.start('b', { rule: '*/10 * * * * *', missed });
+    await all.until(59);
+    expect(all.slots).toEqual(expected);
+    const [newest] = await next.client.schedules.history('job');
+    expect(newest?.state).toBe(missed === 'skip' ? 'missed' : 'succeeded');
+  },
+);
 
 describe('crontab compatibility', () => {
-  it('rewrites only the rules that node-cron rejects', async () => {
+  it('rewrites a crontab rule into node-cron syntax only if node-cron would reject it', async () => {
     const parse = await loadParser();
     const rules = ['0\t3 * * 7\n', '0/5 ? * jan/3 mon/2', '0  3 * * *', '@daily'];
     expect(rules.map((rule) => portableRule(rule, parse))).toEqual([
@@ -45,11 +48,16 @@ describe('crontab compatibility', () => {
     ['0 0 15 * 5', 'both', '1970-05-15'],
     ['0 0 15 * 5', 'crontab', '1970-01-02'],
     ['0 0 */2 * 5', 'crontab', '1970-01-09'],
-  ] as const)('%s with dayFields %s first runs on %s', async (rule, dayFields, day) => {
-    expect(ruleSlots(specFrom({ rule, timezone: 'UTC', dayFields }), await loadParser()).next(0)).toBe(Date.parse(day));
-  });
+  ] as const)(
+    'combines day of month and weekday as configured: %s with dayFields %s first runs on %s',
+    async (rule, dayFields, day) => {
+      expect(ruleSlots(specFrom({ rule, timezone: 'UTC', dayFields }), await loadParser()).next(0)).toBe(
+        Date.parse(day),
+      );
+    },
+  );
 
-  it('warns of a non-IANA zone, and of two day fields unless dayFields is set', async () => {
+  it('warns of a non-IANA time zone, and of a rule with both day of month and weekday unless dayFields is set', async () => {
     await all.start('a', { rule: '0 0 15 * 5', timezone: 'BST' });
     await all.start('b', { rule: '0/5 0 15 * 5', timezone: 'CET', dayFields: 'both' });
     expect(all.warnings.filter((text) => /IANA|day fields/.test(text))).toEqual([
@@ -59,7 +67,7 @@ describe('crontab compatibility', () => {
   });
 });
 
-describe("application keys under a recipe's prefix", () => {
+describe('application keys under the prefix of a cron schedule, barrier or latch', () => {
   it('survive history pruning and schedules.remove', async () => {
     const { client, schedule } = await all.start('a', { keep: 2 });
     const own = ['cron/a%z/x', 'cron/job/runs/0', 'cron/job/runs/z', 'cron/job/target'];

@@ -62,7 +62,7 @@ describe('client.cron on three instances', () => {
     expect(all.warnings).toEqual([]);
   });
 
-  it('fails over within a second when the last runner is paused, and repeats no tick', async () => {
+  it('fails over within a second when the instance that ran the last tick is paused, and repeats no tick', async () => {
     const instances = await startThree(every10s);
     await all.until(15);
     const stopped = runner(instances);
@@ -83,7 +83,7 @@ describe('client.cron on three instances', () => {
     expect(all.slots).toEqual(['00:00:10']);
   });
 
-  it('repeats the run of a killed instance with a new token, up to `retries` times', async () => {
+  it('repeats the run of a killed instance with a new fencing token, up to `retries` times', async () => {
     const instances = await startThree({ rule: '0 * * * * *', retries: 1 }, () => never);
     await all.until(61);
     all.cluster.kill(runner(instances).name);
@@ -99,7 +99,7 @@ describe('client.cron on three instances', () => {
   });
 });
 
-describe('schedules.trigger', () => {
+describe('triggering a cron job manually', () => {
   const yearly = { rule: '0 0 1 1 *', spread: 60_000 };
 
   it('starts an extra run at once on one instance', async () => {
@@ -113,7 +113,7 @@ describe('schedules.trigger', () => {
     expect(history[1]).toMatchObject({ scheduledAt: at, state: 'succeeded' });
   });
 
-  it('starts a run of a yearly schedule at once, ignoring `spread`', async () => {
+  it('starts a run of a yearly schedule at once, without the jitter of the `spread` option', async () => {
     await startThree(yearly);
     await all.until(10);
     const operator = await all.cluster.connect('operator');
@@ -150,7 +150,7 @@ describe('schedules.trigger', () => {
     expect(all.starts).toMatchObject([{ by: 'b' }]);
   });
 
-  it('starts a run right after the schedule is created', async () => {
+  it('starts a run even if the schedule has only just been created', async () => {
     const { client } = await all.start('a', yearly);
     const at = await all.cluster.advanceUntil(client.schedules.trigger('job'));
     await all.until(5);
@@ -353,7 +353,7 @@ describe('client.cron with corrupted state', () => {
   });
 });
 
-describe('schedules.history', () => {
+describe('the run history of a cron schedule', () => {
   it('never prunes a run that is still in progress', async () => {
     const instances = await startThree({ keep: 2 }, () => never);
     await all.until(25);
@@ -364,7 +364,7 @@ describe('schedules.history', () => {
     );
   });
 
-  it('keeps the last `keep` runs', async () => {
+  it('retains only as many recent runs as the `keep` option specifies', async () => {
     const { client } = await all.start('a', { keep: 3 });
     await all.until(10.5);
     const runs = await client.schedules.history('job');
@@ -411,8 +411,8 @@ describe('closing a cron schedule', () => {
   });
 });
 
-describe('closing a cron instance just after a tick', () => {
-  it.each([0, 1, 2, 3, 4, 5, 7, 9])('%i ms later neither loses nor repeats the run', async (laterMs) => {
+describe('closing a cron instance', () => {
+  it.each([0, 1, 2, 3, 4, 5, 7, 9])('%i ms after a tick neither loses nor repeats the run', async (laterMs) => {
     const instances = await startThree(every10s);
     await all.until(20 + laterMs / 1_000);
     await all.cluster.advanceUntil(runner(instances).client.close());
@@ -442,7 +442,7 @@ describe('client.cron validation', () => {
     ['x', { overlap: 'maybe' }, 'not "maybe"'],
     ['x', { retries: -1 }, 'retries must be a whole number from 0 to 100, not -1'],
     ['x', { keep: 0 }, 'keep'],
-  ])('rejects the name %j with the options %j', async (name, options, text) => {
+  ])('rejects an invalid schedule name or option: name %j, options %j', async (name, options, text) => {
     const refused = await refusal(name, { rule: '* * * * *', timezone: 'UTC', ...options });
     expect(refused).toContain('INVALID_ARGUMENT');
     expect(refused).toContain(text);
