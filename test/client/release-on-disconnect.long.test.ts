@@ -64,7 +64,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
     ['builtin', 'worker'],
     ['grpc-js', 'loop'],
   ] as const)(
-    'keeps its lock on SIGSTOP and loses it on SIGKILL: TLS, login, %s, %s',
+    'keeps its lock on SIGSTOP and loses it on SIGKILL, with TLS and auth (gRPC server: %s, leaseRenewer: %s)',
     async (grpcServer, leaseRenewer) => {
       const authority = new Authority();
       const { certFile, keyFile } = authority.issue('member');
@@ -101,7 +101,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
     },
   );
 
-  it('is counted in a metric when killed, and gives up its lock when its only member is killed', () =>
+  it('is counted in a metric when killed, and treats its lock as lost if its one-member cluster dies', () =>
     withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
       const endpoints = endpointsOf(cluster);
       const survivor = await startHolder(endpoints, 'a', { leaseRenewer: 'worker' });
@@ -160,12 +160,12 @@ describe('the client warns that releaseOnDisconnect has no effect', () => {
     await client.close();
   }
 
-  it.runIf(requirePeer('etcd 3.4'))('on etcd', () =>
+  it.runIf(requirePeer('etcd 3.4'))('if the server is etcd', () =>
     withCluster({ program: 'etcd 3.4', size: 1 }, (cluster) => expectWarning(endpointsOf(cluster)[0])),
   );
 
   it.runIf(requirePeer('quorate') && needsHistory())(
-    'on a member of an older release, and on a follower of such a leader',
+    'if the connected member or the leader runs an older release',
     async () =>
       withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
         const [upgraded] = cluster.members;

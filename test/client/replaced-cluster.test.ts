@@ -51,7 +51,7 @@ describe('a client whose cluster is replaced by an empty one', () => {
     await server.stop();
   });
 
-  it('resyncs its watches, keeps reading, and reports historyReplaced', async () => {
+  it('restarts its watches, reads from the new cluster, and reports the event historyReplaced', async () => {
     const client = await connected();
     for (let count = 0; count < KEYS; count += 1) await client.kv.put(`old/${count}`, '1');
     const published: unknown[] = [];
@@ -78,7 +78,7 @@ describe('a client whose cluster is replaced by an empty one', () => {
     channel('quorate:history').unsubscribe(listen);
   });
 
-  it('resyncs a watch from a future revision, unless allowFuture is set', async () => {
+  it('restarts a watch at the current revision if it is ahead of the cluster, unless allowFuture', async () => {
     const client = await connected();
     const waiting = client
       .watch('k', { from: revision(4), allowFuture: true })

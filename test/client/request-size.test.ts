@@ -17,7 +17,7 @@ afterAll(() => server.stop());
 describe.each([
   ['over gRPC', () => server.clientUrls],
   ['in this process', () => server],
-])('the request size limit %s', (_, target) => {
+])('the request size limit for a client connected %s', (_, target) => {
   let client: Client;
   beforeAll(async () => {
     client = await connect(target(), { timeout: 60_000, connectTimeout: 60_000 });

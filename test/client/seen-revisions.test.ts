@@ -20,7 +20,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-it("acquiring a contended lock advances seenRevision past the previous holder's writes", async () => {
+it("acquiring a contended lock raises the client's last seen revision to cover the old holder's writes", async () => {
   const held = await first.mutex('m').acquire();
   const waiting = second.mutex('m').acquire();
   // Writes are applied in call order, so the acquire request is queued once these have completed.
@@ -32,7 +32,7 @@ it("acquiring a contended lock advances seenRevision past the previous holder's 
   await lock.release();
 });
 
-describe("the client's seenRevision", () => {
+describe('seenRevision (the highest revision that the client has seen)', () => {
   const missing = (error: unknown): void => expect(error).toMatchObject({ code: 'KEY_NOT_FOUND' });
 
   it.each<[string, () => Promise<unknown>]>([
@@ -47,7 +47,7 @@ describe("the client's seenRevision", () => {
   });
 });
 
-it('a watch event advances seenRevision to the revision of the event', async () => {
+it("a watch event raises the client's last seen revision to the revision of the event", async () => {
   for await (const batch of second.watch('watched', { initial: true })) {
     if (batch.kind === 'synced') await first.kv.put('watched', 'new');
     if (batch.kind !== 'events') continue;
@@ -56,7 +56,7 @@ it('a watch event advances seenRevision to the revision of the event', async () 
   }
 });
 
-it("election.observe advances seenRevision past the leader's earlier writes", async () => {
+it("election.observe raises the client's last seen revision to cover the leader's earlier writes", async () => {
   await first.election('e').lead(async (term) => {
     const { revision } = await first.kv.put('address', 'here');
     await term.proclaim(String(revision));

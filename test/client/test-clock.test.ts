@@ -5,7 +5,7 @@ import { startServer, TestClock } from '../../server/index.js';
 
 const LONG_MS = 600_000;
 
-describe('a member and client on a TestClock', () => {
+describe('a member and client on a virtual clock (TestClock)', () => {
   let clock: TestClock;
   let server: Awaited<ReturnType<typeof startServer>>;
   let client: Client;
@@ -65,7 +65,7 @@ describe('a member and client on a TestClock', () => {
     expect(runs).toEqual(['2030-01-01T03:00:00.000Z']);
   });
 
-  it.each(['after', 'while'])('close the client %s the member stops, without advancing the clock', async (order) => {
+  it.each(['after', 'while'])('need no clock advance to close the client %s the member stops', async (order) => {
     await client.mutex('m').acquire();
     const stopped = server.stop();
     if (order === 'after') await stopped;
@@ -73,7 +73,7 @@ describe('a member and client on a TestClock', () => {
     expect(clock.now()).toBe(0);
   });
 
-  it('stop while a lock request is waiting, without advancing the clock', async () => {
+  it('need no clock advance to shut down while a lock request is waiting', async () => {
     await client.mutex('m').acquire();
     const waiting = client
       .mutex('m')

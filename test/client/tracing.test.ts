@@ -86,7 +86,7 @@ describe('the quorate:request tracing channel', () => {
   });
 
   it.each(['not a span', 7, spanOf(1)])(
-    'does not fail a request if a subscriber sets the traceparent %j',
+    'does not fail a request, whatever a subscriber sets as its traceparent: %j',
     async (traceparent) => {
       const { start } = tracingChannel('quorate:request');
       const listen = (message: unknown): void => void Object.assign(message as object, { traceparent });
@@ -97,7 +97,7 @@ describe('the quorate:request tracing channel', () => {
   );
 });
 
-describe('the quorate:grant diagnostics channel', () => {
+describe('the diagnostics channel for locks (quorate:grant)', () => {
   const events = (work: () => Promise<unknown>): Promise<readonly GrantEvent[]> => collect('quorate:grant', work);
 
   it('publishes requested, granted and released for each lock, even a cached one', async () => {
@@ -128,7 +128,7 @@ describe('the quorate:grant diagnostics channel', () => {
     expect(published[2]?.grant.error).toMatchObject({ code: 'GRANT_LOST' });
   });
 
-  it("publishes the holder's traceparent for a waiter, whether it acquires or aborts", async () => {
+  it("links a waiter to the lock holder's traceparent, whether the waiter acquires or aborts", async () => {
     let spans = 0;
     const trace = (message: unknown): void => {
       const { kind, grant } = message as GrantEvent;

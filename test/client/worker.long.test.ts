@@ -39,7 +39,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a client with a
     return JSON.parse(stdout);
   };
 
-  it("loses a lease with leaseRenewer: 'loop', and reports the loss at once", async () => {
+  it('loses a lease that is renewed on the event loop, and reports the loss at once', async () => {
     expect(await afterBlock('loop', 6_600)).toEqual({
       rightAfter: 'lost',
       later: 'lost',
@@ -48,7 +48,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a client with a
     });
   });
 
-  it("keeps a lease with leaseRenewer: 'worker'", async () => {
+  it('keeps a lease that is renewed in a worker thread', async () => {
     expect(await afterBlock('worker', 5_400)).toEqual({
       rightAfter: 'held',
       later: 'held',
@@ -57,7 +57,7 @@ describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a client with a
     });
   });
 
-  it("loses a lease even with leaseRenewer: 'worker' if it is blocked for too long", async () => {
+  it('loses even a lease that is renewed in a worker thread if the loop is blocked for too long', async () => {
     expect(await afterBlock('worker', 14_000)).toEqual({
       rightAfter: 'lost',
       later: 'lost',

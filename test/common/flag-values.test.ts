@@ -15,7 +15,7 @@ describe('parseDuration', () => {
     expect(parseDuration(text)).toBeUndefined();
   });
 
-  it('accepts days only with allowsDays', () => {
+  it('accepts a duration in days only if the option allowsDays is set', () => {
     expect(parseDuration('1d1h')).toBeUndefined();
     expect(parseDuration('1d1h', { allowsDays: true })).toBe(90_000_000);
   });

@@ -53,7 +53,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     for (const path of ['api.cjs', '..%2f..%2fpackage.json']) expect((await fetch(`${base}/${path}`)).status).toBe(404);
   });
 
-  it('reads its files again after a read error', async () => {
+  it('responds 500 if reading its static files fails, and serves them on the next request', async () => {
     const { base } = await start();
     const read = vi.spyOn(fs, 'readFile').mockRejectedValueOnce(new Error('EMFILE: too many open files'));
     syncBuiltinESMExports();
@@ -78,7 +78,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     { console: 'auto', local: 200, remote: 403 },
     { console: 'on', local: 409, remote: 200 },
   ])(
-    'with --console=$console responds $remote to a remote action, then $local to a local one',
+    'limits write actions by origin with --console=$console (remote: HTTP $remote, then local: HTTP $local)',
     async ({ console, local, remote }) => {
       const { deleteKey, call } = await start({ console });
       const proxied = { 'quorate-console': '1', 'x-forwarded-for': '192.0.2.1' };
@@ -114,7 +114,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     ]);
   });
 
-  it('restores a value that is older than the last compaction', async () => {
+  it("restores a key's previous value that was written before a compaction and overwritten after it", async () => {
     const { server, call } = await start();
     const client = await connect(server);
     await client.kv.compact((await client.kv.put('other', '')).revision);
@@ -229,7 +229,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       expect((await view(['leases'], outsider)).text).not.toContain(demo.details.lease.lease);
     });
 
-    it.each(['outsider', 'reader'])('denies every action to the %s, and audits the attempts', async (user) => {
+    it.each(['outsider', 'reader'])('denies and audits every action of an unauthorized user (%s)', async (user) => {
       const headers = await logIn(user);
       const before = await root.kv.list({ prefix: 'config/' });
       member.audits.length = 0;
@@ -244,7 +244,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       expect((await root.kv.list({ prefix: 'config/' })).entries).toEqual(before.entries);
     });
 
-    it('lets a remote user change own keys, until the password changes', async () => {
+    it('lets a remote user change permitted keys, and ends the login when the password changes', async () => {
       const headers = await logIn('outsider');
       const edit = () => member.call('action/edit-key', { key: 'own/k', revision: '0', value: 'v' }, headers);
       expect((await edit()).status).toBe(200);

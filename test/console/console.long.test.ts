@@ -148,13 +148,13 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     for (const screen of LISTS.slice(2, -1)) expect(texts[screen], screen).toMatch(/No |has no keys/);
   });
 
-  it('shows a healthy application on every screen', async () => {
+  it('shows the data of a healthy demo application on every screen', async () => {
     demo = await startDemo(endpoints());
     demos.push(demo);
     expectTexts(await check(allScreens(demo)), { ...HEALTHY, overview: /Lock waits\s+1 clients/ });
   });
 
-  it('has shortcuts, keeps filters in its links, and keeps the focus during a refresh', async () => {
+  it('has keyboard shortcuts, keeps filters in the URL, and keeps the focus during a refresh', async () => {
     await visit('overview');
     await page.keyboard.type('gl');
     await row('billing').waitFor();
@@ -168,7 +168,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await expect.poll(text).toMatch(/election\/scheduler[^]*10\.0\.0\.7/);
   });
 
-  it('shows a deadlock', async () => {
+  it('shows a deadlock between lock holders', async () => {
     const stop = new AbortController();
     const held = [await demo.first.mutex('x').acquire(), await demo.second.mutex('y').acquire()];
     const waits = Promise.allSettled([
@@ -210,7 +210,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await page.emulateMedia({ colorScheme: 'light' });
   });
 
-  it('edits, deletes and restores a key, but not over a change by another client', async () => {
+  it('edits, deletes and restores a key, and refuses to overwrite a concurrent change', async () => {
     const value = async () => (await demo.first.kv.get('maintenance'))?.text();
     await visit('key', { key: 'maintenance' });
     await act(button('Edit'), 'edit-key', 'off');
@@ -333,7 +333,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     root.close();
   });
 
-  it('shows every screen with a dead member', async () => {
+  it('renders every screen while a member is down', async () => {
     cluster.members[2]?.kill();
     await visit('members');
     await expect.poll(text).toMatch(/unreachable\s+seen \w+ ago[^]*Broken links/);
@@ -346,7 +346,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     });
   });
 
-  it('shows every screen without a quorum, and disables the actions', async () => {
+  it('renders every screen while the cluster has no quorum, and disables the actions', async () => {
     cluster.members[1]?.kill();
     await visit('members');
     await expect.poll(text).toContain('has no leader');

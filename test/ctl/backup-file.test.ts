@@ -60,12 +60,15 @@ it.each<[string, () => Buffer]>([
   ['member/snap/db', () => backup.subarray(0, -32)],
   ['truncated', () => backup.subarray(0, 8_192)],
   ['unexpected end of file', () => gzipSync(backup).subarray(0, -20)],
-])('backup check and restore reject an unusable file with "%s", and create no files', async (cause, content) => {
-  const file = join(folder, 'other');
-  writeFileSync(file, content());
-  const before = readdirSync(folder);
-  expect(await ctl('check', file)).toMatchObject({ code: 1, errors: expect.stringContaining(cause) });
-  const result = await runRestore(file, '--data-dir', join(folder, 'untouched'));
-  expect(result).toMatchObject({ reason: 'badBackup', error: expect.stringContaining(cause) });
-  expect(readdirSync(folder)).toEqual(before);
-});
+])(
+  'backup check and restore reject an unusable file, name the cause ("%s"), and create no files',
+  async (cause, content) => {
+    const file = join(folder, 'other');
+    writeFileSync(file, content());
+    const before = readdirSync(folder);
+    expect(await ctl('check', file)).toMatchObject({ code: 1, errors: expect.stringContaining(cause) });
+    const result = await runRestore(file, '--data-dir', join(folder, 'untouched'));
+    expect(result).toMatchObject({ reason: 'badBackup', error: expect.stringContaining(cause) });
+    expect(readdirSync(folder)).toEqual(before);
+  },
+);

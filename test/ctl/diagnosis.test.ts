@@ -23,7 +23,7 @@ async function transcriptOf(fakes: readonly FakeMember[]): Promise<Transcript> {
   return new Transcript({ environment }, { known });
 }
 
-it('quoratectl status, doctor and top show a healthy cluster in every output format', async () => {
+it('the diagnostic commands quoratectl status, doctor and top show a healthy cluster in every format', async () => {
   const text = await transcriptOf(three());
   await text.all('status');
   await text.all('doctor');
@@ -103,8 +103,8 @@ describe('quoratectl top', () => {
   });
 });
 
-describe('quoratectl status and doctor', () => {
-  it.each(Object.entries(cases))('print the expected diagnosis for: %s', async (name, fakes) => {
+describe('the diagnostic commands quoratectl status and doctor', () => {
+  it.each(Object.entries(cases))('print the expected diagnosis in the cluster scenario: %s', async (name, fakes) => {
     const text = await transcriptOf(fakes);
     await text.one('status');
     await text.one('doctor -o raw');
@@ -170,7 +170,7 @@ it('quoratectl doctor reports an endpoint of another cluster as critical', async
   expect(outcome).toMatchObject({ code: 1, output: 'critical other-cluster\n' });
 });
 
-it("quoratectl doctor shows a member's warning that quotes a certificate error", async () => {
+it("quoratectl doctor prints a member's warning unchanged, even if it contains a TLS error message", async () => {
   const warning = 'the restored cluster is provisional (failed probes: b: self-signed certificate)';
   const text = await transcriptOf(three({ a: { look: { warnings: [warning] } } }));
   expect((await text.one('doctor -o json')).output).toContain(warning);
@@ -237,7 +237,7 @@ it('quoratectl corrects displayed times for the clock skew of each member', asyn
   expect(Math.abs(Date.parse(ended) - Date.now())).toBeLessThan(MINUTE_MS);
 });
 
-it('quoratectl put suggests doctor, and reports no unreachable member, when a request times out', async () => {
+it('quoratectl put suggests `quoratectl doctor` on a timeout, without calling the members unreachable', async () => {
   // Imitates a member without a leader, which cannot open a session.
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   await once(silent, 'listening');

@@ -12,7 +12,7 @@ import { secureArgs } from '../harness/secure-members.js';
 import { runCtl } from './fake-host.js';
 import { RunningCommand } from './running-command.js';
 
-describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor', () => {
+describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster diagnosis)', () => {
   const proxies: FaultProxy[] = [];
   const clients: Client[] = [];
   let root = '';

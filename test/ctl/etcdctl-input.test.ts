@@ -36,7 +36,7 @@ it('quoratectl txn keeps quotes inside a word and honours --prefix=false', async
 });
 
 it.each(['value("a") == "0"\n\n\nput no 1\n', 'value("a") >= "0"\n\n\nput no 1\n', '\nput no "1\n'])(
-  'quoratectl txn refuses %j and changes nothing',
+  'quoratectl txn rejects the malformed script %j and writes nothing',
   async (script) => {
     expect((await ctl('txn', script)).code).toBe(2);
     expect((await ctl('get no')).code).toBe(3);
@@ -44,7 +44,7 @@ it.each(['value("a") == "0"\n\n\nput no 1\n', 'value("a") >= "0"\n\n\nput no 1\n
 );
 
 it.each(['--password hunter2 get a', 'get a --endpoints http://root:hunter2@127.0.0.1:1'])(
-  'quoratectl %s hides the password',
+  'quoratectl omits the password from its usage error for the arguments `%s`',
   async (line) => {
     const { code, errors } = await ctl(line);
     expect([code, errors]).toEqual([2, expect.not.stringContaining('hunter2')]);
@@ -65,7 +65,7 @@ it.each(['json', 'jsonl'])('quoratectl -o %s escapes control and bidirectional c
   expect((await ctl(`get odd -o ${format}`)).output).toContain('\\u009b\\u202e');
 });
 
-it('quoratectl reads password and contexts files in UTF-16, and stores absolute paths', async () => {
+it('quoratectl reads UTF-16 password and config files, and saves --cacert as an absolute path', async () => {
   expect((await ctl('context set a --cacert ca.pem -o json')).output).toContain(JSON.stringify(resolve('ca.pem')));
   writeFileSync(join(folder, 'quorate/contexts.json'), '\ufeff{"version":1}\r\n', 'utf16le');
   writeFileSync(join(folder, 'password'), '\ufeffsecret\r\n\r\n', 'utf16le');

@@ -72,21 +72,21 @@ it('quoratectl get --rev reads every page at that revision', async () => {
   expect((await ctl(`get p/ --prefix --rev ${revision} --print-value-only -o raw`)).output.trim()).toBe('old');
 });
 
-it('quoratectl watch --allow-future waits for the revision', async () => {
+it('quoratectl watch --allow-future waits for a start revision that does not exist yet', async () => {
   const revision = Number((await ctl('put w 0 -o raw')).output) + 3;
   const watching = ctl(`watch w --rev ${revision} --allow-future --events 1 -o raw`);
   for (const value of [1, 2, 3]) await ctl(`put w ${value}`);
   expect(await watching).toMatchObject({ output: '3\n', errors: '' });
 });
 
-it('quoratectl user passwd keeps a colon in the name, and auth enable grants the root role', async () => {
+it('quoratectl user passwd accepts a user name with a colon, and auth enable gives root the root role', async () => {
   for (const line of ['user add root:secret', 'user add root:node --no-password']) await ctl(line);
   expect((await ctl('user passwd root:node', 'other')).output).toBe('user root:node has a new password\n');
   expect((await ctl('auth enable')).code).toBe(0);
   expect((await ctl('auth disable --user root:secret')).code).toBe(0);
 });
 
-it('quoratectl user passwd takes NAME:PASSWORD if no user has that whole name', async () => {
+it('quoratectl user passwd splits its argument as NAME:PASSWORD unless it is an existing user name', async () => {
   for (const line of ['user add root:secret', 'user add app:first', 'user grant-role app root']) await ctl(line);
   expect(await ctl('user passwd app:se:cond')).toMatchObject({ code: 0, output: 'user app has a new password\n' });
   expect((await ctl('auth enable')).code).toBe(0);

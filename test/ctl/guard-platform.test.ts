@@ -17,7 +17,7 @@ it.each([
   });
 });
 
-it('the lease deadline of quoratectl locks run does not pass early on macOS, whose uptime is in seconds', () => {
+it('quoratectl locks run does not treat its lease as expired early because macOS rounds uptime to seconds', () => {
   setPlatform('darwin');
   const deadline = { awakeMs: 600, bootMs: 600 };
   expect(isPast(deadline, { awakeMs: 10, bootMs: 1_000 })).toBe(false);

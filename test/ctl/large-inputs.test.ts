@@ -19,8 +19,8 @@ describe('quoratectl tables', () => {
   });
 });
 
-describe('parseTxn', () => {
-  it('rejects a part with more lines than any member accepts', () => {
+describe('the script parser of quoratectl txn', () => {
+  it('rejects a transaction branch with more than 65,536 lines', () => {
     expect(() => parseTxn(Buffer.from(`\n${'get a\n'.repeat(65_537)}`))).toThrow('65537 lines, and the limit is 65536');
   });
 });

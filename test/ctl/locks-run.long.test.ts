@@ -76,7 +76,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
   });
 
   it.for(trials)(
-    '%s: the command ends before the next holder starts (holder: %s)',
+    'ends the command before the next client gets the lock when the holder fails (trial %s, fault: %s)',
     async ([name, fault], { expect }) => {
       const file = join(folder, name);
       const beats = (): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
@@ -147,7 +147,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
       script,
     ];
 
-    it('is forwarded without a controlling terminal', async ({ expect }) => {
+    it('is forwarded to the command if there is no controlling terminal', async ({ expect }) => {
       const script = 'trap "echo got HUP >&2; exit" HUP; echo ready >&2; while :; do sleep 0.05; done';
       const holder = new RunningCommand(argsFor('reload', script), {}, 'ignore');
       await expect.poll(() => holder.errors).toContain('ready');
@@ -180,7 +180,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     });
   });
 
-  it('delivers TERM once when every process is signalled, as by systemd', async ({ expect }) => {
+  it('delivers SIGTERM to the command only once if all processes are signalled, as by systemd', async ({ expect }) => {
     const program = `let count = 0; setTimeout(() => {}, 60000);
       process.on('SIGTERM', () => count++ === 0 && setTimeout(() => process.exit(count), 1300));
       console.log('ready');`;
@@ -255,7 +255,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !
     expect(await holder.ended).toEqual({ code: 123, signal: null });
   });
 
-  it.sequential('kills the command if the watchdog process dies before reporting its start', async ({ expect }) => {
+  it.sequential('kills the command if its watchdog process dies right after spawning it', async ({ expect }) => {
     const file = join(folder, 'unannounced');
     // With this many processes at once, some watchdogs are scheduled too late.
     const holders = Array.from({ length: 16 }, (_, place) => {

@@ -61,7 +61,7 @@ it('quoratectl lists and addresses locks and elections by full name or with --na
   expect((await ctl(`locks force stock --token ${token} --namespace orders/`)).code).toBe(0);
 });
 
-it('quoratectl locks ls lists a mutex in the namespace newsfeed/ as a mutex, not as a feed', async () => {
+it('quoratectl locks ls does not mistake a mutex in the namespace newsfeed/ for a change feed', async () => {
   const news = await connect(server.clientUrls[0] ?? '', { namespace: 'newsfeed/', timeout: 60_000 });
   onTestFinished(() => news.close());
   await news.mutex('stock').acquire();
@@ -86,11 +86,11 @@ it('quoratectl role grant-permission prefixes the key with --namespace', async (
   expect(await raw('role get r')).toBe('read n/a*\n');
 });
 
-it.each(['members ls', 'leases ls'])('quoratectl %s refuses --namespace', async (command) => {
+it.each(['members ls', 'leases ls'])('quoratectl %s rejects --namespace as inapplicable', async (command) => {
   expect((await ctl(`${command} --namespace n/`)).errors).toContain(`${command} does not take --namespace`);
 });
 
-it('scanNamespaces finds a namespace with more keys than it may scan, and reports its page limit', async () => {
+it("quoratectl's namespace search finds a namespace too large to scan, and reports that it stopped early", async () => {
   const puts = Array.from({ length: 120 }, (_, index) => put(`archive/${index}`, ''));
   await orders
     .txn()

@@ -55,7 +55,7 @@ async function diagnose(command: string, ...args: string[]) {
 
 const HEALTHY = { code: 0, findings: ['client-urls-unreachable'], reports: ['a', 'b', 'c'] };
 
-it('quoratectl status and doctor query members through the reachable one, and detect a stopped member', async () => {
+it('quoratectl status and doctor relay queries via the only reachable member, and detect a stopped one', async () => {
   const endpoint = `--endpoints=${await startThree(unreachable)}`;
   await expect.poll(() => diagnose('doctor', endpoint), { interval: 300 }).toEqual(HEALTHY);
   expect((await runCtl(['status', endpoint])).output).toContain('cannot be reached from here: b at 127.0.0.2:');
@@ -78,7 +78,7 @@ it('quoratectl doctor treats a certificate name mismatch as an unreachable URL, 
   await expect.poll(() => diagnose('doctor', ...args), { interval: 300 }).toEqual(HEALTHY);
 });
 
-it('admin.diagnosis.collect requires a user, shows names only to root, and works without a quorum', async () => {
+it('the diagnosis API requires a login, redacts names in events except for root, and needs no quorum', async () => {
   const url = await startThree(unreachable);
   const adminOf = (user?: string) => {
     const admin = createAdmin(url, {

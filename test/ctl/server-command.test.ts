@@ -24,7 +24,7 @@ test.each([
     script: SIBLING,
   },
   { expected: 'the command name without a shim', bin: '.', files: [INSTALLED], script: undefined },
-])('the lookup of the quorate executable returns $expected', async ({ bin, files, script }) => {
+])('quoratectl finds the server executable for each installation layout: $expected', async ({ bin, files, script }) => {
   const root = await mkdtemp(join(tmpdir(), 'quorate-server-command-'));
   onTestFinished(() => rm(root, { recursive: true }));
   for (const file of files) {

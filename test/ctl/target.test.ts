@@ -16,7 +16,7 @@ async function select(environment: Environment, current?: string) {
 it.each([
   [{ ETCDCTL_ENDPOINTS: 'etcd', QUORATE_USER: 'u:p' }, 'ETCDCTL_ENDPOINTS is ignored'],
   [{ ETCDCTL_DISCOVERY_SRV: 'example.test' }, 'is not supported'],
-])('quoratectl warns and keeps the default endpoint with the environment %j', async (environment, text) => {
+])('quoratectl warns of an ignored ETCDCTL_ variable and uses the default endpoint: %j', async (environment, text) => {
   expect(await select(environment)).toMatchObject({
     addresses: ['127.0.0.1:2379'],
     warnings: [expect.stringContaining(text)],

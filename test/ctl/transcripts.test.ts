@@ -305,7 +305,7 @@ it('quoratectl -o raw prints binary keys and values unchanged', async () => {
   expect(await raw('tree', 'bytes')).toEqual(Buffer.concat([key, line]));
 });
 
-it('quoratectl locks force reports that the lock has no new holder during its lock delay', async () => {
+it('quoratectl locks force releases a lock, and reports no new holder while lockDelay blocks waiters', async () => {
   const environment = { QUORATE_ENDPOINTS: endpoint };
   const held = await client.mutex('delayed').acquire({ ...unrenewed, lockDelay: 600_000 });
   const giveUp = new AbortController();

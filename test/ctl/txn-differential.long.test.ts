@@ -27,7 +27,7 @@ interface Effect {
 
 const TIMEOUT_MS = 1_800_000;
 
-describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn against etcdctl txn', { timeout: TIMEOUT_MS }, () => {
+describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn compared with etcdctl txn', { timeout: TIMEOUT_MS }, () => {
   let server: RunningServer;
   let endpoint: string;
   let client: Client;
@@ -61,7 +61,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn against etcdctl txn', 
     }
   });
 
-  it('runs a mistyped script as etcdctl does, or refuses it and changes nothing', async () => {
+  it('either runs a script with random typos as etcdctl does, or rejects it and writes nothing', async () => {
     const unchanged = await listKeys((await prepare('')).base);
     const counts = { refused: 0, compared: 0 };
     // etcdctl truncates a word in single quotes to a length that depends on the number of words.

@@ -16,7 +16,7 @@ it.each([
   ['put k "-----BEGIN X"', 'k', '-----BEGIN X'],
   [String.raw`put 'a b' 'c\n "d"'`, 'a b', String.raw`c\n "d"`],
   [String.raw`put k "\/\ud83d\ude00"`, 'k', '/😀'],
-])('quoratectl txn parses %s as a last line without a newline', (line, key, value) => {
+])('quoratectl txn parses the key and value of `%s`, even without a final newline', (line, key, value) => {
   expect(parse(`\n${line}`).success).toMatchObject([{ wire: { key: bytes(key), value: bytes(value) } }]);
 });
 
@@ -96,14 +96,14 @@ it.each([
   ['\nget k --prefix --sort-by value --limit 1', 'needs --order'],
   ['\nget k --rev 010', 'leading zero'],
   ['\n\n\nput k v', 'three parts'],
-])('quoratectl txn refuses %j and names the line', (script, reason) => {
+])('quoratectl txn rejects the malformed script %j and reports the line number', (script, reason) => {
   const lines = script.split('\n');
   expect(() => parse(script)).toThrow(`line ${lines.length}, ${JSON.stringify(lines.at(-1))}: `);
   expect(() => parse(script)).toThrow(reason);
 });
 
 it.each(['', 'value("k") = "1"\n', 'value("k") = "1"\n\n\n'])(
-  'quoratectl txn refuses %j, which ends before any request',
+  'quoratectl txn rejects the script %j, which contains no operation',
   (script) => {
     expect(() => parse(script)).toThrow('does nothing');
   },

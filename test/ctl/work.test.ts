@@ -81,7 +81,7 @@ it('quoratectl services drain takes a running instance out of rotation, and keep
   ]);
 });
 
-it('quoratectl services drain keeps the lease of an instance whose owner does not respond', async () => {
+it('quoratectl services drain marks an unresponsive service instance for draining, and keeps its lease', async () => {
   const lease = await client.lease.grant({ ttl: 900_000 });
   await client.kv.put('registry/api/one', '{"address":"a:1","state":"ready","owner":"x"}', { lease });
   await json('services drain api one');
@@ -89,7 +89,7 @@ it('quoratectl services drain keeps the lease of an instance whose owner does no
   expect([kv?.text(), kv?.lease]).toEqual(['{"address":"a:1","state":"ready","owner":"x","drain":true}', lease.id]);
 });
 
-it('quoratectl partitions release fences the owner, and the partition starts again with a higher token', async () => {
+it("quoratectl partitions release evicts a work partition's owner; the next has a higher fencing token", async () => {
   const started: Partition[] = [];
   void client.partitions('mail', { count: 2 }).run((partition) => void started.push(partition));
   await expect.poll(() => started.length).toBe(2);
@@ -107,7 +107,7 @@ it('quoratectl partitions release fences the owner, and the partition starts aga
   ]);
 });
 
-it('quoratectl queues retry gives dead letters to a running consumer, and queues discard frees their IDs', async () => {
+it('quoratectl queues retry redelivers dead-lettered jobs, and queues discard makes their IDs reusable', async () => {
   const queue = client.queue('mail', { value });
   const done: string[] = [];
   let isBroken = true;
@@ -132,7 +132,7 @@ it('quoratectl queues retry gives dead letters to a running consumer, and queues
   await expect.poll(() => done).toEqual(['c', 'a', 'd', 'b']);
 });
 
-it('quoratectl queues retry --all ends although the retried jobs become dead letters again', async () => {
+it('quoratectl queues retry --all terminates even if the retried jobs are dead-lettered again', async () => {
   const queue = client.queue('mail', { value });
   void queue.process(() => Promise.reject(new Error('mailbox full')), { attempts: 1 });
   for (const id of ['a', 'b']) await queue.add(id, { id });
@@ -166,7 +166,7 @@ it('quoratectl queues remove drops the jobs of one queue, and its running consum
   expect(await json('queues show mail2')).toMatchObject({ stats: { ready: 1 } });
 });
 
-it('quoratectl feeds reset makes a running consumer start again with a snapshot', async () => {
+it('quoratectl feeds reset makes a running change feed consumer restart with a snapshot', async () => {
   let snapshots = 0;
   void client
     .feed('search', { prefix: 'products/' })
@@ -181,7 +181,7 @@ it('quoratectl feeds reset makes a running consumer start again with a snapshot'
   await expect.poll(() => json('feeds show search')).toMatchObject(synced);
 });
 
-it('quoratectl feeds show reports a stopped feed once a compaction has removed its next revision', async () => {
+it('quoratectl feeds show reports that the revision at which a stopped feed would resume is compacted', async () => {
   const { revision } = await client.kv.put('products/1', 'new');
   await client.kv.put('feed/stopped/cursor', JSON.stringify({ revision, synced: true, prefix: 'products/' }));
   await client.kv.put('products/2', 'new');
@@ -229,7 +229,7 @@ it('quoratectl lists queues without reading all jobs of a long queue', async () 
   expect(keys).toBeLessThan(1_200);
 });
 
-it('quoratectl ignores unrelated keys, tolerates malformed records, and escapes control characters', async () => {
+it("quoratectl's service, partition, queue and feed listings tolerate foreign and malformed records", async () => {
   const red = '\x1b[31m';
   const lease = await client.lease.grant({ ttl: 900_000 });
   const values = [

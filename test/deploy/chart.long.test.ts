@@ -63,7 +63,7 @@ extraArgs: [--log-level=debug]
 extraEnv: [{ name: UV_THREADPOOL_SIZE, value: '32' }]
 `;
 
-describe.skipIf(tools === undefined)('chart value bootstrapSize', () => {
+describe.skipIf(tools === undefined)('the Helm value bootstrapSize (the initial cluster size)', () => {
   it.each(['bootstrapSize=5', 'foundingSize=5', 'bootstrapSize=5,foundingSize=5'])(
     'bootstraps five members with %s',
     async (values) => {
@@ -71,7 +71,7 @@ describe.skipIf(tools === undefined)('chart value bootstrapSize', () => {
     },
   );
 
-  it('is rejected if it contradicts foundingSize', async () => {
+  it('is rejected if it contradicts its alias foundingSize', async () => {
     await expect(render(ownChart, '--set', 'bootstrapSize=3,foundingSize=5')).rejects.toThrow('set only one of them');
   });
 });
@@ -201,12 +201,15 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     ['"whenUnsatisfiable":"ScheduleAnyway",', '', 'whenUnsatisfiable'],
     ['"storage":"8Gi"', '"storage":"8 GB"', 'storage'],
     ['"readOnlyRootFilesystem"', '"readonlyRootFilesystem"', 'readonlyRootFilesystem'],
-  ])('fails schema validation if an error is injected into %s', async (right, wrong, finding) => {
-    const text = JSON.stringify(await render(ownChart));
-    const mistaken = text.replace(right, wrong);
-    expect(mistaken).not.toBe(text);
-    expect(await tools?.validationErrors(JSON.parse(mistaken))).toContain(finding);
-  });
+  ])(
+    'fails schema validation if the rendered text %s is corrupted (negative control)',
+    async (right, wrong, finding) => {
+      const text = JSON.stringify(await render(ownChart));
+      const mistaken = text.replace(right, wrong);
+      expect(mistaken).not.toBe(text);
+      expect(await tools?.validationErrors(JSON.parse(mistaken))).toContain(finding);
+    },
+  );
 });
 
 /** Renders the chart with a comma-separated list of values, and returns the objects of one kind. */
@@ -231,14 +234,14 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     expect(configOf(...startedAs('quorate-0', template.spec.containers[0])).smallRevisions).toBe(true);
   });
 
-  it('gives quoratectl in the members the root password', async () => {
+  it('configures quoratectl inside the member pods to log in with the root password', async () => {
     const { template } = await setOf(ownChart, '--set', 'auth.rootPasswordSecret=root');
     const [args, environment] = startedAs('quorate-0', template.spec.containers[0]);
     expect(environment['QUORATE_USER']).toBe('root');
     expect(args).toContain(`--initial-root-password-file=${environment['QUORATE_PASSWORD_FILE']}`);
   });
 
-  it('passes only flags that the 0.1.0 image knows, except for the root password', async () => {
+  it('passes only flags that the 0.1.0 image supports, except --initial-root-password-file', async () => {
     const released =
       `peer-service founding-size leave-on-scale-down listen-client-urls listen-peer-urls listen-metrics-urls data-dir
       auto-compaction-retention cert-file key-file trusted-ca-file peer-cert-file peer-key-file peer-trusted-ca-file`.split(
@@ -249,7 +252,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     expect(flags.filter((flag) => !released.includes(flag))).toEqual(['initial-root-password-file']);
   });
 
-  it('admits its helper pods to the client port, but does not select them as members', async () => {
+  it('lets its test and backup pods reach the client port, but does not label them as members', async () => {
     const values = 'backup.claimName=backups,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8';
     const own = { 'app.kubernetes.io/name': 'quorate', 'app.kubernetes.io/instance': 'quorate' };
     const labelled = (component: string) => ({
@@ -264,12 +267,12 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     await expect(renderKind('Pod', 'podLabels.app\\.kubernetes\\.io/component=member')).rejects.toThrow('must not set');
   });
 
-  it('sets no user or group id with platformAssignsIds', async () => {
+  it('omits runAsUser, runAsGroup and fsGroup if platformAssignsIds is set', async () => {
     const objects = await render(ownChart, '--set', 'platformAssignsIds=true,backup.claimName=backups');
     expect(JSON.stringify(objects)).not.toMatch(/"(runAsUser|runAsGroup|fsGroup)"/);
   });
 
-  it('requests the certificates that the members mount, from one CA for each port', async () => {
+  it('requests the client and peer certificates from cert-manager, each from a separate CA', async () => {
     const values = 'tls.certManager.enabled=true,clusterDomain=example.test';
     const names = expect.arrayContaining([
       'quorate',
@@ -298,7 +301,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     ['service.type=LoadBalancer,tls.clientSecret=clients', false],
     ['service.type=LoadBalancer,auth.rootPasswordSecret=root', false],
     ['service.type=ClusterIP', false],
-  ])('with %s, warns of an exposed Service: %s', async (values, warns) => {
+  ])('warns only if the Service is exposed without authentication (values: %s, warns: %s)', async (values, warns) => {
     // `helm template` does not print the notes.
     const chart = await copyChart();
     const notes = 'kind: Notes\ntext: {{ include "quorate/templates/NOTES.txt" . | quote }}';
@@ -364,7 +367,7 @@ async function renderRestore(given: LiveObjects, ...args: readonly string[]): Pr
   return render(chart, '--skip-tests', '--set', defaults, '--set', values, ...args);
 }
 
-describe.skipIf(tools === undefined)('a name that both the Helm chart and the user define', () => {
+describe.skipIf(tools === undefined)('the Helm chart, when user values reuse a name that the chart defines', () => {
   const json = (values: object) =>
     Object.entries(values).map(([key, value]) => `--set-json=${key}=${JSON.stringify(value)}`);
   const variables = (...pairs: string[]) =>
@@ -376,7 +379,7 @@ describe.skipIf(tools === undefined)('a name that both the Helm chart and the us
     ['a reference to an extra variable', variables('A=a', 'QUORATE_ENDPOINTS=$(A):1')],
     ['references to the replaced value', variables('A=$(QUORATE_NAME)', 'QUORATE_NAME=x-$(QUORATE_NAME)')],
     ['repeated and empty values', variables('A=1', 'A=$(A)2', 'A=$(A)2', 'QUORATE_ADVERTISE_CLIENT_DOMAIN=')],
-  ])('yields one environment variable, with the last value: %s', async (_, extraEnv) => {
+  ])('renders each environment variable once, with the value defined last (case: %s)', async (_, extraEnv) => {
     const [own] = (await setOf(ownChart)).template.spec.containers;
     const [merged] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
     const [, environment] = startedAs('quorate-0', merged);
@@ -384,13 +387,13 @@ describe.skipIf(tools === undefined)('a name that both the Helm chart and the us
     expect(environment).toMatchObject(startedAs('quorate-0', { env: [...own.env, ...extraEnv] })[1]);
   });
 
-  it('is not expanded in an escaped $$(NAME) reference', async () => {
+  it('leaves an escaped $$(NAME) reference to that environment variable unchanged', async () => {
     const extraEnv = variables('QUORATE_NAME=$$(QUORATE_NAME)');
     const [{ env }] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
     expect(env.filter(({ name }) => name.endsWith('QUORATE_NAME'))).toEqual(extraEnv);
   });
 
-  it("resolves to the user's volume or mount", async () => {
+  it("uses the user's volume or volume mount instead of its own", async () => {
     const extraVolumes = [{ name: 'peer-certificate', emptyDir: {} }];
     const mount = { name: 'peer-certificate', mountPath: '/etc/quorate/peer', subPath: 'a' };
     const extraVolumeMounts = [mount, { name: 'data', mountPath: '/tmp', subPath: 'tmp' }];
@@ -399,7 +402,7 @@ describe.skipIf(tools === undefined)('a name that both the Helm chart and the us
     expect(template.spec.containers[0].volumeMounts.slice(1)).toEqual(extraVolumeMounts);
   });
 
-  it("resolves to the user's label", async () => {
+  it("uses the user's label instead of its own", async () => {
     const labels = { 'app.kubernetes.io/version': 'mine' };
     const monitoring = { enabled: true, labels };
     const values = {
@@ -413,7 +416,7 @@ describe.skipIf(tools === undefined)('a name that both the Helm chart and the us
     expect(kinds.toSorted().join(' ')).toBe('CronJob Pod PrometheusRule PrometheusRule ServiceMonitor StatefulSet');
   });
 
-  it('occurs once in the restore Job, which keeps its two volume claims', async () => {
+  it("renders no duplicates in the restore Job, and keeps the Job's data and backup volumes", async () => {
     const values = [
       'extraEnv[0].name=QUORATE_DATA_DIR,extraEnv[0].value=/mine,podLabels.helm\\.sh/chart=mine',
       'extraVolumes[0].name=data,extraVolumes[1].name=backups,extraVolumes[2].name=other',
@@ -440,7 +443,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['are recorded by the restore', { ...stopped, values: 'replicaCount=0' }, JSON.stringify(before)],
     ['stay recorded without the file', { ...restored, values: 'replicaCount=0,restore.file=' }, JSON.stringify(before)],
     ['are forgotten when the members start', { ...restored, claims: first }, undefined],
-  ])('the old PersistentVolumeClaims %s', async (_, live, recorded) => {
+  ])('tracks the old PersistentVolumeClaims in an annotation: they %s', async (_, live, recorded) => {
     const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
     const { annotations } = (set?.metadata ?? {}) as { readonly annotations?: Readonly<Record<string, string>> };
     expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
@@ -451,7 +454,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['restore.bumpRevision=2000000000', '--bump-revision=2000000000'],
     ['smallRevisions=true', '--small-revisions'],
     ['smallRevisions=true,restore.bumpRevision=0', '--bump-revision=0'],
-  ])('with %s, restores with %s', async (values, flag) => {
+  ])('passes the Helm values %s to the restore command as the flag %s', async (values, flag) => {
     expect(JSON.stringify(hooksOf(await renderRestore({}, '--set-json', values)))).toContain(`"${flag}"`);
   });
 
@@ -463,7 +466,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['replicaCount=2,foundingSize=4', false],
     ['replicaCount=2,bootstrapSize=4', false],
     ['replicaCount=0,restore.waitForMajority=false', false],
-  ])('with %s, waits for a majority: %s', async (values, waits) => {
+  ])('passes --wait-for-majority only if enabled and replicaCount allows it (%s: %s)', async (values, waits) => {
     expect(
       JSON.stringify(await renderRestore({ values: `restore.waitForMajority=true,${values}` })).includes(
         '"--wait-for-majority"',
@@ -471,7 +474,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ).toBe(waits);
   });
 
-  it('admits the Job to the peer port', async () => {
+  it('lets the restore Job reach the peer port through the NetworkPolicy', async () => {
     const objects = await renderRestore({});
     const labels = {
       'app.kubernetes.io/name': 'quorate',
@@ -483,7 +486,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     expect(policy).toHaveProperty('spec.ingress.0.from.1', { podSelector: { matchLabels: labels } });
   });
 
-  it('creates the first claim and a Job on installation, and records the file outside the pod template', async () => {
+  it("creates pod 0's volume claim and a Job, and annotates the StatefulSet with the file name", async () => {
     const objects = await renderRestore({});
     const set = await setOf(ownChart);
     expect(hooksOf(objects)).toMatchObject([
@@ -534,7 +537,7 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     [{ claims: first, replicas: 0, restored: 'a.db' }, 'a.db was restored before'],
     [{ claims: all, replicas: 3, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],
     [{ claims: [] }, 'the claim backups was not found'],
-  ])('fails with instructions in the cluster state %j', async (live, message) => {
+  ])('fails with instructions if the Kubernetes objects are not ready for the next step: %j', async (live, message) => {
     await expect(renderRestore(live)).rejects.toThrow(message);
   });
 });

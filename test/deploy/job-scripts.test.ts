@@ -43,11 +43,11 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
     expect(runJob('backup.sh', 'exit 3')).toMatchObject({ status: 3, files: [...backups, 'quorate-manual.db'] });
   });
 
-  it('a restore replaces the data', () => {
+  it('the restore script runs quorate restore with --replace, to overwrite existing data', () => {
     expect(runJob('restore.sh', 'echo "$@"', 'a.db')).toMatchObject({ status: 0, lines: ['restore a.db --replace'] });
   });
 
-  it('a restore passes --wait-for-majority to this release, and omits it with a notice for an older image', () => {
+  it('a restore passes --wait-for-majority if the image supports it, and otherwise prints a notice', () => {
     const linesWith = (help: string): string[] =>
       runJob('restore.sh', `if [ "$2" = --help ]; then ${help}; else echo "$@"; fi`, 'a.db', '--wait-for-majority')
         .lines;
@@ -57,7 +57,7 @@ describe.runIf(needsLinux())('the Job scripts of the Helm chart', () => {
     expect(linesWith('echo Usage')).toEqual([expect.stringContaining('too old'), 'restore a.db --replace']);
   });
 
-  it('a failed restore keeps its exit code and lists the files', () => {
+  it('a failed restore exits with the code of quorate restore and lists the available backup files', () => {
     expect(runJob('restore.sh', 'exit 9', 'a.db')).toMatchObject({ status: 9, lines: expect.arrayContaining(backups) });
   });
 });

@@ -68,7 +68,7 @@ it.runIf(requirePeer('actionlint'))('actionlint accepts every workflow', async (
   expect(stdout).toBe('');
 });
 
-it('the Kubernetes guide runs the restore pod with the image that it pushed', async () => {
+it('the commands in the Kubernetes guide use the same image name for docker push and the restore pod', async () => {
   const guide = await read('../docs/operations/kubernetes.md');
   const [, from = '', to = ''] = /sed 's\|(.+)\|(.+)\|' deploy\/kubernetes\/restore-pod.yaml/.exec(guide) ?? [];
   const [, pushed] = /docker push (\S+)/.exec(guide) ?? [];
@@ -154,13 +154,13 @@ it('compose.yaml configures three members with the same initial cluster', async 
   }
 });
 
-it('compose builds the image in one service, and pulls it in none', async () => {
+it('compose.yaml builds the image in exactly one service, and never pulls it from a registry', async () => {
   const services = Object.values<object>(parse(await read('compose.yaml'), { merge: true }).services);
   expect(services.filter((service) => 'build' in service)).toHaveLength(1);
   for (const service of services) expect(service).toMatchObject({ image: 'quorate:0.3.0', pull_policy: 'never' });
 });
 
-it('the systemd unit waits without a timeout for a notification from a child process', async () => {
+it('the systemd unit waits indefinitely for sd_notify readiness, and accepts it from a child process', async () => {
   const unit = await read('systemd/quorate.service');
   for (const line of ['Type=notify', 'NotifyAccess=all', 'TimeoutStartSec=infinity']) {
     expect(unit.split('\n')).toContain(line);

@@ -20,7 +20,7 @@ async function withBacklog(jobs: number) {
 }
 
 describe('during a NOSPACE alarm', () => {
-  it('a new consumer drains a queue, with retries and with effects, while producers are refused', async () => {
+  it('a new queue consumer can run, retry and write the results of jobs, but adding a job fails', async () => {
     const { cluster, client, queue } = await withBacklog(3);
     const runs: number[] = [];
     void queue.process(async (job) => {
@@ -39,7 +39,7 @@ describe('during a NOSPACE alarm', () => {
     await expect(client.kv.put('queue/jobs/consumers/1', 'without a lease')).rejects.toMatchObject(NO_SPACE);
   });
 
-  it('the job of a dead consumer goes to another one', async () => {
+  it('the job of a dead queue consumer is redelivered to another consumer', async () => {
     const { cluster, client, other, queue, sleep } = await withBacklog(1);
     const runs: string[] = [];
     void queue.process(() => sleep(runs.push('first') * 1e6));
@@ -61,7 +61,7 @@ describe('during a NOSPACE alarm', () => {
     expect((await client.kv.get('done'))?.text()).toBe('5');
   });
 
-  it('a dead letter can be retried and deleted, while counters are refused', async () => {
+  it('a dead-lettered job can be retried and deleted, but kv.add on a counter is rejected', async () => {
     const { cluster, client, queue } = await withBacklog(1);
     void queue.process(() => Promise.reject(new Error('always')), { attempts: 1 });
     await cluster.advance(1_000);
@@ -74,7 +74,7 @@ describe('during a NOSPACE alarm', () => {
     await expect(client.kv.add('stock', -1, { min: 0 })).rejects.toMatchObject(NO_SPACE);
   });
 
-  it('a feed commits its cursor, and drains an outbox', async () => {
+  it('a change feed consumer can commit its cursor and delete the keys that it has processed', async () => {
     const { cluster, client } = await startWithClients();
     await client.txn().then(append('outbox/', 'a'), append('outbox/', 'b')).commit();
     await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
@@ -87,7 +87,7 @@ describe('during a NOSPACE alarm', () => {
     expect(entries.map(({ key }) => key)).toEqual(['feed/relay/cursor', 'relayed']);
   });
 
-  it('partitions move to a new worker', async () => {
+  it('client.partitions reassigns work partitions to a worker that joins', async () => {
     const { cluster, client, other } = await startWithClients();
     const stopping = new AbortController();
     void client.partitions('p', { count: 4 }).run(({ signal }) => aborted(signal), { signal: stopping.signal });
@@ -102,7 +102,7 @@ describe('during a NOSPACE alarm', () => {
     expect(taken).toHaveLength(4);
   });
 
-  it('a service instance can register and drain, even after jobs have used up their reserved space', async () => {
+  it('a service can register and drain, even after queue jobs use up their allowance above the quota', async () => {
     const { cluster, client, queue } = await withBacklog(30);
     const effect = 'x'.repeat(100_000);
     void queue.process((job) =>
@@ -121,7 +121,7 @@ describe('during a NOSPACE alarm', () => {
 });
 
 describe("while the member's heap is full", () => {
-  it("a feed's consumer waits until there is room for its lock", async () => {
+  it('a change feed consumer waits until the member has enough memory to grant its lock', async () => {
     const cluster = new SdkCluster(1);
     cluster.nodes.heapOf = () => new HeapAccount(1_000_000);
     await cluster.startAll();

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { abortableTarget } from '../../../common/platform/abortable-target.js';
 import { recordSockets } from '../../harness/silent-addresses.js';
 
-it('a connection attempt that starts after the abort opens no socket', async () => {
+it('a gRPC channel opens no socket if the AbortSignal of its target is already aborted', async () => {
   const server = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');

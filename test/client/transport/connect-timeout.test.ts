@@ -62,16 +62,19 @@ it('GrpcTransport times out a TCP connect, closes the socket and resolves the na
 it.each([
   ['HTTP/2', credentials.createInsecure()],
   ['TLS', new TlsCredentials(new TlsMaterial({}, silentLogger), 'member.test:1')],
-])('GrpcTransport times out a %s handshake, and allows the next one more time', async (_, channelCredentials) => {
-  const { clock, call, sockets } = setUp(await portThatStaysSilent(), { credentials: channelCredentials });
-  for (const [attempt, timeoutMs] of [3_000, 4_000].entries()) {
-    const status = call();
-    await expect.poll(() => sockets()[attempt]?.connecting).toBe(false);
-    await clock.advance(timeoutMs);
-    expect((await status).text).toBe(`no answer within ${timeoutMs} ms (handshake)`);
-    expect(sockets()[attempt]?.destroyed).toBe(true);
-  }
-});
+])(
+  'GrpcTransport times out a stalled %s handshake, and retries with a longer timeout',
+  async (_, channelCredentials) => {
+    const { clock, call, sockets } = setUp(await portThatStaysSilent(), { credentials: channelCredentials });
+    for (const [attempt, timeoutMs] of [3_000, 4_000].entries()) {
+      const status = call();
+      await expect.poll(() => sockets()[attempt]?.connecting).toBe(false);
+      await clock.advance(timeoutMs);
+      expect((await status).text).toBe(`no answer within ${timeoutMs} ms (handshake)`);
+      expect(sockets()[attempt]?.destroyed).toBe(true);
+    }
+  },
+);
 
 it('GrpcTransport times out a proxy that does not respond to CONNECT', async () => {
   const port = await portThatStaysSilent();
@@ -90,7 +93,7 @@ it('GrpcTransport times out a DNS lookup that hangs', async () => {
   expect((await status).text).toBe('no answer within 20000 ms (name resolution)');
 });
 
-it('GrpcTransport does not attach the sockets of all reconnects to one abort signal', async () => {
+it('GrpcTransport replaces its AbortSignal after many reconnects, so it retains no old sockets', async () => {
   const server = createServer().listen(0, '127.0.0.1');
   server.on('session', (session) =>
     session.on('stream', (stream) => stream.on('error', () => undefined).session?.destroy()),

@@ -4,7 +4,7 @@ import type { CallStatus, Connection } from '../../../client/index.js';
 import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
 import { serveMember, type ServedMember } from '../../server/rpc/served-member.js';
 
-describe('GrpcTransport without a client', () => {
+describe('GrpcTransport, used directly without the SDK client', () => {
   let member: ServedMember | undefined;
   let connection: Connection | undefined;
 
@@ -31,7 +31,7 @@ describe('GrpcTransport without a client', () => {
   });
 });
 
-describe('callError', () => {
+describe('callError (converts a failed gRPC call into an SDK error)', () => {
   const status = (name: CallStatus['name'], text: string, wasSent = true): CallStatus => ({ name, text, wasSent });
 
   it.each([
@@ -39,9 +39,12 @@ describe('callError', () => {
     [status('UNAVAILABLE', 'Connection dropped'), 'UNAVAILABLE', 'unknown'],
     [status('NOT_FOUND', 'etcdserver: member not found'), 'MEMBER_NOT_FOUND', 'notApplied'],
     [{ ...status('UNKNOWN', '?'), quorateCode: 'USER_NOT_FOUND' }, 'USER_NOT_FOUND', 'notApplied'],
-  ])('maps the gRPC status %j to an error code and outcome', (end, code, outcome) => {
-    const error = callError(end, { member: 'a:1' });
-    expect(isQuorateError(error)).toBe(true);
-    expect(error).toMatchObject({ code, outcome, member: 'a:1' });
-  });
+  ])(
+    'derives the error code, and whether the request may have been applied, from the status %j',
+    (end, code, outcome) => {
+      const error = callError(end, { member: 'a:1' });
+      expect(isQuorateError(error)).toBe(true);
+      expect(error).toMatchObject({ code, outcome, member: 'a:1' });
+    },
+  );
 });

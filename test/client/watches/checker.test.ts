@@ -61,7 +61,7 @@ const compacted = [events(a2), events(b3, a4, b4), marker('resync', 6, 6), event
 const checkHistory = (params: WatchParams, list: readonly RecordedBatch[]): readonly string[] =>
   checkWatch(history, { params, received: list }, 7);
 
-describe('the watch checker on a correct history', () => {
+describe('the test checker for watch guarantees, given a correct history', () => {
   it.each([
     ['from the first revision', fromTheFirst, whole],
     ['from the current revision', live, [marker('synced', 4), events(c5, a6), events(b7)]],
@@ -72,13 +72,13 @@ describe('the watch checker on a correct history', () => {
       withState,
       [state(3, a2), marker('resync', 3, 4), state(6, a6, b4, c5), marker('synced', 6, 4), events(b7)],
     ],
-  ] as const)('accepts a watch %s', (_, params, list) => {
+  ] as const)('reports no violation for a watch %s', (_, params, list) => {
     expect(checkHistory(params, list)).toEqual([]);
   });
 });
 
-describe('the watch checker on a corrupted history', () => {
-  it.each(Object.keys(mutations))('detects: %s', (name) => {
+describe('the test checker for watch guarantees, given a corrupted history', () => {
+  it.each(Object.keys(mutations))('detects the injected fault: %s', (name) => {
     const records = [
       [fromTheFirst, whole],
       [withState, torn],
@@ -97,7 +97,7 @@ describe('the watch checker on a corrupted history', () => {
     ['an event before the synced batch', live, [events(c5), events(a6), events(b7)]],
     ['a snapshot that was not requested', live, [state(4, a4, b4), marker('synced', 4), events(c5, a6, b7)]],
     ['a snapshot without a synced batch', withState, [state(7, a6, b7, c5)]],
-  ] as const)('detects %s', (_, params, list) => {
+  ] as const)('reports a violation for %s', (_, params, list) => {
     expect(checkHistory(params, list)).not.toEqual([]);
   });
 });

@@ -18,7 +18,7 @@ const numbers = [
 ];
 const bigints = [1n, -1n, 2n ** 53n - 1n, 2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n)];
 
-describe('ByteWriter', () => {
+describe("ByteWriter (the SDK's protobuf encoder)", () => {
   it.each(numbers)('encodes the number %i as the protobuf library does', (value) => {
     const writer = new ByteWriter();
     writer.number(3, value);
@@ -71,7 +71,7 @@ describe('ByteWriter', () => {
   });
 });
 
-describe('ByteReader', () => {
+describe("ByteReader (the SDK's protobuf decoder)", () => {
   it.each(numbers)('decodes the number %i', (value) => {
     expect(new ByteReader(new BinaryWriter().uint64(BigInt(value)).finish()).number()).toBe(value);
   });
@@ -80,7 +80,7 @@ describe('ByteReader', () => {
     expect(new ByteReader(new BinaryWriter().int64(value).finish()).bigint()).toBe(value);
   });
 
-  it.each([2n ** 53n, 2n ** 63n - 1n, -1n])('throws if %s is read as a number', (value) => {
+  it.each([2n ** 53n, 2n ** 63n - 1n, -1n])('number() throws for %s, which is outside 0 to 2^53 - 1', (value) => {
     expect(() => new ByteReader(new BinaryWriter().int64(value).finish()).number()).toThrow('above 2^53');
   });
 
@@ -105,7 +105,7 @@ describe('ByteReader', () => {
     ['a fixed field beyond the end', [9, 1, 2]],
     ['an unknown wire type', [11]],
     ['an overlong varint', [8, ...Array.from({ length: 12 }, () => 0xff)]],
-  ])('rejects %s', (_name, bytes) => {
+  ])('throws MalformedMessage for %s', (_name, bytes) => {
     const reader = new ByteReader(Uint8Array.from(bytes));
     expect(() => reader.skip(reader.tag())).toThrow(MalformedMessage);
   });

@@ -31,7 +31,7 @@ const framed = (request: Partial<FramedRequest>): FramedRequest => ({
   ...request,
 });
 
-describe('the encoder of session request frames', () => {
+describe("the encoder of request frames on the SDK's session stream", () => {
   it('encodes the frame that opens a session', () => {
     expect(ClientFrame.decode(openFrame(2n ** 64n - 1n, 'me')).frame).toEqual({
       $case: 'open',
@@ -115,7 +115,7 @@ function replies(bytes: Uint8Array): readonly unknown[] {
 const encoded = (frame: Parameters<typeof ServerFrame.fromPartial>[0]['frame']): Uint8Array =>
   ServerFrame.encode(ServerFrame.fromPartial(frame === undefined ? {} : { frame })).finish();
 
-describe('the decoder of session response frames', () => {
+describe("the decoder of response frames on the SDK's session stream", () => {
   it('decodes successful and failed replies', () => {
     const bytes = encoded({
       $case: 'replies',
@@ -159,7 +159,7 @@ describe('the decoder of session response frames', () => {
     ]);
   });
 
-  it('continues with the next reply if the callback does not consume one', () => {
+  it('finds the next reply in a frame even if the callback leaves the previous reply unread', () => {
     const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }] } });
     const numbers: number[] = [];
     eachReply(bytes, 0, (number) => numbers.push(number));
@@ -169,7 +169,7 @@ describe('the decoder of session response frames', () => {
   it.each([
     ['a member that sends its time', { wallTimeMs: 1_767_268_800_123n }, 1_767_268_800_123],
     ['an older member', {}, 0],
-  ])("returns the frame's timestamp, or 0 without one, for %s", (_name, fields, wallTime) => {
+  ])("returns the frame's timestamp, or 0 if it has none (sender: %s)", (_name, fields, wallTime) => {
     const numbers: number[] = [];
     const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }], ...fields } });
     expect(eachReply(bytes, 0, (number) => numbers.push(number))).toBe(wallTime);
@@ -182,7 +182,7 @@ describe('the decoder of session response frames', () => {
     expect(replies(Uint8Array.of((2 << 3) | 2, known.length + added.length, ...known, ...added))).toEqual([[7, 0]]);
   });
 
-  it('decodes leadership, welcome and goodbye frames', () => {
+  it('decodes the frames that report the leader and the start and end of a session', () => {
     const leadership = { leaderId: 2n ** 63n, term: 4n, clientUrls: ['http://a:1'], memberUrls: ['http://b:1'] };
     expect(serverFrame(encoded({ $case: 'leadership', value: leadership }))).toEqual({
       kind: 'leadership',

@@ -96,7 +96,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Mainten
     [AlarmType.NOSPACE, { grant: 'ok' }],
     [AlarmType.CORRUPT, {}],
   ])(
-    'type %i blocks the same calls as in etcd, except LeaseGrant under NOSPACE',
+    'an alarm of type %i blocks the same RPCs as in etcd, except that NOSPACE allows LeaseGrant',
     { timeout: 60_000 },
     async (type, wanted) => {
       const run = async (members: Members): Promise<unknown> => {

@@ -28,7 +28,7 @@ function expectOutcome(answer: RawAnswer, outcome: Outcome): void {
 
 const programs = new Set<Program>(isRepeatedOnGrpcJs ? [targetProgram] : ['etcd', targetProgram]);
 
-describe.each([...programs])('invalid input to %s', (program) => {
+describe.each([...programs])('invalid input to the server %s', (program) => {
   const rows = badRequests.filter((row) => outcomeOn(program, row) !== 'its process ends');
 
   describe.skipIf(!requirePeer(program))('a single member', () => {

@@ -58,7 +58,7 @@ describe('CallGenerator (random requests for the comparison with etcd)', () => {
     ['the current one', (revision: bigint) => revision === 500n],
     ['the next one', (revision: bigint) => revision === 501n],
     ['beyond safe integers', (revision: bigint) => revision > 2n ** 53n],
-  ])('generates reads at a revision that is %s', (_name, matches) => {
+  ])('generates reads at each kind of revision: %s', (_name, matches) => {
     expect(ranges.filter((range) => matches(range.revision)).length).toBeGreaterThan(20);
   });
 
@@ -109,7 +109,7 @@ describe('CallGenerator (random requests for the comparison with etcd)', () => {
   });
 });
 
-describe('sweep', () => {
+describe('sweep (the reads that compare the stored history with etcd)', () => {
   it('generates a read of every uncompacted revision, or of a sample if there are many', () => {
     expect(sweep({ revision: 5, compacted: 3 }, 100)).toHaveLength(1 + 3);
     expect(sweep({ revision: 1000, compacted: -1 }, 100).length).toBeLessThanOrEqual(1 + 101);

@@ -186,7 +186,7 @@ describe('comparison of sorted Range responses', () => {
     ).toBe(false);
   });
 
-  it('lets the limit drop any of the last tied keys, but requires the same key count', () => {
+  it('accepts different keys where the limit cuts through a tie, but requires the same number of keys', () => {
     const cut = answerOf('abcdef', '111222', true, 20n);
     expect(areEqual(byVersion, cut, answerOf('bacxyz', '111222', true, 20n))).toBe(true);
     expect(areEqual(byVersion, cut, answerOf('bacxy', '11122', true, 20n))).toBe(false);

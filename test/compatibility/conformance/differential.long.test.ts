@@ -113,7 +113,9 @@ function differentialSuite(
     const reference = useMembers('etcd', 1);
     const subject = useMembers(subjectProgram, 1);
 
-    it(`returns equal responses to ${count} random requests`, { timeout: timeoutMs }, async () => {
+    it(`the server under test returns the same responses as etcd to ${count} random requests`, {
+      timeout: timeoutMs,
+    }, async () => {
       console.info(`seed ${seed}, ${count} calls`);
       const lockstep = await runLockstep(reference(), subject(), count, transport);
       if (count >= 20_000) expect([...lockstep.tally.keys()]).toEqual(expect.arrayContaining(expectedAnswers));

@@ -14,7 +14,7 @@ function connect(endpoints: readonly string[], options: Partial<IOptions> = {}):
   return new Etcd3({ hosts: endpoints.map((endpoint) => `http://${endpoint}`), ...options });
 }
 
-describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer(targetProgram))(`the npm client etcd3 (server: ${targetProgram})`, () => {
   const cluster = useMembers(targetProgram, 3);
 
   const hosts = [
@@ -23,7 +23,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
     ['member 2', 2],
     ['member 3', 3],
   ] as const;
-  describe.each(hosts)('through %s', (_title, number) => {
+  describe.each(hosts)('connected to %s', (_title, number) => {
     let client: Etcd3;
     beforeAll(() => {
       client = connect(number === 0 ? cluster().endpoints : cluster().endpoints.slice(number - 1, number));
@@ -68,7 +68,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       expect(await client.getAll().prefix('nothing/').strings()).toEqual({});
     });
 
-    it('sorts and limits', async () => {
+    it('sorts and limits the results of a range read', async () => {
       await putAll(client, { a: '3', b: '1', c: '2' });
       await client.put('a').value('3');
       expect(await client.getAll().all().sort('Key', 'Descend').keys()).toEqual(['c', 'b', 'a']);
@@ -112,7 +112,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
       ['Version', '!=', '0', false],
       ['Value', '==', '', false],
     ] as const)(
-      'evaluates the compare %s %s %s on a missing key as %s',
+      'evaluates a Txn compare on a missing key (target %s, operator %s, operand "%s") as %s',
       async (column, comparator, value, succeeded) => {
         const result = await client.if('new', column, comparator, value).then(client.put('new').value('made')).commit();
         expect(result.succeeded).toBe(succeeded);
@@ -175,27 +175,30 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
   });
 });
 
-describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm, a member dies: ${targetProgram}`, () => {
-  it.each(isRepeatedOnGrpcJs ? [1] : [1, 2, 3])(
-    'keeps reading and writing after member %i is killed',
-    { timeout: 180_000 },
-    async (number) => {
-      const cluster = await startMembers(targetProgram, 3);
-      const client = connect(cluster.endpoints, { defaultCallOptions: () => ({ deadline: Date.now() + 10_000 }) });
-      onTestFinished(async ({ task }) => {
-        client.close();
-        await cluster.stop({ keep: task.result?.state === 'fail' });
-      });
-      await putAll(client, { before: '1' });
-      const victim = cluster.members[number - 1]?.process;
-      victim?.signal('SIGKILL');
-      expect(await victim?.exited).toEqual({ code: null, signal: 'SIGKILL' });
-      for (let n = 0; n < 20; n += 1) await untilDone(() => client.put(`after/${n}`).value(n));
-      expect(await untilDone(() => client.getAll().prefix('after/').count())).toBe(20);
-      expect(await untilDone(() => client.get('before').string())).toBe('1');
-    },
-  );
-});
+describe.skipIf(!requirePeer(targetProgram))(
+  `the npm client etcd3 during a member failure (server: ${targetProgram})`,
+  () => {
+    it.each(isRepeatedOnGrpcJs ? [1] : [1, 2, 3])(
+      'keeps reading and writing after member %i is killed',
+      { timeout: 180_000 },
+      async (number) => {
+        const cluster = await startMembers(targetProgram, 3);
+        const client = connect(cluster.endpoints, { defaultCallOptions: () => ({ deadline: Date.now() + 10_000 }) });
+        onTestFinished(async ({ task }) => {
+          client.close();
+          await cluster.stop({ keep: task.result?.state === 'fail' });
+        });
+        await putAll(client, { before: '1' });
+        const victim = cluster.members[number - 1]?.process;
+        victim?.signal('SIGKILL');
+        expect(await victim?.exited).toEqual({ code: null, signal: 'SIGKILL' });
+        for (let n = 0; n < 20; n += 1) await untilDone(() => client.put(`after/${n}`).value(n));
+        expect(await untilDone(() => client.getAll().prefix('after/').count())).toBe(20);
+        expect(await untilDone(() => client.get('before').string())).toBe('1');
+      },
+    );
+  },
+);
 
 async function putAll(client: Etcd3, values: Readonly<Record<string, string>>): Promise<void> {
   for (const [key, value] of Object.entries(values)) await client.put(key).value(value);

@@ -50,7 +50,7 @@ async function untilHolds(process: EtcdctlProcess, what: string): Promise<void> 
   });
 }
 
-describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock (server: ${targetProgram})`, () => {
   it('grants the lock in arrival order while Raft leaders are killed', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const start = async (places: number): Promise<EtcdctlProcess> => {
@@ -109,7 +109,7 @@ describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl lock: ${targetP
   });
 });
 
-describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl elect: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcdctl elect (server: ${targetProgram})`, () => {
   it('elects one leader at a time, and --listen prints each leader', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const endpoints = endpointsOf(cluster);

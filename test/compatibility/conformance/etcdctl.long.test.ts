@@ -14,7 +14,7 @@ const memberNumbers = [1, 2, 3];
 const rounds = isExploring ? memberNumbers : [1];
 const timeoutMs = 120_000;
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targetProgram} against etcd`, () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl on ${targetProgram} vs. etcd`, () => {
   const reference = useMembers('etcd', 3);
   const subject = useMembers(targetProgram, 3);
 
@@ -34,7 +34,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
     });
   });
 
-  describe.each(memberNumbers)('at member %i', (number) => {
+  describe.each(memberNumbers)('connected to member %i', (number) => {
     it('endpoint health has the same output', async () => {
       await expectSame(number, ['endpoint', 'health']);
       await expectSame(number, ['endpoint', 'health', '--cluster'], true);
@@ -97,7 +97,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
 
   // For calls that it dials by endpoint, etcdctl 3.4 sends the whole URL as :authority, which many HTTP/2 servers refuse.
   it.each(['status', 'hashkv'])(
-    'endpoint %s accepts URLs as endpoints, except on the grpc-js server',
+    'endpoint %s accepts http:// URLs as endpoints, except with --grpc-server=grpc-js',
     async (command) => {
       const urls = subject().endpoints.map((endpoint) => `http://${endpoint}`);
       for (const args of [[command], [command, '--cluster']]) {

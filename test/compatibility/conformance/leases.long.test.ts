@@ -153,12 +153,12 @@ const script = (base: bigint): readonly Call[] => [
   list,
 ];
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targetProgram} against etcd`, () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases on ${targetProgram} vs. etcd`, () => {
   const reference = useMembers('etcd', 3);
   const subject = useMembers(targetProgram, 3);
 
   it.each(memberNumbers)(
-    'member %i returns equal responses to a script of Lease RPCs',
+    'member %i returns the same responses as etcd to a fixed sequence of Lease RPCs',
     { timeout: timeoutMs },
     async (number) => {
       const [expected, actual] = [reference(), subject()].map((cluster) =>
@@ -176,7 +176,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases: ${targe
   );
 
   it.each(memberNumbers)(
-    'member %i returns equal responses on a LeaseKeepAlive stream',
+    'member %i returns the same responses as etcd on a LeaseKeepAlive stream',
     { timeout: timeoutMs },
     async (number) => {
       const [expected, actual] = await Promise.all(

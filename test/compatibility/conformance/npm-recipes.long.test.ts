@@ -51,7 +51,7 @@ async function untilDone<T>(request: () => PromiseLike<T>): Promise<T> {
   }
 }
 
-describe.skipIf(!requirePeer(targetProgram))(`lock() of etcd3 from npm: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer(targetProgram))(`lock() of the npm client etcd3 (server: ${targetProgram})`, () => {
   it('stays held across a leader crash, and has one holder at a time', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const clients = [0, 1, 2].map((place) => connect(cluster, place));
@@ -100,7 +100,7 @@ function leadersOf(observer: ElectionObserver): readonly string[] {
   return observed;
 }
 
-describe.skipIf(!requirePeer(targetProgram))(`election() of etcd3 from npm: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer(targetProgram))(`election() of the npm client etcd3 (server: ${targetProgram})`, () => {
   it('elects one leader at a time, and notifies observers of each leader', { timeout: timeoutMs }, async () => {
     await withCluster({ program: targetProgram }, async (cluster) => {
       const electionOf = (place: number) => connect(cluster, place).election('e', ttlSeconds);

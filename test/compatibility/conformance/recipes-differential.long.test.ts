@@ -294,16 +294,19 @@ async function run(program: Program, scenario: Scenario): Promise<readonly strin
   }
 }
 
-describe.skipIf(!requirePeer('etcd', 'quorate'))('the Lock and Election services respond as in etcd', () => {
-  it.each([
-    ...Object.entries(locks).map(([name, scenario]) => [`locks: ${name}`, scenario] as const),
-    ...Object.entries(elections).map(([name, scenario]) => [`elections: ${name}`, scenario] as const),
-  ])('%s', { timeout: timeoutMs }, async (_, scenario) => {
-    const [expected, actual] = await Promise.all([run('etcd', scenario), run('quorate', scenario)]);
-    console.log(expected.map((line) => line.slice(0, 200)).join('\n'));
-    expect(actual).toEqual(expected);
-  });
-});
+describe.skipIf(!requirePeer('etcd', 'quorate'))(
+  'the Lock and Election services return the same responses as etcd in the scenario',
+  () => {
+    it.each([
+      ...Object.entries(locks).map(([name, scenario]) => [`locks: ${name}`, scenario] as const),
+      ...Object.entries(elections).map(([name, scenario]) => [`elections: ${name}`, scenario] as const),
+    ])('%s', { timeout: timeoutMs }, async (_, scenario) => {
+      const [expected, actual] = await Promise.all([run('etcd', scenario), run('quorate', scenario)]);
+      console.log(expected.map((line) => line.slice(0, 200)).join('\n'));
+      expect(actual).toEqual(expected);
+    });
+  },
+);
 
 /** Each case also asserts etcd's behavior, so it fails if the difference disappears. */
 const differences: Readonly<
@@ -352,10 +355,13 @@ const differences: Readonly<
   ],
 };
 
-describe.skipIf(!requirePeer('etcd', 'quorate'))('the Lock and Election services, unlike in etcd', () => {
-  it.each(Object.entries(differences))('%s', { timeout: timeoutMs }, async (_, [scenario, etcd, quorate]) => {
-    const [expected, actual] = await Promise.all([run('etcd', scenario), run('quorate', scenario)]);
-    expect(expected).toEqual(etcd);
-    expect(actual).toEqual(quorate);
-  });
-});
+describe.skipIf(!requirePeer('etcd', 'quorate'))(
+  'the Lock and Election services intentionally differ from etcd in the scenario',
+  () => {
+    it.each(Object.entries(differences))('%s', { timeout: timeoutMs }, async (_, [scenario, etcd, quorate]) => {
+      const [expected, actual] = await Promise.all([run('etcd', scenario), run('quorate', scenario)]);
+      expect(expected).toEqual(etcd);
+      expect(actual).toEqual(quorate);
+    });
+  },
+);

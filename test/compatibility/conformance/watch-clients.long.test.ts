@@ -45,7 +45,7 @@ class NpmWatch {
   }
 }
 
-describe.skipIf(!requirePeer('etcdctl', targetProgram))(`watches of etcd's clients: ${targetProgram}`, () => {
+describe.skipIf(!requirePeer('etcdctl', targetProgram))(`etcd client watches on ${targetProgram}`, () => {
   it('deliver every event exactly once while the leader is killed', { timeout: 300_000 }, async () => {
     const cluster = await Cluster.start({ program: targetProgram });
     const endpoints = cluster.members.map(({ spec }) => spec.endpoint);

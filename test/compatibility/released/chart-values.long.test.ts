@@ -81,25 +81,30 @@ const namesOf = (objects: readonly Rendered[]) => objects.map(({ kind, metadata 
 describe.runIf(needsHistory() && tools !== undefined)('the current Helm chart', () => {
   // The first release had no chart.
   describe.each(RELEASES.slice(1))('with the values of release %s', (release) => {
-    it.each(['--values', '--reuse-values'])('renders a valid upgrade that applies them, with %s', async (mode) => {
-      const oldChart = join(await releaseSources(release), CHART);
-      const oldValues = join(oldChart, 'values.yaml');
-      const chart = await mkdtemp(join(scratch, 'chart-'));
-      await cp(currentChart, chart, { recursive: true });
-      if (mode === '--reuse-values') await cp(oldValues, join(chart, 'values.yaml'));
-      const documented = await documentedValues(release, parse(await readFile(oldValues, 'utf8')));
-      expect(documented).toContain('tls.peerSecret=quorate-members');
-      const effects = Object.fromEntries(documented.map((assignment) => [assignment, assignment.replace(/^.*?=/, '')]));
+    it.each(['--values', '--reuse-values'])(
+      'renders a valid upgrade that keeps those values (helm %s)',
+      async (mode) => {
+        const oldChart = join(await releaseSources(release), CHART);
+        const oldValues = join(oldChart, 'values.yaml');
+        const chart = await mkdtemp(join(scratch, 'chart-'));
+        await cp(currentChart, chart, { recursive: true });
+        if (mode === '--reuse-values') await cp(oldValues, join(chart, 'values.yaml'));
+        const documented = await documentedValues(release, parse(await readFile(oldValues, 'utf8')));
+        expect(documented).toContain('tls.peerSecret=quorate-members');
+        const effects = Object.fromEntries(
+          documented.map((assignment) => [assignment, assignment.replace(/^.*?=/, '')]),
+        );
 
-      for (const values of [{}, { ...effects, ...DESCRIBED }]) {
-        const args = [`--values=${oldValues}`, ...Object.keys(values).map((assignment) => `--set=${assignment}`)];
-        const [before, after] = await Promise.all([render(oldChart, ...args), render(chart, ...args)]);
-        await expectValid(after);
-        expect(namesOf(after)).toEqual(expect.arrayContaining(namesOf(before)));
-        expect(immutableFields(after)).toEqual(immutableFields(before));
-        const json = JSON.stringify(after);
-        expect(Object.entries<string>(values).filter(([, effect]) => !json.includes(effect))).toEqual([]);
-      }
-    });
+        for (const values of [{}, { ...effects, ...DESCRIBED }]) {
+          const args = [`--values=${oldValues}`, ...Object.keys(values).map((assignment) => `--set=${assignment}`)];
+          const [before, after] = await Promise.all([render(oldChart, ...args), render(chart, ...args)]);
+          await expectValid(after);
+          expect(namesOf(after)).toEqual(expect.arrayContaining(namesOf(before)));
+          expect(immutableFields(after)).toEqual(immutableFields(before));
+          const json = JSON.stringify(after);
+          expect(Object.entries<string>(values).filter(([, effect]) => !json.includes(effect))).toEqual([]);
+        }
+      },
+    );
   });
 });

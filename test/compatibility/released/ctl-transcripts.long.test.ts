@@ -84,7 +84,7 @@ const fakeClusters = new Map<string, readonly FakeMember[]>([
 /** Since 0.2.0, `doctor` queries an unreachable member through its peers, so this case has other findings. */
 const SUPERSEDED = 'febb792a doctor/the-leader-does-not-answer-here-though-the-others-follow-it: doctor -o raw';
 
-describe.runIf(needsHistory())('recorded quoratectl commands', () => {
+describe.runIf(needsHistory())('quoratectl commands replayed from the recordings', () => {
   // The first release had no quoratectl.
   describe.each(RELEASES.slice(1))('of release %s', (release) => {
     const transcripts = new Map<string, readonly RecordedCommand[]>();
@@ -97,7 +97,7 @@ describe.runIf(needsHistory())('recorded quoratectl commands', () => {
       }
     });
 
-    it('all have a fixture, and contain at least 350 commands', () => {
+    it('number at least 350, and every recording has a test fixture to replay it on', () => {
       expect([...transcripts.keys()].filter((name) => !(name in setups) && !fakeClusters.has(name))).toEqual([]);
       expect([...transcripts.values()].flat().length).toBeGreaterThanOrEqual(350);
     });
@@ -116,15 +116,18 @@ describe.runIf(needsHistory())('recorded quoratectl commands', () => {
       }
     });
 
-    it.each([...fakeClusters])('keep their exit codes and machine-readable diagnosis for: %s', async (name, fakes) => {
-      const members = await FakeMembers.start(fakes);
-      onTestFinished(() => members.stop());
-      const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', XDG_CONFIG_HOME: '/nonexistent' };
-      for (const recorded of transcripts.get(name) ?? []) {
-        if (`${release} ${name}: ${recorded.command}` === SUPERSEDED) continue;
-        expectCompatible(await runCtl(splitCommand(recorded.command), { environment }), recorded);
-      }
-    });
+    it.each([...fakeClusters])(
+      'keep their exit codes and machine-readable diagnosis in the scenario %s',
+      async (name, fakes) => {
+        const members = await FakeMembers.start(fakes);
+        onTestFinished(() => members.stop());
+        const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '', XDG_CONFIG_HOME: '/nonexistent' };
+        for (const recorded of transcripts.get(name) ?? []) {
+          if (`${release} ${name}: ${recorded.command}` === SUPERSEDED) continue;
+          expectCompatible(await runCtl(splitCommand(recorded.command), { environment }), recorded);
+        }
+      },
+    );
   });
 });
 

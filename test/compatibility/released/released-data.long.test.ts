@@ -60,9 +60,9 @@ async function start(spec: MemberSpec, isServing = untilServing): Promise<Runnin
   });
 }
 
-describe.runIf(requirePeer('quorate'))('a data directory of release ab26b6b', () => {
+describe.runIf(requirePeer('quorate'))('a data directory written by the old release ab26b6b', () => {
   it.for(stores)(
-    '$archive opens with its recorded contents, and serves a client program of that release',
+    'opens with all data and serves a client of that release (fixture: $archive)',
     { timeout: timeoutMs },
     async ({ archive, members, modes }, { skip }) => {
       skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');

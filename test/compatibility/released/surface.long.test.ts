@@ -72,9 +72,12 @@ describe.runIf(requirePeer('quorate')).each(RELEASES.slice(1))('the public inter
     'restore-flag': () => flagsOf('restore'),
   };
 
-  it.each([...new Set(matches(released, /^(\S+) /gm))])('every %s name still exists', async (kind) => {
-    const today = (await offered[kind]?.()) ?? [];
-    const names = matches(released, new RegExp(`^${kind} (.+)`, 'gm'));
-    expect(names.filter((name) => !today.includes(name))).toEqual([]);
-  });
+  it.each([...new Set(matches(released, /^(\S+) /gm))])(
+    'keeps all its names of the kind "%s" in the current version',
+    async (kind) => {
+      const today = (await offered[kind]?.()) ?? [];
+      const names = matches(released, new RegExp(`^${kind} (.+)`, 'gm'));
+      expect(names.filter((name) => !today.includes(name))).toEqual([]);
+    },
+  );
 });

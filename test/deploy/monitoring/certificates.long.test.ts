@@ -5,30 +5,33 @@ import { runRuleTest } from './rule-test.js';
 
 const DAY_SECONDS = 86_400;
 
-it.skipIf(!requirePeer('promtool'))('the certificate alert keeps firing after expiry', async () => {
-  const labels = { job: 'quorate-etcd', instance: 'm1', port: 'client' };
-  const alertAt = (eval_time: string, text: string) => ({
-    eval_time,
-    alertname: 'QuorateCertificateEnds',
-    exp_alerts: [
-      {
-        exp_labels: { ...labels, severity: 'critical' },
-        exp_annotations: {
-          summary: `The certificate of m1 for its client port ${text}`,
-          description:
-            'Renew the certificate, or its CA if that expires first. The member reloads the files automatically.',
+it.skipIf(!requirePeer('promtool'))(
+  'the Prometheus alert for an expiring certificate keeps firing after the certificate has expired',
+  async () => {
+    const labels = { job: 'quorate-etcd', instance: 'm1', port: 'client' };
+    const alertAt = (eval_time: string, text: string) => ({
+      eval_time,
+      alertname: 'QuorateCertificateEnds',
+      exp_alerts: [
+        {
+          exp_labels: { ...labels, severity: 'critical' },
+          exp_annotations: {
+            summary: `The certificate of m1 for its client port ${text}`,
+            description:
+              'Renew the certificate, or its CA if that expires first. The member reloads the files automatically.',
+          },
         },
-      },
-    ],
-  });
-  const series = `quorate_certificate_end_time_seconds{job="${labels.job}",instance="m1",port="client"}`;
-  const test = {
-    // The certificate expires after two hours, and the scrapes stop at that time.
-    input_series: [{ series, values: `${DAY_SECONDS / 12}x120 stale` }],
-    alert_rule_test: [
-      alertAt('1h', 'expires in 1h 0m 0s. New connections will then fail.'),
-      alertAt('3h', 'has expired. New connections fail.'),
-    ],
-  };
-  await runRuleTest(test);
-});
+      ],
+    });
+    const series = `quorate_certificate_end_time_seconds{job="${labels.job}",instance="m1",port="client"}`;
+    const test = {
+      // The certificate expires after two hours, and the scrapes stop at that time.
+      input_series: [{ series, values: `${DAY_SECONDS / 12}x120 stale` }],
+      alert_rule_test: [
+        alertAt('1h', 'expires in 1h 0m 0s. New connections will then fail.'),
+        alertAt('3h', 'has expired. New connections fail.'),
+      ],
+    };
+    await runRuleTest(test);
+  },
+);

@@ -3,7 +3,7 @@ import { it } from 'vitest';
 import { requirePeer } from '../../harness/etcd.js';
 import { runRuleTest } from './rule-test.js';
 
-it.skipIf(!requirePeer('promtool'))('an alert fires for unreachable members that no other alert reports', async () => {
+it.skipIf(!requirePeer('promtool'))('an alert fires if disconnected peers outnumber down scrape targets', async () => {
   const cluster = (job: string, isConnected: number, isUp: number) => [
     { series: `up{job="${job}",instance="m1"}`, values: '1x10' },
     { series: `up{job="${job}",instance="m2"}`, values: `${isUp}x10` },

@@ -128,7 +128,7 @@ describe('cron run times compared with a brute-force scan of every minute', () =
     // 30 December 2011 is missing.
     ['Pacific/Apia', '2011-12-30T10:00Z'],
     ['Asia/Kolkata', '2026-03-29T01:00Z'],
-  ])('are equal in %s around %s', (timezone, middle) => {
+  ])('are equal in the time zone %s around the time %s', (timezone, middle) => {
     check(readSpan(timezone, middle, MINUTE, 40 * HOUR), [0]);
   });
 });
@@ -139,7 +139,7 @@ describe('cron run times compared with a brute-force scan of every second', () =
     ['Europe/Berlin', '2026-10-25T01:00Z'],
     // The offset was 44 minutes and 30 seconds.
     ['Africa/Monrovia', '1972-01-07T00:44:30Z'],
-  ])('are equal in %s around %s', (timezone, middle) => {
+  ])('are equal in the time zone %s around the time %s', (timezone, middle) => {
     check(readSpan(timezone, middle, SECOND, 3 * HOUR), range(0, 59));
   });
 });

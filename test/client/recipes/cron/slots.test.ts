@@ -70,7 +70,7 @@ describe('cron run times when daylight saving time starts', () => {
     // The clock jumps from 23:00 to 24:00, so the first slot is the previous day's run.
     ['America/Nuuk', '2024-03-31', '30 23 * * *', ['00:00-01:00', '23:30-01:00']],
   ])(
-    '%s, %s: a fixed time in the skipped interval runs right after that interval: %s',
+    'in %s on %s, the rule %s runs right after the clock jump that skips its time',
     (timezone, day, rule, expected) => {
       expect(dueOn(day, timezone, rule)).toEqual(expected);
     },
@@ -79,7 +79,7 @@ describe('cron run times when daylight saving time starts', () => {
   it.each([
     ['Europe/Berlin', '2026-03-29', 23],
     ['America/New_York', '2026-03-08', 23],
-  ])('%s, %s: rules that match every hour keep their real-time interval', (timezone, day, hours) => {
+  ])('in %s on %s, rules that match every hour stay evenly spaced in elapsed time', (timezone, day, hours) => {
     expectRealTime(day, timezone, hours);
   });
 
@@ -107,14 +107,17 @@ describe('cron run times when daylight saving time ends', () => {
     ['America/Havana', '2026-11-01', '0 0 * * *', ['00:00-04:00']],
     ['America/Santiago', '2026-04-04', '30 23 * * *', ['23:30-03:00']],
     ['America/Santiago', '2026-04-05', '0 0 * * *', ['00:00-04:00']],
-  ])('%s, %s: a fixed time that occurs twice runs only the first time: %s', (timezone, day, rule, expected) => {
-    expect(dueOn(day, timezone, rule)).toEqual(expected);
-  });
+  ])(
+    'in %s on %s, the rule %s runs only at the first occurrence of a repeated local time',
+    (timezone, day, rule, expected) => {
+      expect(dueOn(day, timezone, rule)).toEqual(expected);
+    },
+  );
 
   it.each([
     ['Europe/Berlin', '2026-10-25', 25],
     ['America/New_York', '2026-11-01', 25],
-  ])('%s, %s: rules that match every hour have no gap and no duplicate', (timezone, day, hours) => {
+  ])('in %s on %s, rules that match every hour have no gap and no duplicate run', (timezone, day, hours) => {
     expectRealTime(day, timezone, hours);
   });
 
@@ -154,11 +157,11 @@ describe('cron day fields', () => {
     ['0 0 * 1,2 7L', ['2026-01-25', '2026-02-22']],
     // Both fields must match.
     ['0 0 13 * 5', ['2026-02-13', '2026-03-13', '2026-11-13']],
-  ])('%s matches the expected dates', (rule, expected) => {
+  ])('select the expected calendar dates for the rule %s', (rule, expected) => {
     expect(days(rule)).toEqual(expected);
   });
 
-  it('match 29 February, even with a weekday that is decades away', () => {
+  it('find the next 29 February on a given weekday, even if it is decades away', () => {
     expect(days('0 0 29 2 *', '2026-01-01', '2037-01-01')).toEqual(['2028-02-29', '2032-02-29', '2036-02-29']);
     expect(days('0 0 29 2 1#5', '2073-01-01', '2141-01-01')).toEqual(['2112-02-29', '2140-02-29']);
   });
@@ -171,7 +174,7 @@ describe('the search for cron run times', () => {
     expect(slots.newest(0, Date.UTC(2026))).toBeUndefined();
   });
 
-  it('ends with the year 9999', () => {
+  it('returns no time after the year 9999', () => {
     const slots = slotsOf(parse('0 12 31 12 *'), 'Europe/Berlin');
     const last = Date.parse('9999-12-31T11:00Z');
     expect(slots.next(last - 1)).toBe(last);
@@ -181,7 +184,7 @@ describe('the search for cron run times', () => {
     expect(slotsOf(parse('* * * * * *'), 'UTC').next(Infinity)).toBeUndefined();
   });
 
-  it('starts with the year 1970', () => {
+  it('returns no time before the year 1970', () => {
     const slots = slotsOf(parse('* * * * * *'), 'UTC');
     expect(slots.next(-Infinity)).toBe(0);
     expect(slots.newest(-Infinity, -1)).toBeUndefined();
@@ -190,14 +193,14 @@ describe('the search for cron run times', () => {
 });
 
 describe('the latest cron run time in an interval', () => {
-  it('is found in an interval of ten years', () => {
+  it('is found even if the interval is ten years long', () => {
     const [from, to] = [Date.parse('2016-05-05T05:05:05.123Z'), Date.parse('2026-05-05T05:05:05.999Z')];
     expect(slotsOf(parse('* * * * * *'), 'Europe/Berlin').newest(from, to)).toBe(Date.parse('2026-05-05T05:05:05Z'));
     expect(slotsOf(parse('* * 9 * * *'), 'Europe/Berlin').newest(from, to)).toBe(Date.parse('2026-05-04T07:59:59Z'));
     expect(slotsOf(parse('0 0 29 2 *'), 'Europe/Berlin').newest(from, to)).toBe(Date.parse('2024-02-28T23:00:00Z'));
   });
 
-  it('excludes the start of the interval and includes its end', () => {
+  it('can be the end of the interval, but not its start', () => {
     const slots = slotsOf(parse('0 * * * *'), 'UTC');
     const hour = Date.parse('2026-01-01T10:00Z');
     expect(slots.newest(hour - 1, hour)).toBe(hour);
@@ -215,7 +218,7 @@ describe('cron rule validation', () => {
     [undefined, 'undefined'],
     [null, 'null'],
     [60, '60'],
-  ])('rejects the time zone %j', (timezone, shown) => {
+  ])('rejects the invalid time zone %j', (timezone, shown) => {
     const refused = expect.objectContaining({
       code: 'INVALID_ARGUMENT',
       detail: expect.stringContaining(`not ${shown}`),

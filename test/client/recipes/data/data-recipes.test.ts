@@ -8,7 +8,7 @@ import { connectCustom } from '../../fixture-internals.js';
 const times = <T>(count: number, call: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: count }, (_, index) => call(index)));
 
-it('a counter starts at 0, and its watch follows additions', async () => {
+it('client.counter starts at 0, and its watch yields the new value after another client adds to it', async () => {
   const { client, other } = await startWithClients();
   const values = client.counter('c').watch();
   expect([await client.counter('c').get(), (await values.next()).value]).toEqual([0, 0]);
@@ -16,8 +16,8 @@ it('a counter starts at 0, and its watch follows additions', async () => {
   expect([await client.counter('c').get(), (await values.next()).value]).toEqual([5, 5]);
 });
 
-describe('IDs from client.ids', () => {
-  it('are unique, increase within a client, and cost one write per block', async () => {
+describe('IDs from the generator client.ids', () => {
+  it('are unique, increase within a client, and cost one write per reserved block of IDs', async () => {
     const { client, other } = await startWithClients();
     const take = (one: Client): Promise<number[]> => times(25, () => one.ids('i', { block: 10 }).next());
     const lists = await Promise.all([take(client), take(other)]);
@@ -26,7 +26,7 @@ describe('IDs from client.ids', () => {
     expect(await client.kv.get('ids/i')).toMatchObject({ version: 6 });
   });
 
-  it('keep increasing after the counter was set back, as by a restore', async () => {
+  it('keep increasing within a client after the stored counter is lowered, as by a restore', async () => {
     const { client } = await startWithClients();
     const next = (): Promise<number> => client.ids('i', { block: 2 }).next();
     await client.kv.put('ids/i', '100');
@@ -35,7 +35,7 @@ describe('IDs from client.ids', () => {
     expect(await next()).toBeGreaterThan(102);
   });
 
-  it('are issued to the next caller when the first one aborts', async () => {
+  it('are issued to a waiting caller even if a concurrent, earlier call is aborted', async () => {
     const { cluster, client } = await startWithClients();
     const aborter = new AbortController();
     const calls = Promise.allSettled([client.ids('i').next({ signal: aborter.signal }), client.ids('i').next()]);
@@ -47,7 +47,7 @@ describe('IDs from client.ids', () => {
   });
 });
 
-describe('client.once', () => {
+describe('client.once (runs a callback once per key across clients)', () => {
   it('runs one of the concurrent callbacks, and returns its stored result to all callers', async () => {
     const { cluster, client, other } = await startWithClients();
     const tokens: number[] = [];
@@ -63,7 +63,7 @@ describe('client.once', () => {
     expect(client.stats().sent).toBe(sent + 1);
   });
 
-  it('lets the next caller run after a failure, an invalid result, or the ttl', async () => {
+  it('runs another callback if the last one threw, or its result was invalid or has expired', async () => {
     const { cluster, client } = await startWithClients();
     expect(
       await errorOf(
@@ -93,7 +93,7 @@ describe('client.once', () => {
     expect(await client.once('k', () => 3)).toBe(3);
   });
 
-  it('gives a runner that lost its lock the result of the next runner', async () => {
+  it("returns the next caller's result to a caller that lost its lock during its callback", async () => {
     const { cluster, client, other } = await startWithClients();
     const slow = client.once(
       'k',
@@ -115,7 +115,7 @@ describe('a rate limiter', () => {
     return opened;
   };
 
-  it('shares a small limit between clients, refuses locally, and opens after retryAfter', async () => {
+  it('shares its limit between clients, then refuses without a request until retryAfter has passed', async () => {
     const { cluster, client, other } = await open();
     const take = (one: Client) => one.rateLimiter('r', { limit: 5, window: 10_000 }).take();
     const decisions = await cluster.advanceUntil(times(8, (index) => take(index % 2 === 0 ? client : other)));
@@ -130,7 +130,7 @@ describe('a rate limiter', () => {
     expect(await client.kv.count({ prefix: '' })).toBe(0);
   });
 
-  it('grants a large limit exactly, with one write per 100 permits', async () => {
+  it('grants exactly its limit of 10,000 permits, with one write per 100 permits', async () => {
     const { cluster, client } = await open();
     const limiter = client.rateLimiter('r', { limit: 10_000, window: 10_000 });
     const decisions = await cluster.advanceUntil(times(10_050, () => limiter.take()));
@@ -138,14 +138,14 @@ describe('a rate limiter', () => {
     expect((await client.kv.list({ prefix: 'rateLimiter/' })).entries).toMatchObject([{ version: 100 }]);
   });
 
-  it('leaves the rest of the window to other clients when it refuses a large request', async () => {
+  it('leaves the remaining permits to other clients when it refuses a request for too many', async () => {
     const { client, other } = await open();
     const take = async (one: Client, permits: number): Promise<boolean> =>
       (await one.rateLimiter('r', { limit: 100, window: 10_000 }).take(permits)).ok;
     expect([await take(client, 60), await take(other, 60), await take(client, 40)]).toEqual([true, false, true]);
   });
 
-  it('does not use the permits of an earlier window during an outage', async () => {
+  it('times out during an outage instead of using permits reserved in an earlier time window', async () => {
     const { cluster, client } = await open();
     const limiter = client.rateLimiter('r', { limit: 1_000, window: 10_000 });
     await limiter.take();
@@ -155,7 +155,7 @@ describe('a rate limiter', () => {
     expect(await errorOf(cluster, limiter.take())).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
   });
 
-  it('rejects invalid settings, and etcd', async () => {
+  it('rejects invalid settings, and throws UNSUPPORTED if the server is etcd', async () => {
     const { cluster, client } = await open();
     expect(() => client.rateLimiter('r', { limit: 0, window: 1_000 })).toThrow(/limit must be a whole number from 1/);
     expect(() => client.rateLimiter('r', { limit: 1, window: 60 })).toThrow(/window must be a whole number from 100/);

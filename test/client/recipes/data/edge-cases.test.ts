@@ -17,8 +17,8 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-describe('client.once', () => {
-  it('returns the output of its schema to the runner and to later callers', async () => {
+describe('client.once (runs a callback once per key across clients)', () => {
+  it('returns the result as transformed by the schema, to the first caller and to later ones', async () => {
     const value = z.string().transform((text) => text.length);
     const first = await strict.once('a', () => 'four', { value });
     expectTypeOf(first).toEqualTypeOf<number>();
@@ -31,19 +31,19 @@ describe('client.once', () => {
     ['Map', new Map()],
     ['NaN', [Number.NaN]],
     ['undefined', [undefined]],
-  ])('warns that JSON changes %s in a result, and rejects it under strictOptions', async (type, result) => {
+  ])('warns if a result contains %s, which JSON alters, and rejects with strictOptions', async (type, result) => {
     expect(await client.once('a', () => result)).toEqual(JSON.parse(JSON.stringify(result)));
     expect(warnings).toEqual([expect.stringContaining(type)]);
     await expect(strict.once('b', () => result)).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown' });
   });
 
-  it('accepts undefined and plain data under strictOptions', async () => {
+  it('accepts undefined and plain JSON data as results, even with strictOptions', async () => {
     const data = { list: [1, null, 'a', true], absent: undefined };
     expect(await strict.once('a', () => data)).toEqual(data);
     expect(await strict.once('b', () => undefined)).toBeUndefined();
   });
 
-  it('reports an unknown outcome if a write of its function fails after an earlier one succeeded', async () => {
+  it('rejects with outcome "unknown" if the callback completes one write and fails on the next', async () => {
     const run = async (): Promise<void> => {
       await client.kv.put('k', 'text');
       await client.kv.add('k', 1);
@@ -52,7 +52,7 @@ describe('client.once', () => {
   });
 });
 
-describe('Transaction.require', () => {
+describe('Transaction.require (makes a commit depend on holding a lock)', () => {
   describe.each([
     ['a write', (tx: Transaction): unknown => tx.put('k', 'new'), 'new'],
     ['only reads', (tx: Transaction): unknown => tx.get('k'), undefined],
@@ -66,7 +66,7 @@ describe('Transaction.require', () => {
       expect((await client.kv.get('k'))?.text()).toBe(stored);
     });
 
-    it('rejects with FENCED, without a retry, if only the cluster knows that the lock is lost', async () => {
+    it('rejects with FENCED and does not retry if the lock was lost without the client noticing', async () => {
       const lock = await client.mutex('m').acquire();
       const unaware = { guards: lock.guards, assertHeld: () => undefined };
       await lock.release();
@@ -81,13 +81,13 @@ describe('Transaction.require', () => {
     });
   });
 
-  it('rejects a mutex that is passed instead of its grant', async () => {
+  it('rejects a mutex object that is passed instead of the result of mutex.acquire()', async () => {
     const committing = client.transact((tx) => tx.require(client.mutex('m') as never));
     await expect(committing).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 });
 
-describe('argument checks', () => {
+describe("the SDK's argument checks", () => {
   const value = z.number();
 
   it.each<[string, (one: Client) => unknown]>([
@@ -115,14 +115,14 @@ describe('argument checks', () => {
     ['an object as the key of a keyspace', (one) => one.keyspace('k/', { value }).put({} as never, 1)],
     ['an unknown mode for invalid entries', (one) => one.keyspace('k/', { value }).list({ invalid: 'skip' } as never)],
     ['a value that a keyspace cannot read back', (one) => one.keyspace('d/', { value: z.date() }).put('a', new Date())],
-  ])('warn once about %s, and throw under strictOptions', async (_, call) => {
+  ])('warn once about a misused argument (%s), or throw if strictOptions is set', async (_, call) => {
     await call(client);
     await call(client);
     expect(warnings).toHaveLength(1);
     await expect(async () => call(strict)).rejects.toThrow(/^INVALID_/);
   });
 
-  it('do not warn about valid options that a method passes on to another', async () => {
+  it('do not warn about valid options that one SDK method forwards to another', async () => {
     await client.kv.append('p/', '', { timeout: 1_000, ttl: 5_000 });
     await client.admin.members.list({ consistency: 'linearizable' });
     await client.admin.maintenance.hash(client.admin.endpoints[0] ?? '', { revision: 1 });
@@ -130,10 +130,10 @@ describe('argument checks', () => {
   });
 });
 
-describe('subscription limits', () => {
+describe("the SDK's subscription limits", () => {
   const LIMIT = 65_536;
 
-  it('reject one more mirror listener until another is removed', async () => {
+  it('reject a client.mirror listener beyond the maximum, until another listener is removed', async () => {
     const mirror = await client.mirror('m/', { value: z.number() });
     const listen = (): (() => void) => mirror.onChange(() => undefined);
     const [remove] = Array.from({ length: LIMIT }, listen);
@@ -142,7 +142,7 @@ describe('subscription limits', () => {
     expect(listen).not.toThrow();
   });
 
-  it('reject one more status iterator until another ends', async () => {
+  it('reject a client.status() iterator beyond the maximum, until another iterator ends', async () => {
     const [first] = Array.from({ length: LIMIT }, () => client.status());
     expect(() => client.status()).toThrow(`at most ${LIMIT} status iterators`);
     await first?.return?.();

@@ -8,8 +8,8 @@ const value = z.number();
 const compact = async (client: Client): Promise<unknown> =>
   client.kv.compact((await client.kv.put('unrelated', '')).revision);
 
-describe('client.mirror', () => {
-  it('applies each revision atomically with an async schema, and lists invalid values separately', async () => {
+describe('client.mirror (a live local copy of a key prefix)', () => {
+  it('applies each revision atomically despite async validation, and lists invalid values apart', async () => {
     const { cluster, client, other } = await startWithClients();
     await other
       .txn()
@@ -36,7 +36,7 @@ describe('client.mirror', () => {
     expect(mirror.invalid.get('b')).toMatchObject({ code: 'INVALID_VALUE' });
   });
 
-  it('keeps its contents while disconnected, and reports only the differences after a resync', async () => {
+  it('keeps its contents while disconnected, and reports only the changed keys after reloading', async () => {
     const { cluster, client, other } = await startWithClients();
     await other.txn().then(put('m/kept', '1'), put('m/gone', '2')).commit();
     const mirror = await client.mirror('m/', { value });
@@ -58,7 +58,7 @@ describe('client.mirror', () => {
     ]);
   });
 
-  it('resolves waitFor for the revision of an unrelated write, and times out for a future one', async () => {
+  it('resolves waitFor(revision) for a write outside the prefix, and times out for a future revision', async () => {
     const { cluster, client } = await startWithClients();
     const mirror = await client.mirror('m/', { value });
     const { revision } = await client.kv.put('unrelated', '');
@@ -73,7 +73,7 @@ describe('client.mirror', () => {
     expect(client.stats().watches).toBe(0);
   });
 
-  it('ends at its size limit with its last contents, and survives a listener that throws', async () => {
+  it("logs a listener's error, and stops updating but stays readable beyond its size limit", async () => {
     const { cluster } = await startWithClients();
     const logged: string[] = [];
     const log = (message: string): void => void logged.push(message);
@@ -94,10 +94,10 @@ describe('client.mirror', () => {
   });
 });
 
-describe('client.config', () => {
+describe('client.config (a live, validated value of one key)', () => {
   const open = (client: Client) => client.config('c', value, { default: 0 });
 
-  it('keeps the last valid value, and returns to the default when the key is deleted', async () => {
+  it('ignores an invalid update, and returns to the default when the key is deleted', async () => {
     const { cluster, client, other } = await startWithClients();
     const config = await open(client);
     const seen: unknown[] = [];
@@ -113,7 +113,7 @@ describe('client.config', () => {
     ]);
   });
 
-  it('starts with the last valid value from the key history, or from its backup key after a compaction', async () => {
+  it('starts with the last valid value if the current one is invalid, even after a compaction', async () => {
     const { cluster, client, other } = await startWithClients();
     for (const text of ['1', '2', 'bad', '"worse"']) await other.kv.put('c', text);
     expect(await open(client)).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
@@ -122,7 +122,7 @@ describe('client.config', () => {
     expect(await open(other)).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
-  it('does not revert to an older value from its backup key after a resync', async () => {
+  it('prefers its own value to an older stored fallback if the key is invalid after a reconnect', async () => {
     const { cluster, client, other } = await startWithClients();
     const { revision } = await other.kv.put('c', '1');
     await other.kv.put('c', '2');
@@ -137,7 +137,7 @@ describe('client.config', () => {
     expect(config).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
-  it('ignores the backed-up value of a key that was deleted since', async () => {
+  it('uses the default, not the old value, if the key is deleted and recreated with an invalid value', async () => {
     const { client, other } = await startWithClients();
     await other.kv.put('c', '1');
     const running = await open(client);
@@ -146,7 +146,7 @@ describe('client.config', () => {
     expect([(await open(other)).value, running.value]).toEqual([0, 0]);
   });
 
-  it('needs a schema and a default', async () => {
+  it('rejects options without a schema or without a default value', async () => {
     const { client } = await startWithClients();
     await expect(client.config('c', {} as never, { default: 0 })).rejects.toThrow(/Standard Schema/);
     await expect(client.config('c', value, {} as never)).rejects.toThrow(/default/);

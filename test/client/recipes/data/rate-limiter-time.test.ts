@@ -36,7 +36,7 @@ describe('RateLimiter.take', () => {
     expect(await take(300)).toEqual({ ok: true, retryAfter: 0 });
   });
 
-  it('refuses if its reservation arrives too late and the next window starts after the timeout', async () => {
+  it('refuses if permits arrive after their time window and the next window is past the timeout', async () => {
     const { take } = createLimiter(10 * HOUR - 180);
     expect(await take(150)).toEqual({ ok: false, retryAfter: 80 });
   });

@@ -29,8 +29,8 @@ async function openFeed(prefix = 'd/') {
   };
 }
 
-describe('a change feed', () => {
-  it('delivers a snapshot and whole revisions to one consumer, and the next one continues after it', async () => {
+describe('a change feed (a watch with a stored cursor)', () => {
+  it('delivers a snapshot, then events, to one consumer at a time; a standby resumes where it stopped', async () => {
     const { client, other, consume, seenIn, write } = await openFeed();
     await write('d/a');
     const first = consume(client);
@@ -42,7 +42,7 @@ describe('a change feed', () => {
     expect(await seenIn(100)).toEqual(['put d/c']);
   });
 
-  it('advances its cursor while the prefix is quiet, and takes a new snapshot only after missing events', async () => {
+  it('sends a new snapshot after a compaction only if undelivered events of its prefix were lost', async () => {
     const { cluster, client, consume, seenIn, write, compact } = await openFeed();
     const first = consume(client);
     await seenIn(100);
@@ -77,7 +77,7 @@ describe('a change feed', () => {
   );
 
   it.each(['GRANT_LOST', 'LEASE_LOST', 'LEASE_NOT_FOUND'] as const)(
-    'rejects if its function throws %s about another lock or lease',
+    'rejects instead of restarting if the callback throws %s for an unrelated lock or lease',
     async (code) => {
       const { client, consume, seenIn } = await openFeed();
       const thrown = new QuorateError(code);
@@ -93,25 +93,28 @@ describe('a change feed', () => {
     { method: 'store', code: 'LEASE_LOST', calls: 1 },
     { method: 'load', code: 'GRANT_LOST', calls: 4 },
     { method: 'load', code: 'LEASE_NOT_FOUND', calls: 1 },
-  ] as const)("rejects after $calls calls if a sink's $method always throws $code", async ({ method, code, calls }) => {
-    const { cluster, client, consume, seenIn } = await openFeed();
-    const first = consume(client);
-    await seenIn(100);
-    await first.stop();
-    const thrown = new QuorateError(code);
-    const outcome = { calls: 0, rejection: undefined as unknown };
-    const fail = () => ((outcome.calls += 1), Promise.reject(thrown));
-    const sink: FeedSink = {
-      load: async () => (method === 'load' ? fail() : 0),
-      store: async (_claim, _cursor, batch) => (batch?.kind === 'synced' ? fail() : undefined),
-    };
-    const running = client.feed('f', { prefix: 'd/' }).consume(sink);
-    running.catch((error: unknown) => (outcome.rejection = error));
-    await cluster.advance(10_000);
-    expect(outcome).toEqual({ calls, rejection: new QuorateError(thrown.code, { outcome: 'unknown' }) });
-  });
+  ] as const)(
+    'gives up after $calls calls if $method() of its destination always throws $code',
+    async ({ method, code, calls }) => {
+      const { cluster, client, consume, seenIn } = await openFeed();
+      const first = consume(client);
+      await seenIn(100);
+      await first.stop();
+      const thrown = new QuorateError(code);
+      const outcome = { calls: 0, rejection: undefined as unknown };
+      const fail = () => ((outcome.calls += 1), Promise.reject(thrown));
+      const sink: FeedSink = {
+        load: async () => (method === 'load' ? fail() : 0),
+        store: async (_claim, _cursor, batch) => (batch?.kind === 'synced' ? fail() : undefined),
+      };
+      const running = client.feed('f', { prefix: 'd/' }).consume(sink);
+      running.catch((error: unknown) => (outcome.rejection = error));
+      await cluster.advance(10_000);
+      expect(outcome).toEqual({ calls, rejection: new QuorateError(thrown.code, { outcome: 'unknown' }) });
+    },
+  );
 
-  it('restarts after every GRANT_LOST from a sink, as long as the cursor advances in between', async () => {
+  it('keeps restarting while its destination reports a lost lock, if each restart makes progress', async () => {
     const { cluster, client, write } = await openFeed();
     const stored = { cursor: 0, seen: [] as string[], attempts: 0 };
     const sink: FeedSink = {
@@ -136,7 +139,7 @@ describe('a change feed', () => {
     expect(await seenIn(5_000)).toEqual(['put d/a', 'resync', 'd/a', 'synced']);
   });
 
-  it('fences the commit of a consumer that was replaced, which resumes after a long outage', async () => {
+  it('rejects the late commit of a replaced consumer, and lets that consumer take over again later', async () => {
     const { cluster, client, other, consume, seenIn, write, sleep } = await openFeed();
     let late: unknown;
     consume(client, async (batch) => {
@@ -155,7 +158,7 @@ describe('a change feed', () => {
     expect([await seenIn(10_000), await other.kv.get('late')]).toEqual([['put d/b'], null]);
   });
 
-  it('commits operations atomically with its cursor, and delivers no events for cursor keys', async () => {
+  it("commits the consumer's writes with the cursor, and delivers no events for the cursor key", async () => {
     const { client, consume, seenIn, write } = await openFeed('');
     consume(client, (batch) => textOf(batch) === 'put outbox' && batch.commit(del('outbox')));
     await seenIn(100);
@@ -163,7 +166,7 @@ describe('a change feed', () => {
     expect(await seenIn(30_000)).toEqual(['put outbox', 'del outbox']);
   });
 
-  it('stores its cursor so that auto-compaction finds it, even under a namespace', async () => {
+  it('exposes its cursor revision to auto-compaction, even if the client uses a key namespace', async () => {
     const { cluster, client, consume, seenIn, write } = await openFeed();
     consume(client);
     await seenIn(100);
@@ -174,7 +177,7 @@ describe('a change feed', () => {
     expect([await lowestFrom(0), await lowestFrom(revision + 1)]).toEqual([revision, Infinity]);
   });
 
-  it('delivers a key of the application whose name resembles a cursor', async () => {
+  it('delivers an application key whose name resembles that of a cursor key', async () => {
     const { client, consume, seenIn, write } = await openFeed();
     await write('d/newsfeed/1/cursor');
     consume(client);
@@ -183,7 +186,7 @@ describe('a change feed', () => {
     expect(await seenIn(100)).toEqual(['put d/feed/2/cursor']);
   });
 
-  it('starts again with a snapshot after a reset, and rejects another prefix before that', async () => {
+  it('restarts with a snapshot if the cursor is deleted, and rejects a change of prefix if it exists', async () => {
     const { cluster, client, other, consume, seenIn } = await openFeed();
     const first = consume(client);
     await seenIn(100);
@@ -196,7 +199,7 @@ describe('a change feed', () => {
     );
   });
 
-  it("continues at a sink's cursor, even if the consumer died before it could commit", async () => {
+  it('resumes at the cursor saved in its destination if the consumer died right after saving it', async () => {
     const { cluster, client, write } = await openFeed();
     const stored = { cursor: 0, name: '', seen: [] as string[] };
     const sink: FeedSink = {

@@ -100,11 +100,11 @@ function expectHistory(deliveries: readonly Delivery[], observer: HistoryRecorde
   }
 }
 
-describe.runIf(needsExplore())('a feed into PostgreSQL', () => {
+describe.runIf(needsExplore())('a change feed that copies events into PostgreSQL', () => {
   const members = useMembers('quorate', 1);
   const port = useDatabase('postgres');
 
-  it(`applies every event exactly once through ${KILLS} kills, pauses and compactions`, async () => {
+  it(`applies every event exactly once despite pauses, compactions and ${KILLS} process kills`, async () => {
     const seed = firstSeed();
     const random = seededRandom(seed);
     const { endpoint = '', logFile = '' } = members().members[0]?.spec ?? {};

@@ -12,7 +12,7 @@ async function started(seed: number) {
 }
 
 it.each([true, false])(
-  'a mutex with keepFor settles a timed-out write before the next acquire (awaited: %s)',
+  'a timed-out write under a cached lock is not applied during the next acquisition (write awaited: %s)',
   async (isAwaited) => {
     const { cluster, client, pause } = await started(3);
     const mutex = client.mutex('m', { keepFor: 60_000 });
@@ -47,7 +47,7 @@ it.each([true, false])(
   },
 );
 
-it('an idle held or cached lock causes no reconnect, and does not delay a Raft leader change', async () => {
+it('a client that holds or caches a lock does not reconnect when idle, or stall in a leader transfer', async () => {
   const { cluster, client } = await started(5);
   const held = await cluster.run(client.mutex('held').acquire());
   await cluster.run(client.mutex('kept', { keepFor: 600_000 }).run(() => undefined));

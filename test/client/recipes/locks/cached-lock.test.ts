@@ -36,7 +36,7 @@ beforeEach(() => {
 
 const queue = (): ReturnType<ServerGrants['queueOf']> => grants.queueOf(`mutex/${name}`);
 
-describe('a mutex that caches its lock with keepFor', () => {
+describe('a mutex with keepFor (the client caches the lock after release)', () => {
   it('reacquires without a request, each time with a higher fencing token', async () => {
     const tokens: number[] = [];
     const before = await grants.changes();

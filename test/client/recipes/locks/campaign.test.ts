@@ -90,7 +90,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
   );
 
-describe('an election candidate that repeatedly loses its queue position', () => {
+describe('an election candidate that is repeatedly dropped from the wait queue', () => {
   it('retries with jittered exponential backoff of at most a second', async () => {
     const setup = new Setup();
     const aborter = new AbortController();

@@ -29,7 +29,7 @@ const holds = {
 };
 
 it.each(Object.entries(holds))(
-  'client.close waits for the callback of %s up to its timeout, and not for its own caller',
+  'client.close waits up to its timeout for a callback of %s, unless that callback called close',
   async (_, hold) => {
     const { cluster, client, other } = await startWithClients();
     const forever = (): Promise<void> => new Promise(() => undefined);
@@ -44,7 +44,7 @@ it.each(Object.entries(holds))(
   },
 );
 
-it('client.close applies its timeout only once while the cluster is unreachable', async () => {
+it('client.close takes about one timeout in total if a lock callback hangs and the cluster is down', async () => {
   const { cluster, client } = await startWithClients();
   void client
     .mutex('m')
@@ -111,7 +111,7 @@ it('client.close releases the lock of a callback that throws during the close', 
   expect(await other.mutex('m').tryAcquire()).not.toBeNull();
 });
 
-it('client.close keeps the leadership of a slow callback that ends within the timeout', async () => {
+it('client.close does not resign an election while the leader callback runs within the close timeout', async () => {
   const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
   const leading = client.election('e').lead(async (term) => {

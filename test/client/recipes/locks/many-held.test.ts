@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { startCluster } from '../../fixture.js';
 
-it('a client that holds 600 locks learns at once that it was granted another one', async () => {
+it('a client that holds 600 locks acquires a contended lock within 100 ms of its release', async () => {
   const cluster = await startCluster({ members: 3, seed: 3 });
   const client = await cluster.connect('client');
   const other = await cluster.connect('other');

@@ -220,13 +220,13 @@ describe.runIf(hasSubject())(`five etcd client processes that increment a counte
   it.each([
     ["etcd's Lock service", 'service'],
     ['lock() of the npm package etcd3', 'npm'],
-  ] as const)('never overlap or lose an update with %s while the leader is killed', async (_, kind) => {
+  ] as const)('never hold the lock together or lose an update with %s, despite leader kills', async (_, kind) => {
     await withCluster({ program: subject }, async (cluster) => {
       expect(await runEtcdWorkers(kind, cluster)).toEqual({ lost: 0, overlaps: [], tokens: [], overdue: 0 });
     });
   });
 
-  it('overlap and lose updates without a lock (negative control)', async () => {
+  it('run concurrently and lose updates without a lock (negative control)', async () => {
     const { lost, overlaps } = await runEtcdWorkers('none');
     expect(lost).toBeGreaterThan(0);
     expect(overlaps.length).toBeGreaterThan(0);

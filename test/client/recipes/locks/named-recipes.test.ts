@@ -134,7 +134,7 @@ describe('a mutex', () => {
     expect((await mutex.tryAcquire())?.state).toBe('held');
   });
 
-  it('can be acquired again while the request of a failed acquire is still queued on the server', async () => {
+  it('accepts a new acquire() while the server still queues an earlier one that failed in the client', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
     const client = await connect(server, { clock, timeout: 60_000 });
@@ -152,7 +152,7 @@ describe('a mutex', () => {
     await client.close();
   });
 
-  it('still rejects a reentrant acquire after an expired lock was released', async () => {
+  it('detects a reentrant acquire even if its previous lock was released after the lease expired', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
     const client = await connect(server, { clock, timeout: 60_000 });
@@ -300,7 +300,7 @@ describe('a mutex', () => {
 });
 
 describe('multiLock', () => {
-  it('acquires all names or none, without deadlock in any order', async () => {
+  it('acquires all named locks or none, and does not deadlock whatever the order of the names', async () => {
     const [a, b, c] = [fresh(), fresh(), fresh()] as [string, string, string];
     const lock = await one.mutex(b).acquire();
     expect(await two.multiLock([c, b, a]).tryAcquire()).toBeNull();
@@ -314,7 +314,7 @@ describe('multiLock', () => {
     expect(await Promise.all(turns.map((each) => codeOf(each.run(() => pause(2)))))).toEqual(['ok', 'ok', 'ok', 'ok']);
   });
 
-  it('accepts a duplicate name', async () => {
+  it('accepts a list that contains the same lock name twice', async () => {
     const name = fresh();
     const lock = await one.multiLock([name, fresh(), name]).acquire();
     expect(await two.mutex(name).tryAcquire()).toBeNull();
@@ -347,7 +347,7 @@ describe('a read-write lock', () => {
 });
 
 describe('a semaphore', () => {
-  it('grants at most `permits` permits, and gives each holder its permit numbers', async () => {
+  it('grants no more permits than configured, and reports which numbered slots each holder has', async () => {
     const name = fresh();
     const gpu = one.semaphore(name, { permits: 3 });
     const two_ = await gpu.acquire({ weight: 2 });
@@ -380,7 +380,7 @@ describe('a transaction', () => {
     expect((await one.kv.get(name))?.text()).toBe('v');
   });
 
-  it('with fence() stores the highest token, and rejects a lower one with FENCED', async () => {
+  it('with fence() stores the highest fencing token, and rejects a lower one with FENCED', async () => {
     const [name, mark] = [fresh(), fresh()];
     const old = await one.mutex(name).acquire();
     await old.release();
@@ -468,7 +468,7 @@ describe('an election', () => {
     await expect.poll(() => codeOf(election.lead(nothing))).toBe('ok');
   });
 
-  it('suspends the leadership during resign({ to }), and keeps it if the successor is unknown', async () => {
+  it('treats the term as not held during resign({ to }), and as held if the successor is unknown', async () => {
     await one.election(fresh()).lead(async (term) => {
       const resigning = codeOf(term.resign({ to: 'nobody' }));
       expect(() => term.assertHeld()).toThrow(expect.objectContaining({ code: 'GRANT_LOST' }));

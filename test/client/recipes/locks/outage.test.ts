@@ -362,7 +362,7 @@ describe.each(Object.entries(outages))(
       await cluster.close();
     }, 300_000);
 
-    it.each(own)('$title completes', ({ title }) => {
+    it.each(own)('the SDK call "$title" succeeds, whether it started before or during the outage', ({ title }) => {
       for (const when of ['before', 'during']) {
         const result = results.get(`${title}/${when}`);
         expect(result, when).toBeTruthy();

@@ -224,7 +224,7 @@ describe('lock.releaseOp() with restarting members', () => {
   });
 });
 
-it('the timeline of quorate/testing shows releaseOp as a release', async () => {
+it('the event timeline of a test cluster records a lock release inside a transaction (releaseOp)', async () => {
   const testing = await startCluster({ members: 3 });
   client = await testing.connect('a');
   await client.mutex('x').run(finish);

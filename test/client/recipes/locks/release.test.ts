@@ -78,7 +78,7 @@ describe('releasing a lock', () => {
     expect([setup.releases, setup.ends]).toEqual([4, [true]]);
   });
 
-  it('is retried after TOO_MANY_WAITING', async () => {
+  it('is retried if the request is rejected with the overload error TOO_MANY_WAITING', async () => {
     const setup = new Setup('TOO_MANY_WAITING', 'TOO_MANY_WAITING', true);
     void releaseAbandoned(setup.ports, 'a', setup.use);
     await setup.clock.advance(50 + 100);
@@ -107,7 +107,7 @@ describe('releasing a lock', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
-  it('within 100 ms avoids the request that monitors the lock for loss', async () => {
+  it('within 100 ms of acquiring it saves the request that would monitor it for loss', async () => {
     const setup = new Setup(true);
     const grant = setup.grant();
     await setup.clock.advance(99);

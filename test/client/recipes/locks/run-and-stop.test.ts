@@ -28,8 +28,8 @@ const locks: Record<string, (client: Client) => Runnable> = {
   },
 };
 
-describe.each(Object.entries(locks))('%s', (_, lockOf) => {
-  it('is held during run(), even against a call on the same object, and is released afterward', async () => {
+describe.each(Object.entries(locks))('a lock created with client.%s', (_, lockOf) => {
+  it('is held during run(), so that tryRun() fails even on the same object, and is then released', async () => {
     const own = lockOf(a);
     const running = own.run(() => sleep(1_000).then(() => 'done'));
     await cluster.advance(500);
@@ -64,14 +64,14 @@ it('a read-write lock shares reads, and rejects a nested acquire instead of dead
   await expect(a.rwLock('x').run('shared' as never, () => 1)).rejects.toThrow("'read' or 'write', not shared");
 });
 
-it('a lock holder is identified by its metadata, or else by its client name of any length', async () => {
+it('a lock holder is shown by its metadata, or else by its client name, even a very long one', async () => {
   await a.mutex('x').acquire();
   await b.mutex('y').acquire({ metadata: 'import 7' });
   await (await cluster.connect('n'.repeat(5_000))).mutex('z').acquire();
   expect(cluster.timeline.join('\n')).toMatch(/ a acquires mutex\/x.*\n.* import 7 acquires mutex\/y.*\n.* nnnn/);
 });
 
-it("a term's stopSignal follows the signal of lead, and the term lasts until the callback returns", async () => {
+it('aborting election.lead aborts term.stopSignal, but keeps leadership until the callback returns', async () => {
   const shutdown = new AbortController();
   const leading = a.election('e').lead(
     async (term) => {
@@ -86,7 +86,7 @@ it("a term's stopSignal follows the signal of lead, and the term lasts until the
   expect(await cluster.advanceUntil(leading)).toEqual(['SIGTERM', false, 'held']);
 });
 
-it("a term's stopSignal is aborted when the term is lost", async () => {
+it("an election leader's term.stopSignal is aborted when it loses the leadership", async () => {
   const reason = new Promise((resolve) => {
     void a.election('e').lead((term) => aborted(term.stopSignal).then(() => resolve(term.stopSignal.reason)));
   });
@@ -99,7 +99,7 @@ describe('a cron schedule', () => {
   const every10s = { rule: '*/10 * * * * *', timezone: 'UTC' };
   const states = async () => (await b.schedules.history('job')).map(({ state }) => state).toReversed();
 
-  it.each(['schedule', 'client'])("aborts a run's stopSignal when the %s closes", async (what) => {
+  it.each(['schedule', 'client'])('aborts the stopSignal of a running job when the %s closes', async (what) => {
     const seen: unknown[] = [];
     const schedule = await a.cron('job', every10s, async (run: CronRun) => {
       await aborted(run.stopSignal);
@@ -111,7 +111,7 @@ describe('a cron schedule', () => {
     expect(await states()).toEqual(['succeeded']);
   });
 
-  it('with replace: true replaces the old one, and client.close still waits for the old job', async () => {
+  it('with replace: true replaces one of the same name, and client.close waits for the old job', async () => {
     const runs: string[] = [];
     await a.cron('job', every10s, () => sleep(3_000).then(() => runs.push('old')));
     await cluster.advance(11_000);
@@ -128,7 +128,7 @@ describe('a cron schedule', () => {
   it.each([
     { newerRun: 'has ended', jobMs: 1 },
     { newerRun: 'is running', jobMs: 1_900 },
-  ])('records a late run as missed if its predecessor has ended and a newer run $newerRun', async ({ jobMs }) => {
+  ])('records a run as missed if a network delay holds it up until a later run $newerRun', async ({ jobMs }) => {
     const every2s = { ...every10s, rule: '*/2 * * * * *' };
     await a.cron('job', every2s, () => undefined);
     await cluster.advance(3_000);
@@ -140,7 +140,7 @@ describe('a cron schedule', () => {
   });
 });
 
-it('client.state follows the connection and the leader', async () => {
+it('client.state reports connected, leaderless, reconnecting and closed as each occurs', async () => {
   expect(a.state).toBe('connected');
   const { leader } = cluster;
   for (const member of cluster.members) if (member !== leader) await member.crash();

@@ -30,8 +30,8 @@ async function openWorkers(options: PartitionsOptions) {
   return { ...opened, join, seen, startsIn, shares: () => workers.map(({ size }) => size).sort((a, b) => a - b) };
 }
 
-describe('partitions', () => {
-  it('are split evenly, move as few as possible, and cost no log entries while idle', async () => {
+describe('work partitions (shards that client.partitions assigns to workers)', () => {
+  it('are split evenly, rebalance with the fewest moves, and cost no Raft log entries while idle', async () => {
     const { cluster, other, join, seen, shares, startsIn } = await openWorkers({ count: 64 });
     const [first] = [1, 2, 3, 4].map(() => join(other));
     await startsIn(1_000);
@@ -46,14 +46,14 @@ describe('partitions', () => {
     expect([await countCommands(cluster, 120_000), seen.overlaps]).toEqual([0, 0]);
   });
 
-  it('settle on 32 workers that start together with at most 5 log entries per partition', async () => {
+  it('cost at most 5 Raft log entries each to be spread over 32 workers that start together', async () => {
     const { cluster, other, join, shares } = await openWorkers({ count: 1_024 });
     const start = () => Array.from({ length: 32 }, () => join(other));
     expect(await countCommands(cluster, 3_000, start)).toBeLessThanOrEqual(5 * 1_024);
     expect(shares()).toEqual(Array(32).fill(32));
   });
 
-  it('are handed over after `handoverTimeout` if the old callback hangs, and its writes are fenced', async () => {
+  it("move after `handoverTimeout` if the old owner hangs, and that owner's later writes are rejected", async () => {
     const { cluster, client, other, join, startsIn, sleep } = await openWorkers({ count: 4, handoverTimeout: 5_000 });
     const old = join(client, ({ index, signal }) => (index === 3 ? never() : aborted(signal).then(() => sleep(2_000))));
     await startsIn(100);
@@ -71,7 +71,7 @@ describe('partitions', () => {
   });
 
   it.each([true, false])(
-    'move once in a rolling deploy with `rebalanceDelay`; new worker first: %s',
+    'move only once in a rolling deploy with `rebalanceDelay` (new worker starts before the old one stops: %s)',
     async (isSurge) => {
       const { other, join, shares, startsIn } = await openWorkers({ count: 64, rebalanceDelay: 10_000 });
       const workers = [1, 2, 3, 4, 5].map(() => join(other));
@@ -100,7 +100,7 @@ describe('partitions', () => {
     expect([shares(), seen.overlaps]).toEqual([[2, 2], 0]);
   });
 
-  it('restart their callback after it throws, and after their owner key is deleted', async () => {
+  it('have their callback restarted if it throws, or if the key that records their owner is deleted', async () => {
     const { client, join, startsIn } = await openWorkers({ count: 1 });
     let calls = 0;
     join(client, ({ signal }) => ((calls += 1) < 3 ? Promise.reject(new Error('no')) : aborted(signal)));
@@ -109,7 +109,7 @@ describe('partitions', () => {
     expect(await startsIn(1_000)).toBe(1);
   });
 
-  it('reject a worker with another count, without disturbing the others', async () => {
+  it('stay in place when a worker with a different partition count is rejected', async () => {
     const { cluster, client, other, join, startsIn } = await openWorkers({ count: 4 });
     join(client);
     await startsIn(100);
@@ -120,7 +120,7 @@ describe('partitions', () => {
   });
 });
 
-it('planFor assigns each free partition to exactly one worker, even with more workers than partitions', () => {
+it('planFor assigns each unowned work partition to exactly one worker, even if workers outnumber them', () => {
   const workers = ['a', 'b', 'c', 'd', 'e'];
   const claims = (count: number) => workers.map((self) => planFor(self, workers, new Map([[1, 'd']]), count).claims);
   expect(claims(3)).toEqual([[0], [2], [], [], []]);

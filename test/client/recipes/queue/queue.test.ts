@@ -13,8 +13,8 @@ async function deadLettersOf(client: Client) {
   return letters;
 }
 
-describe('a queue', () => {
-  it('runs jobs in the order of arrival, with rising tokens and at most `concurrency` at a time', async () => {
+describe('a job queue', () => {
+  it('runs jobs in arrival order, with increasing fencing tokens and at most `concurrency` at a time', async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     for (let value = 0; value < 20; value += 1) await queueOf(other).add(value);
     const jobs: Job<number>[] = [];
@@ -32,7 +32,7 @@ describe('a queue', () => {
     expect([most, await queueOf(other).stats()]).toEqual([3, { ...EMPTY, consumers: 1 }]);
   });
 
-  it('costs 2 log entries per job, 3 with a delay and none while idle, and wakes one of four consumers', async () => {
+  it('costs 2 Raft log entries per job (3 if delayed, 0 while idle), and wakes one consumer per job', async () => {
     const { cluster, other } = await startWithClients();
     const runs: number[] = [];
     const consumers = [];
@@ -53,7 +53,7 @@ describe('a queue', () => {
     expect(runs.sort((a, b) => a - b)).toEqual([...Array(102).keys()]);
   });
 
-  it('drops a duplicate ID until the job is done, and rejects a job beyond its limits', async () => {
+  it('ignores a job with the ID of an unfinished job, and enforces its length and job size limits', async () => {
     const { cluster, client } = await startWithClients();
     const queue = queueOf(client, 2);
     const added = async () => (await queue.add(1, { id: 'a' })).added;
@@ -71,7 +71,7 @@ describe('a queue', () => {
     expect(await added()).toBe(true);
   });
 
-  it('runs delayed jobs when they are due, also if an earlier one is added later', async () => {
+  it('runs delayed jobs when they are due, even if they were added in a different order', async () => {
     const { cluster, client, other } = await startWithClients();
     const start = cluster.now;
     const runs: number[][] = [];
@@ -115,7 +115,7 @@ describe('a queue', () => {
     ]);
   });
 
-  it('deletes a malformed dead letter by the ID that it lists', async () => {
+  it('lists a malformed dead-lettered job with an ID by which it can be deleted', async () => {
     const { cluster, client } = await startWithClients();
     await client.kv.put('queue/jobs/dead/a/1', 'text');
     const [letter] = await deadLettersOf(client);
@@ -158,7 +158,7 @@ describe('a queue', () => {
     expect([runs, await queue.stats()]).toEqual([[1, 2], { ...EMPTY, consumers: 1 }]);
   });
 
-  it('gives the job of a lost consumer to another one first, and fences the old attempt', async () => {
+  it("redelivers a disconnected consumer's job before waiting jobs, and rejects the stale ack", async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     const jobs: Job<number>[] = [];
     for (const value of [1, 2, 3]) await queueOf(other).add(value);
@@ -174,7 +174,7 @@ describe('a queue', () => {
     });
   });
 
-  it('finishes its jobs and takes no others when it is stopped, and aborts them after `stopTimeout`', async () => {
+  it('lets a stopping consumer finish running jobs but take no more, and aborts them at `stopTimeout`', async () => {
     const { cluster, client, other, sleep } = await startWithClients();
     const stopping = new AbortController();
     const run = (job: Job<number>) => (job.value === 1 ? sleep(1_000) : aborted(job.signal));
@@ -190,7 +190,7 @@ describe('a queue', () => {
     expect(attempts.map(String).sort().join(' ')).toBe('2,2 3,1');
   });
 
-  it('runs delayed jobs while its oldest consumer is stopping', async () => {
+  it('runs a delayed job on another consumer while the oldest consumer is shutting down', async () => {
     const { cluster, client, other } = await startWithClients();
     const stopping = new AbortController();
     await queueOf(other).add(1);

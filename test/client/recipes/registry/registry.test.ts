@@ -9,7 +9,7 @@ async function listed(client: Client): Promise<string> {
 }
 
 describe('a service registry', () => {
-  it('lists an instance as its check, `drain` and `close` change it, and costs no log entries while idle', async () => {
+  it("updates an instance's state on health checks, drain() and close(), and writes nothing when idle", async () => {
     const { cluster, client, other } = await startWithClients();
     let check: (signal: AbortSignal) => unknown = () => false;
     const registration = await client
@@ -34,7 +34,7 @@ describe('a service registry', () => {
     expect(await after(never)).toBe('');
   });
 
-  it('keeps the last list as stale during a long outage, and registers again afterward', async () => {
+  it('serves its last instance list, marked stale, during an outage, and re-registers afterward', async () => {
     const { cluster, client, other } = await startWithClients();
     await client.registry('api').register({ id: 'a', address: 'h:1' });
     const lists: string[] = [];
@@ -52,7 +52,7 @@ describe('a service registry', () => {
     expect([lists.at(-1), await listed(other)]).toEqual(['1', 'a h:1 ready']);
   });
 
-  it('lets a newer registration replace one with the same ID, without repeated overwrites', async () => {
+  it('lets a newer registration replace one with the same ID, and the older one does not overwrite it', async () => {
     const { cluster, client, other } = await startWithClients();
     await client.registry('api').register({ id: 'a', address: 'old:1' });
     const newer = await other.registry('api').register({ id: 'a', address: 'new:1' });
@@ -61,7 +61,7 @@ describe('a service registry', () => {
     expect(await listed(other)).toBe('a old:1 ready');
   });
 
-  it('gives the ID back to the newer registration when that returns from an outage', async () => {
+  it('lists the newer of two registrations with the same ID once its client returns from an outage', async () => {
     const { cluster, client, other } = await startWithClients();
     await other.registry('api').register({ id: 'a', address: 'old:1' });
     await client.registry('api').register({ id: 'a', address: 'new:1' });
@@ -85,7 +85,7 @@ describe('a service registry', () => {
     expect(await listed(other)).toBe('a h:1 ready');
   });
 
-  it('picks round robin, or by key so that only the keys of a removed instance move', async () => {
+  it('picks instances round robin, or by a key hash that remaps only the keys of a removed instance', async () => {
     const { cluster, client, other } = await startWithClients();
     const registry = other.registry('api');
     expect(await registry.pick()).toBeUndefined();

@@ -117,7 +117,7 @@ class Traffic {
 describe.runIf(needsExplore())('a rolling restart of a service', () => {
   const members = useMembers('quorate', 1);
 
-  it.each(SETUPS)('fails no gRPC call, and DNS lists the ready instances under $pluginPath', async (setup) => {
+  it.each(SETUPS)('fails no gRPC call, and CoreDNS (path $pluginPath) lists ready instances', async (setup) => {
     const { namespace, dns, pluginPath } = setup;
     const { endpoint = '', logFile = '' } = members().members[0]?.spec ?? {};
     const program = compileProgram(join(import.meta.dirname, 'instance-program.ts'));

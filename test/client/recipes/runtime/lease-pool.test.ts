@@ -41,7 +41,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
   );
 
-describe('LeasePool', () => {
+describe('LeasePool (shares leases among the locks of a client)', () => {
   it('shares one LeaseGrant request among callers, each with its own timeout', async () => {
     const setup = new Setup();
     const { clock, pool, requests } = setup;
@@ -65,7 +65,7 @@ describe('LeasePool', () => {
     expect((await second).lease).toBe((await first).lease);
   });
 
-  it('leaves no timer after a failed grant, and sends a new request for the next caller', async () => {
+  it('leaves no timer after a failed LeaseGrant, and sends a new request for the next caller', async () => {
     const setup = new Setup();
     const { clock, pool, requests } = setup;
     const first = codeOf(pool.take(10_000, 1_000, undefined));
@@ -79,7 +79,7 @@ describe('LeasePool', () => {
     expect(await second).toBe('ok');
   });
 
-  it('retries a grant after transient errors only while a caller is waiting', async () => {
+  it('retries LeaseGrant after transient errors only while a caller is waiting', async () => {
     const { clock, pool, requests, lease } = new Setup();
     const taking = codeOf(pool.take(10_000, Infinity, undefined));
     for (const code of ['NO_LEADER', 'SESSION_EXPIRED', 'LEASE_LOST'] as const) {
@@ -97,7 +97,7 @@ describe('LeasePool', () => {
     expect(requests).toHaveLength(5);
   });
 
-  it('revokes a lease that is idle for its TTL, and at once if a lock may still be attached', async () => {
+  it('revokes an unused lease after one TTL, or at once if an unreleased lock may remain on it', async () => {
     const setup = new Setup();
     const { clock, pool, requests, revoked } = setup;
     const taking = pool.take(10_000, 1_000, undefined);
@@ -115,7 +115,7 @@ describe('LeasePool', () => {
     expect(revoked).toEqual([1, 2]);
   });
 
-  it('grants a second lease beyond 900 users, and revokes the first when its users finish', async () => {
+  it('requests a second lease for the 901st caller, and revokes the first lease once it is unused', async () => {
     const setup = new Setup();
     const { clock, pool, requests, revoked } = setup;
     const takings = Array.from({ length: 901 }, () => pool.take(10_000, 1_000, undefined));

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { revision } from '../../../../client/core/ids.js';
 import { RangeMirror } from '../../../../client/recipes/runtime/range-mirror.js';
 
-describe('RangeMirror.isCurrent', () => {
-  it('is false until the watch reaches the expected write', () => {
+describe('RangeMirror.isCurrent (whether a local copy of a key range is up to date)', () => {
+  it('is false until the watch reaches the revision passed to expectWrite()', () => {
     const copy = new RangeMirror();
     copy.expectWrite(9);
     copy.apply({ kind: 'synced', revision: revision(8) });
@@ -12,7 +12,7 @@ describe('RangeMirror.isCurrent', () => {
     expect(copy.isCurrent).toBe(true);
   });
 
-  it('does not wait for a write that a restore has removed', () => {
+  it('is true after a reload, even if a backup restore has removed a write that it was waiting for', () => {
     const copy = new RangeMirror();
     copy.expectWrite(9);
     copy.apply({ kind: 'resync', revision: revision(3) });

@@ -5,12 +5,12 @@ import { isQuorateError, QuorateError } from '../../../../client/index.js';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
-it('underLease creates no AbortSignal for a call that has no signal of its own', async () => {
+it("underLease (aborts a call on lease loss) reuses the lease's AbortSignal if the call has none", async () => {
   const { signal } = new AbortController();
   expect(await underLease({ signal }, undefined, async (passed) => passed)).toBe(signal);
 });
 
-it('underSharedLease times out if every attempt fails with LEASE_AT_RISK', async () => {
+it("a call that needs the client's shared lease times out if every retry fails with LEASE_AT_RISK", async () => {
   const clock = new VirtualClock();
   let attempts = 0;
   const take: LeasePool['take'] = async () => {

@@ -8,7 +8,7 @@ const term = (token: number, from: number, to: number, candidate = `c${token}`):
   to,
 });
 
-describe('the election checker', () => {
+describe('the test checker for recorded election histories', () => {
   it('accepts non-overlapping terms in any input order', () => {
     expect(checkTerms([term(9, 30, 40), term(4, 10, 20), term(5, 21, 29)])).toEqual([]);
   });
