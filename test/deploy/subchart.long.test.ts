@@ -57,7 +57,7 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     parent = await createParent();
   });
 
-  it('honors `enabled`, and rejects enabled=false without a dependency condition', async () => {
+  it('is omitted if enabled=false, and fails to render if no dependency condition reads that value', async () => {
     expect(valuesOf('serviceName', await render([]))).toEqual(['shop-locks-headless']);
     await expect(tools?.helm('template', join(parent, '../quorate'), '--set=enabled=false')).rejects.toThrow(
       'condition: quorate.enabled',
@@ -68,11 +68,11 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     ['the released name under an alias', ALL_OBJECTS, 'quorate'],
     ['the released name without an alias', ['quorate.enabled=true', 'locks.enabled=false'], 'quorate'],
     ['selectorName', [...ALL_OBJECTS, 'locks.selectorName=locks'], 'locks'],
-  ])('sets app.kubernetes.io/name to %s', async (_, values, name) => {
+  ])('sets the selector label app.kubernetes.io/name to the expected name: %s', async (_, values, name) => {
     expect(valuesOf('app.kubernetes.io/name', await render(values))).toEqual([name]);
   });
 
-  it('separates two clusters with the values of the guide', async () => {
+  it('gives two clusters different pod selectors with the example values from the documentation', async () => {
     const file = join(scratch, 'values.yaml');
     await writeFile(file, /mentions subchart-values -->\n```yaml\n([^`]*)/.exec(guide)?.[1] ?? '');
     const objects = objectsIn(await tools?.helm('template', 'shop', parent, `--values=${file}`));
@@ -87,7 +87,7 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     ['neither installed', [], []],
     ['only the first installed', ['shop-quorate'], []],
     ['only the second installed', ['shop-locks'], []],
-  ])('refuses two clusters with one selector: %s', async (_, installed, args) => {
+  ])('fails to render two clusters that would share a pod selector (case: %s)', async (_, installed, args) => {
     await expect(tools?.helm('template', 'shop', await createParent(installed), ...args)).rejects.toThrow(
       SAME_SELECTOR,
     );
@@ -96,7 +96,7 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
   it.each([
     ['helm template', undefined],
     ['helm upgrade', ['shop-locks', 'shop-quorate']],
-  ])('keeps a selector that two existing clusters share under %s, with a warning', async (_, installed) => {
+  ])('only warns during %s if two existing clusters already share a pod selector', async (_, installed) => {
     const objects = objectsIn(await tools?.helm('template', 'shop', await createParent(installed)));
     expect(valuesOf('app.kubernetes.io/name', objects)).toEqual(['quorate']);
     expect(valuesOf('quorate/warning', objects)).toEqual([expect.stringContaining(SAME_SELECTOR)]);
@@ -107,7 +107,7 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     ['team/quorate', 'mirror.test/team/quorate'],
     ['own.test/quorate', 'own.test/quorate'],
     ['localhost/quorate', 'localhost/quorate'],
-  ])('with global.imageRegistry, pulls %s from %s', async (repository, image) => {
+  ])('prepends global.imageRegistry unless the image names a registry (%s becomes %s)', async (repository, image) => {
     const values = ['global.imageRegistry=mirror.test', `locks.image.repository=${repository}`, 'locks.image.tag=v'];
     expect(valuesOf('image', await render([...ALL_OBJECTS, ...values]))).toEqual([`${image}:v`]);
   });

@@ -39,25 +39,31 @@ it.each([
   ['the variable', { ETCD_ROOT_PASSWORD: PASSWORD, ALLOW_NONE_AUTHENTICATION: 'yes' }, false],
   ['the _FILE form', { ETCD_ROOT_PASSWORD: 'other-s3cret', ETCD_ROOT_PASSWORD_FILE: file }, true],
   ["Quorate's option", { ETCD_ROOT_PASSWORD_FILE: missing, QUORATE_INITIAL_ROOT_PASSWORD_FILE: file }, true],
-])('a new cluster requires the root password from %s, and never prints it', async (_, environment, overrides) => {
-  const output = await start(environment);
-  expect(await post('kv/put', { key: 'aw==' })).toContain('user name is empty');
-  expect(await post('auth/authenticate', { name: 'root', password: PASSWORD })).toContain('"token"');
-  expect(output).not.toContain('s3cret');
-  expect(output.includes('ignored')).toBe(overrides);
-});
+])(
+  'a new cluster takes its root password from %s, requires it from clients, and never prints it',
+  async (_, environment, overrides) => {
+    const output = await start(environment);
+    expect(await post('kv/put', { key: 'aw==' })).toContain('user name is empty');
+    expect(await post('auth/authenticate', { name: 'root', password: PASSWORD })).toContain('"token"');
+    expect(output).not.toContain('s3cret');
+    expect(output.includes('ignored')).toBe(overrides);
+  },
+);
 
 it.each([
   [`ETCD_ROOT_PASSWORD_FILE: ${missing}: does not exist`, { ETCD_ROOT_PASSWORD_FILE: missing }],
   ['ETCD_ROOT_PASSWORD: the password has 4097 bytes, at most 4096', { ETCD_ROOT_PASSWORD: 'x'.repeat(4_097) }],
-])('an unusable ETCD_ROOT_PASSWORD fails a bootstrap, but not a join or restore (%#)', (problem, environment) => {
-  const flags = ['--data-dir=:memory:'];
-  expect(() => loadConfig(flags, environment)).toThrow(problem);
-  expect(loadConfig(flags, environment, 'restore')).toMatchObject({ warnings: [] });
-  expect(loadConfig([...flags, '--initial-cluster-state=existing'], environment)).toMatchObject({
-    warnings: [expect.stringContaining(problem)],
-  });
-});
+])(
+  'a too long or unreadable ETCD_ROOT_PASSWORD is an error for a bootstrap, but not for a join or restore (%#)',
+  (problem, environment) => {
+    const flags = ['--data-dir=:memory:'];
+    expect(() => loadConfig(flags, environment)).toThrow(problem);
+    expect(loadConfig(flags, environment, 'restore')).toMatchObject({ warnings: [] });
+    expect(loadConfig([...flags, '--initial-cluster-state=existing'], environment)).toMatchObject({
+      warnings: [expect.stringContaining(problem)],
+    });
+  },
+);
 
 it('an existing cluster without authentication ignores ETCD_ROOT_PASSWORD with a warning', async () => {
   const dataDir = join(folder, 'data');

@@ -43,7 +43,7 @@ const gone = { ...member(1n), name: '', peerUrls: [], isRemoved: true } as const
 const letIn = { ...other, members: [member(8n), { ...member(5n), name: '', peerUrls: ['http://m1:1'] }] };
 const restored = { ...other, members: [member(8n), gone] };
 
-describe('the bootstrap decision, given the responses of two peers', () => {
+describe('a new member that has probed its two peers', () => {
   it.each<[string, Description | string, Description | string, string]>([
     ['all are about to bootstrap', about(2n), about(3n), 'ready'],
     ['one is unreachable', about(2n), 'connection refused', 'wait'],
@@ -63,7 +63,7 @@ describe('the bootstrap decision, given the responses of two peers', () => {
     ['one was restored from a backup, without this member', restored, about(3n), 'lost'],
     ['one belongs to another cluster, which has added this member', letIn, about(3n), 'lost'],
     ['one has another list of members', about(2n, 'd2', 5n), about(3n), 'wait'],
-  ])('is correct if %s', (_, second, third, kind) => {
+  ])('decides correctly whether to bootstrap the cluster or wait (peers: %s)', (_, second, third, kind) => {
     const answers: Responses = new Map([
       ['m2', second],
       ['m3', third],
@@ -75,7 +75,7 @@ describe('the bootstrap decision, given the responses of two peers', () => {
 it.each([
   ['is waiting to join a cluster', new Map<bigint, string>()],
   ['was restored from a backup', new Map([[8n, 'restore-1']])],
-])('a member that cannot bootstrap yet reports a peer that %s', (reason, bootstrapDisks) => {
+])('a member waits to bootstrap, and gives as the reason that a peer %s', (reason, bootstrapDisks) => {
   const answers: Responses = new Map([
     ['m2', { clusterId: 5n, members: [], bootstrapDisks }],
     ['m3', about(3n)],
@@ -158,7 +158,7 @@ describe('three initial members', () => {
     await write('a', 'v');
   });
 
-  it('keep a committed write if one of its two replicas is wiped and the other restarts last', async () => {
+  it('keep a write stored on only two of them if one loses its disk and the other restarts last', async () => {
     await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
     await write('a', 'first');
     await stop('c');
@@ -204,7 +204,7 @@ describe('three initial members', () => {
     expect(members).toHaveLength(3);
   });
 
-  it('recover from one member with --force-new-cluster, and grow again', async () => {
+  it('can be reduced to one member with --force-new-cluster, which then accepts new members', async () => {
     await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
     await write('a', 'kept');
     await Promise.all(['a', 'b', 'c'].map(stop));

@@ -47,7 +47,7 @@ async function expectPublished(url: string): Promise<void> {
   await expect.poll(published, { timeout: 20_000 }).toEqual([url]);
 }
 
-it('--advertise-client-domain updates the client URL on restart, unless --advertise-client-urls is set', async () => {
+it('--advertise-client-domain appends a domain to the advertised host, unless --advertise-client-urls is set', async () => {
   await expectPublished(`http://q-0.localhost:${await start('plain', 'http', {})}`);
   await expectPublished(`http://q-0.localhost.shop.svc.cluster.local:${await start('plain', 'http', DOMAIN)}`);
   await start('plain', 'http', { ...DOMAIN, 'advertise-client-urls': 'http://q.example:1' });
@@ -55,7 +55,7 @@ it('--advertise-client-domain updates the client URL on restart, unless --advert
   expect(warnings).toContainEqual(expect.stringContaining('--advertise-client-domain is ignored'));
 }, 60_000);
 
-it('--advertise-client-domain takes effect only once the certificate covers the qualified name', async () => {
+it('a member appends --advertise-client-domain to its advertised host only once its certificate covers that name', async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('short', { san: 'DNS:q,DNS:*.localhost' });
   const port = await start('secure', 'https', { ...DOMAIN, 'cert-file': certFile, 'key-file': keyFile });

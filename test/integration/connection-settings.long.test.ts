@@ -120,13 +120,13 @@ describe.skipIf(!requirePeer('etcd'))('connection settings from environment vari
       ['QUORATE', 'USER=root:a:b PASSWORD=unused'],
       ['QUORATE', 'USER=root:a:b PASSWORD_FILE=<file>.absent'],
       ['ETCDCTL', 'USER=root:a:b PASSWORD=unused'],
-    ])('the SDK and quoratectl also log in with %s %s', async (prefix, row) => {
+    ])('the SDK and quoratectl log in with the %s_* variables %s', async (prefix, row) => {
       const environment = expand(`ENDPOINTS=<plain> ${row}`, prefix);
       await useSdk(environment);
       expect(await useCtl(environment)).toMatchObject({ code: 0, errors: '' });
     });
 
-    it('a login fails if USER=a:b is valid neither as a user name nor as user:password', async () => {
+    it('a user name that contains a colon cannot log in with a wrong password', async () => {
       const environment = expand('ENDPOINTS=<plain> USER=system:node PASSWORD=wrong');
       await expect(useSdk(environment)).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
       expect((await useCtl(environment)).code).toBe(6);

@@ -36,36 +36,39 @@ async function corrupt(value: Buffer): Promise<void> {
   expect(count).toBeGreaterThan(0);
 }
 
-it.runIf(needsRocksdb())('a read that finds corruption stops the member before the next scrub', async () => {
-  const config = createConfig({
-    'data-dir': folder,
-    'storage-engine': 'rocksdb',
-    'listen-client-urls': 'http://127.0.0.1:0',
-    'listen-peer-urls': 'http://127.0.0.1:0',
-  });
-  const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {
-    const server = await startServer(config, { logger: silentLogger });
-    const client = await connect(server);
-    try {
-      return await work(client, server);
-    } finally {
-      await client.close();
-      await server.stop();
-    }
-  };
-  const value = randomBytes(2_000);
-  const former = await using(async ({ kv }) => {
-    const { revision } = await kv.put('k', value);
-    await kv.put('k', 'another one');
-    // Write more than the engine keeps in memory.
-    for (let number = 0; number < 45; number += 1) await kv.put(`other ${number}`, randomBytes(1_000_000));
-    return revision;
-  });
-  // A restart flushes the engine's write-ahead log to table files.
-  await using(async ({ kv }, { done }) => {
-    await corrupt(value);
-    const read = kv.get('k', { consistency: { revision: former }, timeout: 5_000 });
-    expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
-    expect(await Promise.race([done, delay(30_000, 'it runs', { ref: false })])).toBe('badDataDir');
-  });
-});
+it.runIf(needsRocksdb())(
+  'a member stops as soon as a read finds corrupt data, without waiting for the background integrity check',
+  async () => {
+    const config = createConfig({
+      'data-dir': folder,
+      'storage-engine': 'rocksdb',
+      'listen-client-urls': 'http://127.0.0.1:0',
+      'listen-peer-urls': 'http://127.0.0.1:0',
+    });
+    const using = async <T>(work: (client: Client, server: RunningServer) => Promise<T>): Promise<T> => {
+      const server = await startServer(config, { logger: silentLogger });
+      const client = await connect(server);
+      try {
+        return await work(client, server);
+      } finally {
+        await client.close();
+        await server.stop();
+      }
+    };
+    const value = randomBytes(2_000);
+    const former = await using(async ({ kv }) => {
+      const { revision } = await kv.put('k', value);
+      await kv.put('k', 'another one');
+      // Write more than the engine keeps in memory.
+      for (let number = 0; number < 45; number += 1) await kv.put(`other ${number}`, randomBytes(1_000_000));
+      return revision;
+    });
+    // A restart flushes the engine's write-ahead log to table files.
+    await using(async ({ kv }, { done }) => {
+      await corrupt(value);
+      const read = kv.get('k', { consistency: { revision: former }, timeout: 5_000 });
+      expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
+      expect(await Promise.race([done, delay(30_000, 'it runs', { ref: false })])).toBe('badDataDir');
+    });
+  },
+);

@@ -49,7 +49,7 @@ function connect(server: RunningServer | undefined): Client {
   return client;
 }
 
-it('the Diagnosis service of the only survivor of three members reports why it has no leader', async () => {
+it('the only survivor of three members reports through the diagnostics RPC why it has no leader', async () => {
   await startThree();
   const client = connect(running[2]);
   const getReport = (): Promise<LookResponse> => callOn(client, DiagnosisDefinition, look, {});
@@ -87,7 +87,7 @@ it('the Diagnosis service of the only survivor of three members reports why it h
     .toEqual(expect.arrayContaining(['leader-known', 'leader-lost', 'election-begun', 'election-failed', 'peer-lost']));
 });
 
-it('the leader reports which client renews a lease, through any API and member', async () => {
+it('the leader reports the address of the client that renews a lease, whichever API and member the client uses', async () => {
   await startThree();
   const members = running.map(connect);
   const sdk = await Promise.all(
@@ -122,7 +122,7 @@ it('the leader reports which client renews a lease, through any API and member',
 
 const kindOf = ({ kind }: { readonly kind: string }): string => kind;
 
-it('the reported certificate expiry includes the peer certificate', async () => {
+it("the certificate expiry date in a member's diagnostics takes its peer certificate into account", async () => {
   const peerUrl = `https://127.0.0.1:${await freePort()}`;
   const tls = { 'listen-peer-urls': peerUrl, 'initial-advertise-peer-urls': peerUrl, 'peer-auto-tls': true };
   const dataDir = await mkdtemp(join(tmpdir(), 'quorate-test-'));

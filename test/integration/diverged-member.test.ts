@@ -81,7 +81,7 @@ async function valueAt(server: RunningServer): Promise<string> {
   }
 }
 
-it('a diverged member stops, and restarts with the state of the leader', async () => {
+it("a member whose data differs from the majority's stops, and gets the leader's data after a restart", async () => {
   const members = await membersOf(['a', 'b', 'c']);
   const servers = await Promise.all(members.map((options) => start(options)));
   await misapply(servers);
@@ -95,7 +95,7 @@ it('a diverged member stops, and restarts with the state of the leader', async (
   for (const [at, server] of servers.entries()) if (at !== place) expect(await valueAt(server)).toBe('right');
 });
 
-it('if the states of two members diverge, neither serves until --force-new-cluster selects one', async () => {
+it('if the members of a two-member cluster diverge, both stop until one is started with --force-new-cluster', async () => {
   const members = await membersOf(['a', 'b']);
   const servers = await Promise.all(members.map((options) => start(options)));
   await misapply(servers);

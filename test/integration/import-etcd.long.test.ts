@@ -96,7 +96,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
     }
   });
 
-  it('reports writes after the snapshot, and refuses to reuse their revisions', async () => {
+  it('warns if etcd was written to after the snapshot, and fails if it would reuse those revisions', async () => {
     const file = join(folder, 'snapshot.db');
     await etcdctl(endpoint, root, 'put', 'later', 'x');
     expect((await runImport('file', file)).out).toContain('not checked whether etcd was written to');
@@ -132,7 +132,7 @@ describe.skipIf(!requirePeer('etcd'))('quorate import-etcd from a three-member c
     writeFile(pathOf('etcd.db'), await backUp({ clientUrls: [`http://${source().endpoints[0]}`] })),
   );
 
-  it('takes the same members and revision from the snapshot and from the endpoints', async () => {
+  it('gets the same member list and revision from a snapshot file as from the running cluster', async () => {
     const [first, second] = source().members.map(({ spec }) => spec);
     const { out: byName } = await runImport('name', pathOf('etcd.db'), '--name=m1');
     const { out: byUrl } = await runImport(
@@ -148,7 +148,7 @@ describe.skipIf(!requirePeer('etcd'))('quorate import-etcd from a three-member c
     for (const { spec } of source().members) expect(identity).toContain(spec.peerUrl);
   });
 
-  it('keeps revisions small, and fencing tokens rising through a later restore or import', async () => {
+  it('adds only 10^9 to the revision, and fencing tokens still rise after a later restore or import', async () => {
     async function use(name: string): Promise<{ revision: number; token: number }> {
       const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
       const server = await startServer(createConfig({ ...urls, 'data-dir': pathOf(name) }));

@@ -99,7 +99,7 @@ it('with an initial root password, a member rejects requests and is not ready un
 }, 60_000);
 
 it.each(['stranger', 'root'])(
-  'a password login overrides the client certificate of the user %s',
+  'a client that logs in with a password acts as that user, even if its certificate names the user %s',
   async (name) => {
     const authority = new Authority();
     const { certFile, keyFile } = authority.issue(name);

@@ -185,7 +185,7 @@ describe('three members', () => {
     await (await sdkOf(second)).kv.put('k', 'alone');
   });
 
-  it('respond to a request that removes the receiving member', async () => {
+  it('send the MemberRemove response even if the request removes the member that handles it', async () => {
     const [places, servers] = await startCluster(3);
     const [first, second] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [at, server] of [first, second].entries()) {

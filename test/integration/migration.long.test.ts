@@ -49,80 +49,83 @@ async function planEnvironments(folder: string, tls: Readonly<Record<'ca' | 'cer
 
 const isWanted = needsExplore() && requirePeer('etcd 3.5', 'kube-apiserver', 'quorate');
 
-it.skipIf(!isWanted)('a Kubernetes cluster keeps every object on the way to Quorate and back to etcd', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-migration-'));
-  const running: Pick<RunningProcess | ApiServer, 'stop'>[] = [];
-  const stopAll = (): Promise<unknown> => Promise.all(running.splice(0).map((each) => each.stop()));
-  onTestFinished(async () => {
-    await stopAll();
-    await rm(folder, { recursive: true, force: true });
-  });
-  await writeFile(join(folder, 'quorate'), `#!/bin/sh\nexec '${process.execPath}' '${quorateMain}' "$@"\n`, {
-    mode: 0o755,
-  });
-  const authority = new Authority();
-  const { certFile: cert, keyFile: key } = authority.issue('root');
-  let members = await planEnvironments(folder, { ca: authority.certFile, cert, key });
-  const shell = async (script: string, env = members[0]): Promise<string> =>
-    (await promisify(execFile)('sh', ['-ec', script], { cwd: folder, env })).stdout;
-
-  async function startMembers(command: string): Promise<void> {
-    for (const env of members)
-      running.push(await startProcess({ command, args: [], env, logFile: join(folder, `${env.ETCD_NAME}.log`) }));
-    await until(`three voters of ${command}`, TIMEOUT_MS, async () => {
-      const listed = await shell(guideBlock('check')).catch(() => '');
-      return listed.match(/, started, .*https.*https.*, false$/gm)?.length === 3 ? true : undefined;
+it.skipIf(!isWanted)(
+  'a Kubernetes cluster keeps every object when its data is migrated from etcd to Quorate and back',
+  async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'quorate-migration-'));
+    const running: Pick<RunningProcess | ApiServer, 'stop'>[] = [];
+    const stopAll = (): Promise<unknown> => Promise.all(running.splice(0).map((each) => each.stop()));
+    onTestFinished(async () => {
+      await stopAll();
+      await rm(folder, { recursive: true, force: true });
     });
-  }
+    await writeFile(join(folder, 'quorate'), `#!/bin/sh\nexec '${process.execPath}' '${quorateMain}' "$@"\n`, {
+      mode: 0o755,
+    });
+    const authority = new Authority();
+    const { certFile: cert, keyFile: key } = authority.issue('root');
+    let members = await planEnvironments(folder, { ca: authority.certFile, cert, key });
+    const shell = async (script: string, env = members[0]): Promise<string> =>
+      (await promisify(execFile)('sh', ['-ec', script], { cwd: folder, env })).stdout;
 
-  /** Starts an API server, creates a ConfigMap, and returns all ConfigMaps from before and after that. */
-  async function useKubernetes(name: string): Promise<{ readonly before: unknown; readonly after: unknown }> {
-    const flags = [`--etcd-cafile=${authority.certFile}`, `--etcd-certfile=${cert}`, `--etcd-keyfile=${key}`];
-    const urls = members.map((env) => env.ETCDCTL_ENDPOINTS);
-    const server = await ApiServer.start(urls, folder, flags);
-    try {
-      const before = (await server.ask('GET', MAPS)).body.items;
-      const create = async () => (await server.ask('POST', MAPS, { metadata: { name }, data: { name } })).status;
-      await expect.poll(create).toBe(201);
-      return { before, after: (await server.ask('GET', MAPS)).body.items };
-    } finally {
-      await server.stop();
+    async function startMembers(command: string): Promise<void> {
+      for (const env of members)
+        running.push(await startProcess({ command, args: [], env, logFile: join(folder, `${env.ETCD_NAME}.log`) }));
+      await until(`three voters of ${command}`, TIMEOUT_MS, async () => {
+        const listed = await shell(guideBlock('check')).catch(() => '');
+        return listed.match(/, started, .*https.*https.*, false$/gm)?.length === 3 ? true : undefined;
+      });
     }
-  }
 
-  /** Returns all keys with their revisions and leases, except the API server's own address, which expires. */
-  async function contents(): Promise<unknown> {
-    const { kvs }: { kvs: { key: string }[] } = JSON.parse(await shell('etcdctl get "" --prefix -w json'));
-    const keys = kvs.filter((kv) => !atob(kv.key).startsWith('/registry/masterleases/'));
-    return {
-      keys,
-      asUser: await shell('etcdctl --user app:secret get leased'),
-      users: await shell('etcdctl user list'),
-    };
-  }
+    /** Starts an API server, creates a ConfigMap, and returns all ConfigMaps from before and after that. */
+    async function useKubernetes(name: string): Promise<{ readonly before: unknown; readonly after: unknown }> {
+      const flags = [`--etcd-cafile=${authority.certFile}`, `--etcd-certfile=${cert}`, `--etcd-keyfile=${key}`];
+      const urls = members.map((env) => env.ETCDCTL_ENDPOINTS);
+      const server = await ApiServer.start(urls, folder, flags);
+      try {
+        const before = (await server.ask('GET', MAPS)).body.items;
+        const create = async () => (await server.ask('POST', MAPS, { metadata: { name }, data: { name } })).status;
+        await expect.poll(create).toBe(201);
+        return { before, after: (await server.ask('GET', MAPS)).body.items };
+      } finally {
+        await server.stop();
+      }
+    }
 
-  await startMembers('etcd');
-  await shell(`etcdctl put leased x --lease "$(etcdctl lease grant 3600 | cut -d ' ' -f 2)"
+    /** Returns all keys with their revisions and leases, except the API server's own address, which expires. */
+    async function contents(): Promise<unknown> {
+      const { kvs }: { kvs: { key: string }[] } = JSON.parse(await shell('etcdctl get "" --prefix -w json'));
+      const keys = kvs.filter((kv) => !atob(kv.key).startsWith('/registry/masterleases/'));
+      return {
+        keys,
+        asUser: await shell('etcdctl --user app:secret get leased'),
+        users: await shell('etcdctl user list'),
+      };
+    }
+
+    await startMembers('etcd');
+    await shell(`etcdctl put leased x --lease "$(etcdctl lease grant 3600 | cut -d ' ' -f 2)"
     etcdctl user add root:secret; etcdctl user grant-role root root
     etcdctl role add app; etcdctl role grant-permission app read leased
     etcdctl user add app:secret; etcdctl user grant-role app app; etcdctl auth enable`);
-  const onEtcd = await useKubernetes('on-etcd');
-  const exported = await contents();
+    const onEtcd = await useKubernetes('on-etcd');
+    const exported = await contents();
 
-  await shell(guideBlock('save'));
-  for (const env of members) expect(await shell(guideBlock('import'), env)).toContain('next steps');
-  await stopAll();
-  await startMembers('quorate');
-  expect(await contents()).toEqual(exported);
-  const onQuorate = await useKubernetes('on-quorate');
-  expect(onQuorate.before).toEqual(onEtcd.after);
-  const returned = await contents();
+    await shell(guideBlock('save'));
+    for (const env of members) expect(await shell(guideBlock('import'), env)).toContain('next steps');
+    await stopAll();
+    await startMembers('quorate');
+    expect(await contents()).toEqual(exported);
+    const onQuorate = await useKubernetes('on-quorate');
+    expect(onQuorate.before).toEqual(onEtcd.after);
+    const returned = await contents();
 
-  await shell(guideBlock('back-save'));
-  await stopAll();
-  members = members.map((env) => ({ ...env, ETCD_DATA_DIR: `${env.ETCD_DATA_DIR}-again` }));
-  for (const env of members) await shell(guideBlock('back-restore'), env);
-  await startMembers('etcd');
-  expect(await contents()).toEqual(returned);
-  expect((await useKubernetes('on-etcd-again')).before).toEqual(onQuorate.after);
-});
+    await shell(guideBlock('back-save'));
+    await stopAll();
+    members = members.map((env) => ({ ...env, ETCD_DATA_DIR: `${env.ETCD_DATA_DIR}-again` }));
+    for (const env of members) await shell(guideBlock('back-restore'), env);
+    await startMembers('etcd');
+    expect(await contents()).toEqual(returned);
+    expect((await useKubernetes('on-etcd-again')).before).toEqual(onQuorate.after);
+  },
+);

@@ -75,22 +75,25 @@ it.each([
   ['without authentication', undefined],
   ['with the same password', 'secret'],
   ['with different passwords', 'other'],
-])('connect(), status and doctor report endpoints of two different clusters %s', async (_, password) => {
-  const [a, b] = [await start(await plan('a')), await start(await plan('b'))];
-  if (password !== undefined) await Promise.all([enableAuth(a.address, 'secret'), enableAuth(b.address, password)]);
-  await expectRefusal([a.address, b.address], password === undefined ? {} : { auth: AUTH }, b.label);
-  const login = password === undefined ? [] : ['--user=root:secret'];
-  for (const command of ['status', 'doctor']) {
-    const { code, output } = await runCtl([
-      command,
-      `--endpoints=${a.address},${b.address}`,
-      '--timeout=60s',
-      ...login,
-    ]);
-    expect(output).toContain(`critical: the endpoints belong to 2 different clusters: ${a.label}; ${b.label}`);
-    expect(code).toBe(1);
-  }
-});
+])(
+  'the SDK, `quoratectl status` and `quoratectl doctor` detect endpoints that belong to two clusters %s',
+  async (_, password) => {
+    const [a, b] = [await start(await plan('a')), await start(await plan('b'))];
+    if (password !== undefined) await Promise.all([enableAuth(a.address, 'secret'), enableAuth(b.address, password)]);
+    await expectRefusal([a.address, b.address], password === undefined ? {} : { auth: AUTH }, b.label);
+    const login = password === undefined ? [] : ['--user=root:secret'];
+    for (const command of ['status', 'doctor']) {
+      const { code, output } = await runCtl([
+        command,
+        `--endpoints=${a.address},${b.address}`,
+        '--timeout=60s',
+        ...login,
+      ]);
+      expect(output).toContain(`critical: the endpoints belong to 2 different clusters: ${a.label}; ${b.label}`);
+      expect(code).toBe(1);
+    }
+  },
+);
 
 for (const program of ['etcd', 'etcd 3.4'] as const) {
   describe.runIf(requirePeer(program))(`the SDK against ${program}`, () => {
@@ -112,7 +115,7 @@ describe.runIf(requirePeer('quorate'))('a second cluster that appears among the 
     ['loop', 'second', 'events'],
     ['worker', 'first', 'resync'],
   ] as const)(
-    'suspends requests and keepalives (renewer: %s) until the %s cluster stops',
+    "blocks the client's requests and lease keepalives (keepalive mode: %s) until the %s cluster stops",
     async (leaseRenewer, stopped, kind) => {
       const [first, place] = [await start(await plan('a')), await plan('b')];
       const client = await connected([first.address, place.address], { leaseRenewer });
@@ -134,7 +137,7 @@ describe.runIf(requirePeer('quorate'))('a second cluster that appears among the 
     },
   );
 
-  it('is reported by doctor with one endpoint, and by the console, if it has the address of a member', async () => {
+  it("is reported by `quoratectl doctor` and the web console if it has taken over a member's address", async () => {
     const places = [await plan('a'), await plan('b'), await plan('c')] as const;
     const [a, , c] = await Promise.all(places.map((place) => start(place, [...places])));
     const place = { ...(await plan('c')), address: places[2].address };

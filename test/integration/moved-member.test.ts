@@ -62,7 +62,7 @@ async function valueAt(server: RunningServer, write?: string): Promise<string> {
 
 const IGNORED = 'using the identity in the data directory: the bootstrap flags are ignored';
 
-it('a single member keeps its data when its peer URLs, its token and its initial cluster change', async () => {
+it('a single member keeps its data when its peer URLs, --initial-cluster-token and --initial-cluster change', async () => {
   const first = await freePort();
   const second = await freePort();
   const initial = {
@@ -113,7 +113,7 @@ it('members change their peer URLs one by one, each started with the final --ini
   }
 });
 
-it('a member with --peer-service updates its peer URL in the cluster', async () => {
+it('a StatefulSet member (--peer-service) that restarts with a new peer URL updates its entry in the member list', async () => {
   const startAt = async (url: string): Promise<RunningServer> => {
     const options = {
       'listen-peer-urls': url,

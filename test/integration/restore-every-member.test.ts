@@ -108,7 +108,7 @@ beforeAll(async () => {
 afterEach(stopAll);
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-it('members restored from one backup form one cluster, with higher revisions and fencing tokens each time', async () => {
+it('members restored from one backup form one cluster, and each repeated restore raises revisions and fencing tokens', async () => {
   for (const run of ['once', 'again']) {
     for (const name of ['b', 'a', 'c'] as const) await restore(name, run);
     const [c, b, a] = await Promise.all([start('c', run), start('b', run), start('a', run)]);
@@ -127,7 +127,7 @@ it('members restored from one backup form one cluster, with higher revisions and
   }
 });
 
-it('restore --small-revisions keeps revisions within 14 digits, and higher on each restore', async () => {
+it('each restore with --small-revisions raises the revision, but keeps it within 14 digits for Lua clients', async () => {
   let before = { revision: 0, token: last.token };
   for (const run of ['small', 'small-again']) {
     await restore('a', run, backup, '--small-revisions', '--initial-cluster=');
@@ -140,12 +140,12 @@ it('restore --small-revisions keeps revisions within 14 digits, and higher on ea
   }
 });
 
-it('restore --small-revisions warns if the revision already has more than 14 digits', async () => {
+it('restore --small-revisions (at most 14 digits) warns if the restored revision has more digits anyway', async () => {
   const flags = [`--data-dir=${join(folder, 'long')}`, '--small-revisions', `--bump-revision=${1e14}`];
   expect((await runRestore(backup, ...flags)).out).toContain('warning: --small-revisions has no effect');
 });
 
-it('a restored member waits for the first member, and joins only if backup and --bump-revision match', async () => {
+it('a restored member waits for the first listed member, and joins only if their backup and --bump-revision match', async () => {
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);
   await restore('c', 'mixed', backup, '--bump-revision=0');
@@ -169,7 +169,7 @@ it('a restored member does not join an older cluster, even one from the same bac
   expect(await reasonToWait('b', 'new')).toContain('from an earlier restore');
 });
 
-it('a restored member joins with the name and peer URLs of the restore, whatever its flags advertise', async () => {
+it('a restored member keeps the name and peer URLs given to quorate restore, even if its startup flags differ', async () => {
   for (const name of ['a', 'b'] as const) await restore(name, 'bare');
   const flags = { 'initial-cluster': undefined, 'initial-advertise-peer-urls': await url() };
   const a = await start('a', 'bare');
@@ -179,7 +179,7 @@ it('a restored member joins with the name and peer URLs of the restore, whatever
   expect(members.flatMap(({ peerURLs }) => peerURLs)).toContain(urls.b);
 });
 
-it('the first restored member does not serve while another initial member runs another cluster', async () => {
+it('a restored member listed first in --initial-cluster does not serve while a listed peer runs another cluster', async () => {
   await restore('a', 'beside');
   await start('b', 'source');
   expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
@@ -190,7 +190,7 @@ it('the first restored member does not serve while another initial member runs a
 });
 
 it.each(['new', 'existing'])(
-  'the only restored member serves if the members listed before it are empty (cluster state: %s)',
+  "if only one member is restored, it serves although a peer listed before it has no data (peer's cluster state: %s)",
   async (state) => {
     const run = `only-${state}`;
     await restore('b', run);
@@ -220,7 +220,7 @@ it('a restored member whose join is interrupted by a power loss does not bootstr
   expect(await identityFile.read()).toContain('"joining"');
 });
 
-it('a restore into an already restored directory suggests emptying it, and not --replace', async () => {
+it('a second restore into one directory fails with the advice to empty it, rather than to use --replace', async () => {
   await restore('b', 'twice', backup, '--initial-memory-map-size', '1024');
   const { error } = await runRestore(backup, `--data-dir=${join(folder, 'twice', 'b')}`);
   expect(error).toContain('empty the directory');
@@ -238,7 +238,7 @@ it("an empty member that waits to join responds to a peer's bootstrap probe with
   await expect(fetchDescription({ url: urls.b, certificates: undefined })).rejects.toThrow('is waiting to join');
 });
 
-it('the first restored member does not serve while a peer accepts connections but never responds', async () => {
+it('a restored member listed first in --initial-cluster waits while a peer accepts connections but never responds', async () => {
   await restore('a', 'mute');
   const peer = createServer((socket) => socket.destroy());
   await once(peer.listen(Number(new URL(urls.c).port), '127.0.0.1'), 'listening');
@@ -250,7 +250,7 @@ it.each([
   ['a', 'b'],
   ['b', 'a'],
 ] as const)(
-  'restored member %s does not bootstrap while %s is joining an unreachable cluster',
+  'restored member %s does not bootstrap a second cluster while its peer %s is joining one that is unreachable',
   async (name, joiner) => {
     const run = `second-${name}`;
     for (const each of [name, joiner]) await restore(each, run);
@@ -261,7 +261,7 @@ it.each([
   },
 );
 
-it('the last restored member joins after the member that bootstrapped the cluster was removed', async () => {
+it('a restored member that starts late can join even if the member that bootstrapped the cluster was removed', async () => {
   for (const name of ['a', 'b', 'c'] as const) await restore(name, 'late');
   const [a, b] = await Promise.all([start('a', 'late'), start('b', 'late')]);
   await untilVoting(b, a);

@@ -93,7 +93,7 @@ describe('quorate restore --replace', () => {
     expect(lstatSync(link).isSymbolicLink()).toBe(true);
   });
 
-  it('keeps the former data if no member has started since the previous restore', async () => {
+  it('keeps its copy of the original data when it is repeated without a member start in between', async () => {
     const data = oldData('repeated');
     for (const _ of [1, 2, 3]) expect((await replace(backup, data)).out).toContain('data.before-restore');
     expect([await valueIn(data), await valueIn(`${data}.before-restore`)]).toEqual(['saved', 'old']);
@@ -106,7 +106,7 @@ describe('quorate restore --replace', () => {
     expect(await valueIn(data)).toBe('old');
   });
 
-  it('prevents a start on a new volume until a restore succeeds', async () => {
+  it('after failing on an empty volume, prevents the member from starting until a restore succeeds', async () => {
     const data = dataOf('new');
     expect((await replace(join(folder, 'absent.db'), data)).reason).toBe('badBackup');
     expect(await valueIn(data)).toEqual(UNFINISHED);
@@ -114,7 +114,7 @@ describe('quorate restore --replace', () => {
     expect(await valueIn(data)).toBe('saved');
   });
 
-  it('replaces a directory that has lost its identity file', async () => {
+  it('replaces a data directory whose identity.json (member and cluster IDs) is missing', async () => {
     const data = oldData('corrupt');
     rmSync(join(data, 'identity.json'));
     expect(await replace(backup, data)).toMatchObject({ reason: 'stopped', error: '' });
@@ -124,7 +124,7 @@ describe('quorate restore --replace', () => {
     ]);
   });
 
-  it('never lets a member start empty after a kill, and keeps the old data when it runs again', async () => {
+  it('if killed midway, never lets the member start empty, and a rerun keeps a copy of the old data', async () => {
     const data = oldData('killed');
     const copies: string[] = [];
     // A copy of the volume before a rename is what a kill at that moment leaves. Earlier renames change no old data.
@@ -146,14 +146,14 @@ describe('quorate restore --replace', () => {
     expect(await valueIn(copies.at(-1) ?? '')).toBe('saved');
   });
 
-  it('refuses while a member runs in the directory', async () => {
+  it('refuses to replace a data directory that a running member uses', async () => {
     const data = oldData('running');
     await start(data);
     expect(await replace(backup, data)).toMatchObject({ reason: 'dataDirLocked' });
     expect(readdirSync(join(folder, 'running'))).toEqual(['data']);
   });
 
-  it('refuses while a peer accepts connections', async () => {
+  it('refuses to replace the data while another member of --initial-cluster accepts connections', async () => {
     const data = oldData('peer');
     const port = await freePort();
     const peer = createServer((socket) => socket.destroy()).listen(port, '127.0.0.1');

@@ -83,7 +83,7 @@ describe('a cluster restored from a backup', () => {
     await client.close();
   });
 
-  it('continues counters and appended keys, and expires the keys that had a TTL', async () => {
+  it('continues counters and sequential keys from their saved values, and expires keys with a TTL', async () => {
     const former = await start('primitives');
     const client = await connect(former);
     await client.kv.add('sum', 5);

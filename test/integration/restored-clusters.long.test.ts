@@ -91,7 +91,7 @@ async function load(client: Client, witness: Witness, signal: AbortSignal): Prom
   await Promise.all([...writers, ...users]);
 }
 
-it(`${RESTORES} restores reuse no revision or token, and lose no saved data`, async () => {
+it(`${RESTORES} restores from backups reuse no revision or fencing token, and lose no saved data`, async () => {
   const seed = firstSeed();
   const random = seededRandom(seed);
   const witness = new Witness();

@@ -84,12 +84,15 @@ describe('the server command line', () => {
     [{ ETCD_LOG_LEVEL: 'error' }, true],
     [{ ETCD_LOG_OUTPUTS: '/dev/null' }, true],
     [{ ETCD_LOG_LEVEL: 'error', QUORATE_LOG_LEVEL: 'error' }, false],
-  ])('prints warnings to stderr only if ETCD_* variables suppress the log: %j', async (variables, isPrinted) => {
-    const host = new FakeProcess(['--data-dir=:memory:']);
-    host.environment = { ...variables, ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379' };
-    await run(host, neverStarts);
-    expect(/using settings of etcd.*reachable from other machines/s.test(host.err)).toBe(isPrinted);
-  });
+  ])(
+    'prints startup warnings to stderr only if an ETCD_* variable hides them from the log (variables: %j)',
+    async (variables, isPrinted) => {
+      const host = new FakeProcess(['--data-dir=:memory:']);
+      host.environment = { ...variables, ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379' };
+      await run(host, neverStarts);
+      expect(/using settings of etcd.*reachable from other machines/s.test(host.err)).toBe(isPrinted);
+    },
+  );
 
   it('rejects an invalid configuration and lists all errors', async () => {
     const host = new FakeProcess(['--nonsense', '--max-txn-ops=0']);
@@ -99,19 +102,19 @@ describe('the server command line', () => {
   });
 });
 
-describe('the exit reason of the server', () => {
+describe('the exit reason of the server (which selects its exit code)', () => {
   const failures: readonly (readonly [name: string, error: Error, reason: ExitReason])[] = [
     ['a FatalError', new FatalError('dataDirLocked', 'held by pid 7'), 'dataDirLocked'],
     ['an InvariantError', new InvariantError('applied > commit'), 'invariantBroken'],
     ['an unexpected error', new TypeError('x is undefined'), 'unexpected'],
   ];
 
-  it.each(failures)('matches %s thrown during startup', async (_, error, reason) => {
+  it.each(failures)('reflects the type of an error thrown during startup: %s', async (_, error, reason) => {
     expect(await run(new FakeProcess(), () => Promise.reject(error))).toBe(reason);
   });
 
   it.each(failures)(
-    'matches %s that is uncaught later, which skips the graceful shutdown',
+    'reflects the type of an uncaught exception (%s), and the graceful shutdown is skipped',
     async (_, error, reason) => {
       const host = new FakeProcess();
       const server = new FakeServer();

@@ -115,7 +115,7 @@ it('a cluster that bootstraps again after total data loss has higher revisions a
   expectLater(await numbersOf(late), later);
 });
 
-it('with --small-revisions, a second bootstrap raises revisions within 14 digits, and fencing tokens too', async () => {
+it('with --small-revisions, a bootstrap after total data loss raises fencing tokens and revisions (at most 14 digits)', async () => {
   await place('a', 'b', 'c', 'late');
   withSmallRevisions = ['a', 'b', 'c'];
   await Promise.all([start('a'), start('b'), start('c')]);
@@ -128,7 +128,7 @@ it('with --small-revisions, a second bootstrap raises revisions within 14 digits
   expect(earlier.token).toBeGreaterThan(30 * earlier.revision);
 });
 
-it('members agree on large revisions if one of them lacks --small-revisions, and the others warn', async () => {
+it('if one initial member lacks --small-revisions (at most 14 digits), all use longer revisions and the others warn', async () => {
   await place('a', 'b', 'c');
   withSmallRevisions = ['a', 'b'];
   const [a, , c] = await Promise.all([clientOf(start('a')), clientOf(start('b')), clientOf(start('c'))]);
@@ -144,7 +144,7 @@ it('a single member that bootstraps again after data loss continues at higher re
   expectLater(await numbersOf(await clientOf(start('a'))), earlier);
 });
 
-it('three members bootstrap again after one of them has already detected its data loss', async () => {
+it('three members that all lose their disks bootstrap a new cluster, even if one was already waiting to rejoin', async () => {
   await place('a', 'b', 'c');
   await Promise.all([start('a'), start('b'), start('c')]);
   await stop('a', 'b');
@@ -155,7 +155,7 @@ it('three members bootstrap again after one of them has already detected its dat
   await (await clientOf(first)).kv.put('k', 'v');
 });
 
-it('three wiped initial members do not bootstrap again while a member added later has its data', async () => {
+it('three initial members that lost their disks do not bootstrap a new cluster while a fourth member has the data', async () => {
   await place('a', 'b', 'c', 'late', 'later');
   const three = await Promise.all([start('a'), start('b'), start('c')]);
   const [late, later] = [await start('late'), await start('later')];
@@ -173,7 +173,7 @@ it('three wiped initial members do not bootstrap again while a member added late
   await Promise.all(emptied);
 });
 
-it('three wiped initial members wait for a member added later whose pod exists but does not respond', async () => {
+it("three initial members that lost their disks delay a new bootstrap while a fourth member's pod does not respond", async () => {
   await place('a', 'b', 'c', 'late');
   // A host name that resolves stands for a pod that exists.
   urls = { ...urls, late: urls['late']?.replace('127.0.0.1', 'localhost') ?? '' };
@@ -199,7 +199,7 @@ it('three wiped initial members wait for a member added later whose pod exists b
   expect((await Promise.allSettled(emptied)).map(({ status }) => status)).toEqual(Array(3).fill('rejected'));
 });
 
-it('revisions start at 1 if a member, like an older release, reports no disk creation time', async () => {
+it('a new cluster starts at revision 1, not at a time-based one, if an older member reports no disk creation time', async () => {
   await place('a', 'b', 'c');
   const [first] = await Promise.all([start('a'), start('b', false), start('c')]);
   expect((await (await clientOf(Promise.resolve(first))).kv.put('k', 'v')).revision).toBe(2);

@@ -122,8 +122,10 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-describe.concurrent('a restored cluster that a majority has not yet joined (provisional)', { timeout: 120_000 }, () => {
-  it('stops if a majority of the original cluster runs, and serves again only after confirmation', async (context) => {
+describe.concurrent('a restored cluster, provisional until a majority of its members joins', {
+  timeout: 120_000,
+}, () => {
+  it('stops if a majority of the original cluster runs, and needs --confirm-cluster to serve again', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
     await site.restore('a', [site.listed]);
@@ -159,7 +161,7 @@ describe.concurrent('a restored cluster that a majority has not yet joined (prov
     await expect.poll(() => metrics(kept.clientUrls[0]), { timeout: 30_000 }).toContain('quorate_cluster_conflict 0');
   });
 
-  it('stops when unlisted members of the original cluster connect, and its member can rejoin them', async (context) => {
+  it('stops when original members that the restore did not list connect, and its member can rejoin them', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
     await site.restore('a', []);
@@ -172,7 +174,7 @@ describe.concurrent('a restored cluster that a majority has not yet joined (prov
     expect(await read(await site.add('a', b))).toBe('original');
   });
 
-  it('starts on the last member if the others refuse connections, and is confirmed when one joins', async (context) => {
+  it('starts on the last listed of three members if the others are down, and is confirmed when one joins', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     for (const name of ['a', 'c'] as const) await site.restore(name, [site.listed]);
     await write(await site.start('c'), 'provisional');
@@ -182,7 +184,7 @@ describe.concurrent('a restored cluster that a majority has not yet joined (prov
     expect(await site.identity('c')).not.toHaveProperty('guard');
   });
 
-  it('is reported as provisional by every member until a majority has joined', async (context) => {
+  it('is reported as provisional by every member during that time', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.restore('a', [`${site.listed},d=${await url()},e=${await url()}`]);
     const a = await site.start('a');
@@ -206,7 +208,7 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
   });
 
   it.for(['flags', 'DNS'])(
-    'the cluster serves once two of the three members listed in %s are restored',
+    'the cluster serves once two of its three members are restored (member list from %s)',
     async (source, context) => {
       const [{ expect }, site] = [context, await machines(context)];
       for (const name of ['b', 'c'] as const)
@@ -220,7 +222,7 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
     },
   );
 
-  it('the restored member serves if one peer is empty and the other has the old data', async (context) => {
+  it('an empty peer counts toward the majority, so the member serves although a third has the old data', async (context) => {
     const site = await machines(context);
     await site.runOriginal();
     await site.restore('a', [site.listed, '--wait-for-majority']);
@@ -232,7 +234,7 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
   });
 });
 
-describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, () => {
+describe.concurrent('members with a missing or inconsistent --initial-cluster', { timeout: 120_000 }, () => {
   it('form one cluster if each was restored alone and the startup flags list all of them', async (context) => {
     const site = await machines(context);
     for (const name of NAMES) await site.restore(name, []);
@@ -240,7 +242,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
-  it('reject startup flags that list other members than import-etcd did, and keep their data', async (context) => {
+  it('refuse to start, and keep their data, if the flags list other members than import-etcd recorded', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.restore('a', [], importEtcd);
     await expect(site.start('a')).rejects.toThrow(
@@ -249,7 +251,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     expect(await read(await site.start('a', ALONE))).toBe('saved');
   });
 
-  it('accept an outdated member list after import-etcd if the cluster state is `existing`', async (context) => {
+  it('start after import-etcd despite an outdated member list if --initial-cluster-state=existing', async (context) => {
     const site = await machines(context);
     await site.restore('a', [site.listed], importEtcd);
     const stale = `a=${site.urls.a},x=${await url()},y=${await url()}`;
@@ -298,7 +300,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
       .toMatch(/the cluster knows this member|prevent two clusters/);
   });
 
-  it('form one cluster if each was restored alone and DNS lists all', async (context) => {
+  it('form one cluster if each was restored alone and DNS discovery lists all of them', async (context) => {
     const site = await machines(context);
     for (const name of NAMES) await site.restore(name, []);
     const servers = await Promise.all(
@@ -307,7 +309,7 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
-  it('apply the writes of a client whose endpoint switches between two clusters', async (context) => {
+  it("do not mistake a write for a duplicate when a client's endpoint switches between two clusters", async (context) => {
     const site = await machines(context);
     const endpoint = await url();
     const flags = { ...ALONE, 'listen-client-urls': endpoint };

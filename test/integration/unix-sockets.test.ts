@@ -59,7 +59,7 @@ describe.each(['builtin', 'grpc-js'])('a member on Unix sockets with --grpc-serv
     expect([path, http, metrics].filter((file) => existsSync(file))).toEqual([]);
   });
 
-  it('accepts the name of the socket file as Host on the socket, but not on a TCP port', async () => {
+  it("accepts the socket's file name as HTTP Host header on the socket, but not on a TCP port", async () => {
     const free = createServer().listen(0, '127.0.0.1');
     await once(free, 'listening');
     const address = free.address();
@@ -115,7 +115,7 @@ it('a member fails to start instead of replacing a Unix socket in use or a regul
   await expect(start({ 'listen-client-urls': `unix://${folder}/missing/a` })).rejects.toThrow('ENOENT');
 });
 
-it('quoratectl does not dial an advertised socket', async () => {
+it("quoratectl does not connect to a Unix socket that it knows only from a member's advertised client URLs", async () => {
   let dials = 0;
   const other = createServer((socket) => {
     dials += 1;

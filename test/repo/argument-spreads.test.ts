@@ -71,7 +71,7 @@ function spreadsIn(file: string): number {
 }
 
 describe('product source code', () => {
-  it('spreads only lists with a reviewed bound into push, Math.max and other variadic built-ins', () => {
+  it('uses spread arguments, as in push(...list), only at reviewed places, since long lists overflow the stack', () => {
     const found = FOLDERS.flatMap(sourceFiles).map((file) => [file, spreadsIn(file)] as const);
     const reviewed = Object.entries(REVIEWED).map(([file, [count]]) => [file, count]);
     expect(Object.fromEntries(found.filter(([, count]) => count > 0))).toEqual(Object.fromEntries(reviewed));

@@ -4,7 +4,7 @@ import { benchmarkChart } from '../../scripts/benchmark-chart.js';
 
 const read = (name: string) => readFileSync(new URL(`../../docs/${name}`, import.meta.url), 'utf8');
 
-it('the benchmark chart matches the tables of its page (npm run docs:chart)', () => {
+it('the benchmark chart in the docs matches the result tables it is generated from (npm run docs:chart)', () => {
   const chart = benchmarkChart(read('benchmarks.md'));
   expect(chart).not.toContain('NaN');
   expect(read('benchmarks.svg')).toBe(chart);

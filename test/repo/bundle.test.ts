@@ -5,7 +5,7 @@ import { join, relative } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { bundleCommand } from '../../scripts/bundle.js';
 
-it('a bundle has only Latin-1 characters, and its regular expressions keep their meaning', async () => {
+it('the bundler escapes all characters outside Latin-1 without changing what regular expressions match', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-bundle-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   const [root, entry, bundle] = [join(import.meta.dirname, '../..'), join(folder, 'in.mjs'), join(folder, 'out.cjs')];

@@ -8,15 +8,18 @@ import { requirePeer } from '../harness/etcd.js';
 
 const root = resolve(import.meta.dirname, '../..');
 
-describe.skipIf(!requirePeer('quorate')).each(['server/quorate.cjs', 'ctl/quoratectl.cjs'])('dist/%s', (file) => {
-  const command = join(root, 'dist', file);
+describe.skipIf(!requirePeer('quorate')).each(['server/quorate.cjs', 'ctl/quoratectl.cjs'])(
+  'the built command dist/%s',
+  (file) => {
+    const command = join(root, 'dist', file);
 
-  it('is executable and prints its help', async () => {
-    const { stdout } = await promisify(execFile)(command, ['--help']);
-    expect(stdout).toContain(basename(command, '.cjs'));
-  });
+    it('is executable and prints its help', async () => {
+      const { stdout } = await promisify(execFile)(command, ['--help']);
+      expect(stdout).toContain(basename(command, '.cjs'));
+    });
 
-  it('contains no path of the build machine', async () => {
-    expect((await readFile(command, 'utf8')).includes(join(root, 'dist'))).toBe(false);
-  });
-});
+    it('contains no path of the build machine', async () => {
+      expect((await readFile(command, 'utf8')).includes(join(root, 'dist'))).toBe(false);
+    });
+  },
+);

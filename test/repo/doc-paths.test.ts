@@ -9,7 +9,7 @@ const pagesIn = (folder: string) =>
     .map((file) => join(folder, file));
 const pages = ['ARCHITECTURE.md', 'CONTRIBUTING.md', 'test/README.md', ...pagesIn('server'), ...pagesIn('docs/adr')];
 
-it.each(pages)('every source file that %s names exists', (page) => {
+it.each(pages)('every source file path mentioned in the document %s exists', (page) => {
   const paths = readFileSync(join(root, page), 'utf8').match(/(?<=`)[\w-]+\/[\w./-]+\.(ts|proto|sh)(?=`)/g) ?? [];
   expect(paths.filter((path) => !existsSync(join(root, path)) && !existsSync(join(root, 'server', path)))).toEqual([]);
 });

@@ -111,7 +111,7 @@ function etcdctlPaths(): readonly string[] {
   return requirePeer('etcd 3.5') ? [path, `${newerEtcdFolder}${delimiter}${path}`] : [path];
 }
 
-it('every shell block in the documentation has a marker', () => {
+it('every shell code block in the documentation has a marker that specifies whether and how the tests run it', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
     blocks
       .filter(({ kind }) => !['serves', 'runs', 'kubernetes', 'mentions'].includes(kind))
@@ -142,27 +142,30 @@ describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', ()
     await rm(cwd, { recursive: true, force: true });
   });
 
-  it.each(pages.filter((page) => has(page, 'serves') || has(page, 'runs')))('work in $path', async ({ blocks }) => {
-    for (const { kind, script } of blocks) {
-      if (kind === 'serves') {
-        await stop(server);
-        server = spawn('bash', ['-c', shellPrelude + script], {
-          cwd,
-          detached: true,
-          stdio: ['ignore', 'pipe', 'pipe'],
-        });
-        await untilLeader(server);
-      } else if (kind === 'runs') {
-        for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
-          const env = { ...process.env, PATH };
-          // `timeout` also ends the block's background processes, so a block that hangs fails with its output.
-          const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', stopJobsOnExit + shellPrelude + script];
-          const { stderr, stdout } = await run('timeout', args, { cwd, env });
-          expect(`${stdout}${stderr}`).not.toBe('');
+  it.each(pages.filter((page) => has(page, 'serves') || has(page, 'runs')))(
+    'run successfully for the page $path',
+    async ({ blocks }) => {
+      for (const { kind, script } of blocks) {
+        if (kind === 'serves') {
+          await stop(server);
+          server = spawn('bash', ['-c', shellPrelude + script], {
+            cwd,
+            detached: true,
+            stdio: ['ignore', 'pipe', 'pipe'],
+          });
+          await untilLeader(server);
+        } else if (kind === 'runs') {
+          for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
+            const env = { ...process.env, PATH };
+            // `timeout` also ends the block's background processes, so a block that hangs fails with its output.
+            const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', stopJobsOnExit + shellPrelude + script];
+            const { stderr, stdout } = await run('timeout', args, { cwd, env });
+            expect(`${stdout}${stderr}`).not.toBe('');
+          }
         }
       }
-    }
-  });
+    },
+  );
 
   it('leave no modified or untracked file', async () => {
     const { stdout } = await run('git', ['ls-files', '--modified', '--others', '--exclude-standard'], { cwd });

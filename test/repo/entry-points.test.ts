@@ -22,7 +22,7 @@ describe.each([
     };
   }
 
-  it('exports exactly the modules of scripts/entry-points.ts, with the conditions in order', () => {
+  it('exports exactly the modules listed in scripts/entry-points.ts, with export conditions in the right order', () => {
     const expected = Object.fromEntries(entries.map((entry) => [entry.subpath, conditions(entry)]));
     expect(JSON.stringify(manifest.exports, null, 2)).toBe(JSON.stringify(expected, null, 2));
   });

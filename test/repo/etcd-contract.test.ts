@@ -146,7 +146,7 @@ function serviceLines(scope: string, { name, method }: ServiceDescriptor): reado
   );
 }
 
-it('our .proto files match the etcd contract exactly, apart from the listed extensions', async () => {
+it("the .proto files match etcd's API definition exactly, apart from a list of Quorate extensions", async () => {
   const { stdout } = await promisify(execFile)(
     resolve(root, 'node_modules/.bin/buf'),
     ['build', 'proto', '--output', '-#format=json'],

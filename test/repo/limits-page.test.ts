@@ -155,7 +155,7 @@ const expected: Record<string, () => number[]> = {
   "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],
 };
 
-it('the limits page has one row for each limit, with the values of the constants', () => {
+it('the documentation of limits has one row for each limit, with the value that the code uses', () => {
   const rows = [...read('docs/reference/limits.md').matchAll(/^\| (?!Subject|-)(.+?) +\| (.+?) +\|/gm)];
   const documented = rows.map(([, subject, limit = '']) => [subject, numbersIn(limit)]);
   const enforced = Object.entries(expected).map(([subject, values]) => [subject, values()]);

@@ -353,7 +353,7 @@ describe.each([
   { name: 'layers', violations: importViolations, run: cruise },
   { name: 'lint', violations: lintViolations, run: lint },
   { name: 'types', violations: typeViolations, run: compile },
-])('the static check of $name', ({ violations, run }) => {
+])("the repository's static analysis ($name)", ({ violations, run }) => {
   let scratch = '';
   let reports: readonly Report[] = [];
 
@@ -367,13 +367,13 @@ describe.each([
     expect(reports).toContainEqual({ file, rule });
   });
 
-  it('reports no valid file', () => {
+  it('reports no violation in the valid sample files', () => {
     expect(reports.filter(({ file }) => file in validFiles)).toEqual([]);
   });
 });
 
 describe('the repository settings', () => {
-  it('have a violation case for every import rule', async () => {
+  it('have no dependency-cruiser import rule that lacks a test with a violating file', async () => {
     const { forbidden }: { forbidden: readonly { name: string }[] } = JSON.parse(
       await readFile(join(root, '.dependency-cruiser.json'), 'utf8'),
     );

@@ -26,7 +26,7 @@ test('the package quorate has the same dependencies and version as its workspace
  * On other Node.js versions, npm would compile RocksDB for minutes, also on each installation from Git. npm reads the
  * `engines` range from package-lock.json, where it must be set again by hand after an update of `rocksdb`.
  */
-test('npm installs RocksDB only where its prebuilt binding loads', async () => {
+test('npm installs the RocksDB package only on Node.js versions that can load its prebuilt native binding', async () => {
   const lock = JSON.parse(await readFile(resolve(import.meta.dirname, '../../package-lock.json'), 'utf8'));
   expect(lock.packages['node_modules/rocksdb']).toMatchObject({ optional: true, engines: { node: '>=20.15 <21' } });
 });

@@ -61,17 +61,20 @@ describe('the installed packages', () => {
     expect(await node('--input-type=module', '--eval', program)).toBe('stored');
   });
 
-  it('@quorate/ctl finds the command of @quorate/server', async () => {
+  it('@quorate/ctl locates the server executable in @quorate/server', async () => {
     const file = './node_modules/@quorate/ctl/dist/commands/server-command.js';
     const program = `import('${file}').then(({ serverCommand }) => console.log(serverCommand('')[1]))`;
     expect(await node('--eval', program)).toContain('node_modules/@quorate/server/dist/quorate.cjs');
   });
 
-  it.each(['dist', 'dist/cjs'])('the server in quorate/%s finds the web console', async (folder) => {
-    const file = `./node_modules/quorate/${folder}/server/http/console/console-files.js`;
-    const program = `import('${file}').then(async (m) => console.log((await (m.default ?? m).loadConsole()).files.has('main.js')))`;
-    expect(await node('--eval', program)).toBe('true');
-  });
+  it.each(['dist', 'dist/cjs'])(
+    'the server build in quorate/%s loads the static files of the web console',
+    async (folder) => {
+      const file = `./node_modules/quorate/${folder}/server/http/console/console-files.js`;
+      const program = `import('${file}').then(async (m) => console.log((await (m.default ?? m).loadConsole()).files.has('main.js')))`;
+      expect(await node('--eval', program)).toBe('true');
+    },
+  );
 });
 
 describe.each([
@@ -79,11 +82,11 @@ describe.each([
   { name: 'quorate', folder: 'dist/cjs/client', load: 'require' },
   { name: '@quorate/client', folder: 'dist', load: 'import' },
   { name: '@quorate/client', folder: 'dist/cjs/client', load: 'require' },
-])('the file paths of earlier releases in $name, $folder', ({ name, folder, load }) => {
+])('the import paths kept for backward compatibility in $name/$folder', ({ name, folder, load }) => {
   const base = `./node_modules/${name}/${folder}`;
   const moved = ['cron', 'fastify', 'fence', 'nestjs', 'otel'];
 
-  it('export the same values as the entry points', async () => {
+  it('export the same values as the current entry points', async () => {
     const program = `(async () => {
       for (const entry of ${JSON.stringify(moved)}) {
         const former = await ${load}('${base}/' + entry + '/index.js');
@@ -104,7 +107,7 @@ describe.each([
     expect((await run(join(root, 'node_modules/.bin/tsc'), flags, { cwd: project })).stdout).toBe('');
   });
 
-  it('keep the code of worker/renewer.js in a tree-shaken bundle', async () => {
+  it('keep the lease keepalive worker (worker/renewer.js) from being removed by tree shaking', async () => {
     const { outputFiles } = await build({
       entryPoints: [join(project, base, 'worker/renewer.js')],
       bundle: true,

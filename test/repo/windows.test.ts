@@ -25,7 +25,7 @@ async function imitateWindows(): Promise<void> {
   });
 }
 
-it('a member creates its data directory and restarts where directories cannot be synced', async () => {
+it('a member creates its data directory and restarts on a system without directory fsync, such as Windows', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-windows-'));
   onTestFinished(() => rm(folder, { recursive: true }));
   await imitateWindows();

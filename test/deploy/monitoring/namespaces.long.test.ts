@@ -18,22 +18,25 @@ function members(metric: string, namespace: string, values: readonly number[]): 
 it.runIf(requirePeer('promtool')).each([
   ['etcd_server_has_leader', [0, 0, 0]],
   ['up', [1, 0, 0]],
-])('QuorateNoLeader fires if %s is %j, despite a healthy cluster in another namespace', async (metric, values) => {
-  const expr = 'count by (alertname, namespace) (ALERTS{alertstate="firing",alertname!="QuorateMemberDown"})';
-  const firing = { labels: '{alertname="QuorateNoLeader",namespace="production"}', value: 1 };
-  await runRuleTest({
-    input_series: [...members(metric, 'production', values), ...members(metric, 'staging', [1, 1, 1])],
-    promql_expr_test: [{ expr, eval_time: '10m', exp_samples: [firing] }],
-  });
-});
+])(
+  'the alert QuorateNoLeader fires if the members report %s as %j, even if another namespace has a healthy cluster',
+  async (metric, values) => {
+    const expr = 'count by (alertname, namespace) (ALERTS{alertstate="firing",alertname!="QuorateMemberDown"})';
+    const firing = { labels: '{alertname="QuorateNoLeader",namespace="production"}', value: 1 };
+    await runRuleTest({
+      input_series: [...members(metric, 'production', values), ...members(metric, 'staging', [1, 1, 1])],
+      promql_expr_test: [{ expr, eval_time: '10m', exp_samples: [firing] }],
+    });
+  },
+);
 
-it('every aggregation and join of the alerts keeps the namespace', async () => {
+it('every aggregation and join in the Prometheus alert rules keeps the namespace label', async () => {
   const expressions = await expressionsIn(join(monitoring, 'quorate-alerts.yaml'));
   const groupings = expressions.join().match(/\b(by|on) \(.*?\)/g);
   expect(groupings?.filter((labels) => !labels.includes('namespace'))).toEqual([]);
 });
 
-it('every query of the dashboard selects one namespace', async () => {
+it('every query of the Grafana dashboard is limited to one Kubernetes namespace', async () => {
   const text = await readFile(join(monitoring, 'locks-and-sessions.json'), 'utf8');
   expect(text.match(/"expr": .*/g)?.filter((query) => !query.includes('$namespace'))).toEqual([]);
   expect(JSON.parse(text).templating.list).toContainEqual(expect.objectContaining({ name: 'namespace' }));

@@ -5,11 +5,14 @@ import { runRuleTest } from './rule-test.js';
 it.runIf(requirePeer('promtool')).each([
   ['quorate_cluster_provisional', 'QuorateClusterProvisional', '6m'],
   ['quorate_cluster_conflict', 'QuorateClusterConflict', '1m'],
-])('the metric %s fires the alert %s for its member within %s', async (metric, alert, time) => {
-  const expr = 'count by (alertname, instance) (ALERTS{alertstate="firing"})';
-  const firing = { labels: `{alertname="${alert}",instance="m1"}`, value: 1 };
-  await runRuleTest({
-    input_series: [0, 1].map((value) => ({ series: `${metric}{instance="m${value}"}`, values: `${value}+0x10` })),
-    promql_expr_test: [{ expr, eval_time: time, exp_samples: [firing] }],
-  });
-});
+])(
+  'when a member sets the metric %s to 1, the alert %s fires for only that member within %s',
+  async (metric, alert, time) => {
+    const expr = 'count by (alertname, instance) (ALERTS{alertstate="firing"})';
+    const firing = { labels: `{alertname="${alert}",instance="m1"}`, value: 1 };
+    await runRuleTest({
+      input_series: [0, 1].map((value) => ({ series: `${metric}{instance="m${value}"}`, values: `${value}+0x10` })),
+      promql_expr_test: [{ expr, eval_time: time, exp_samples: [firing] }],
+    });
+  },
+);

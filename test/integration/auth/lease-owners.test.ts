@@ -64,7 +64,7 @@ async function started() {
   return { cluster, leader, as };
 }
 
-it("a user cannot attach keys or locks to another user's empty lease, or revoke it", async () => {
+it("a user can neither revoke another user's lease nor attach keys or locks to it, even if it has no keys", async () => {
   const { as } = await started();
   const [alice, bob] = [as('alice'), as('bob')];
   await alice.grant();
@@ -73,7 +73,7 @@ it("a user cannot attach keys or locks to another user's empty lease, or revoke 
   expect([await alice.acquire('a'), await alice.revoke()]).toEqual(['OK', 'OK']);
 });
 
-it('users can share a lease for keys that the lease owner may write', async () => {
+it("a user can attach a key to another user's lease if the lease owner may also write that key", async () => {
   const { as } = await started();
   const [bob, colleague] = [as('bob'), as('colleague')];
   await as('alice').grant();
@@ -93,7 +93,7 @@ it('lease ownership is checked in the failure branch of a Txn and in nested tran
   expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);
 });
 
-it("a lock on another user's lease requires that the lease owner may write every lock name", async () => {
+it("acquiring locks with another user's lease requires that the lease owner may write every lock name", async () => {
   const { as } = await started();
   await as('alice').grant();
   const colleague = as('colleague');

@@ -23,7 +23,7 @@ async function started() {
   return { send, hashOf: (name: string) => cluster.nodes.member(1n).node.machine.auth.user(name)?.password };
 }
 
-it('UserAdd and UserChangePassword store hashedPassword unless password is set', async () => {
+it('UserAdd and UserChangePassword store the field hashedPassword as given, unless a plaintext password is sent', async () => {
   const { send, hashOf } = await started();
   await send(authCall(userAdd, { name: 'bob', hashedPassword }));
   await send(authCall(userChangePassword, { name: 'alice', hashedPassword }));

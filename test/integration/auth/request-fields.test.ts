@@ -171,7 +171,7 @@ async function effectsOf(method: DescMethod, request: JsonObject): Promise<strin
 }
 
 it.each(METHODS.map((method) => [`${method.parent.name}.${method.name}`, method] as const))(
-  'the RPC %s ignores no field of its request, except those listed',
+  'every request field of the RPC %s has an observable effect, apart from a list of known exceptions',
   async (_, method) => {
     const unchanged = new Map<string, string>();
     const fields: DescField[] = [];
@@ -190,7 +190,7 @@ it.each(METHODS.map((method) => [`${method.parent.name}.${method.name}`, method]
   },
 );
 
-it('Coordination.Describe rejects the cursor `after` when it sorts by name', async () => {
+it('the RPC Coordination.Describe rejects the pagination cursor `after` if results are sorted by name', async () => {
   const describe = registry.getService('quorate.v1.Coordination')?.methods.find(({ name }) => name === 'Describe');
   expect(describe && (await effectsOf(describe, { after: KEY }))).toContain('INVALID_ARGUMENT');
 });

@@ -18,14 +18,17 @@ const VALUE = 'x'.repeat(50_000);
 const folder = await mkdtemp(join(tmpdir(), 'quorate-backup-'));
 afterAll(() => rm(folder, { recursive: true }));
 
-it.skipIf(!requirePeer('etcdctl')).each(ENGINES)('%s: backups include earlier writes', async (engine) => {
-  // NODE_DEBUG=worker makes Node.js log each worker thread that it starts.
-  const options = { extraArgs: ['--storage-engine', engine], env: { NODE_DEBUG: 'worker' } };
-  await withCluster({ program: 'quorate', size: 1, ...options }, async ({ members: [member] }) => {
-    if (member === undefined) throw new Error('no member');
-    await checkBackups(member, engine);
-  });
-});
+it.skipIf(!requirePeer('etcdctl')).each(ENGINES)(
+  'with the storage engine %s, a backup contains the writes made before it',
+  async (engine) => {
+    // NODE_DEBUG=worker makes Node.js log each worker thread that it starts.
+    const options = { extraArgs: ['--storage-engine', engine], env: { NODE_DEBUG: 'worker' } };
+    await withCluster({ program: 'quorate', size: 1, ...options }, async ({ members: [member] }) => {
+      if (member === undefined) throw new Error('no member');
+      await checkBackups(member, engine);
+    });
+  },
+);
 
 async function checkBackups(member: ClusterMember, engine: string): Promise<void> {
   let last = 0;

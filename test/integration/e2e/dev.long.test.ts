@@ -43,8 +43,8 @@ function isRunning(pid: number): boolean {
   }
 }
 
-describe.skipIf(!requirePeer('quorate'))('quorate dev', () => {
-  it('prints a program that works, keeps the data in --data-dir, and exits cleanly on Ctrl-C', async () => {
+describe.skipIf(!requirePeer('quorate'))('quorate dev (a local development cluster)', () => {
+  it('prints a working example program, keeps data in --data-dir, and exits cleanly on Ctrl-C', async () => {
     const [dataDir, port] = [await tempFolder(), await freePorts(4)];
     const first = await startDev(['--port', String(port), '--data-dir', dataDir], { ETCD_CERT_FILE: '/missing' });
     await expect.poll(first.log).toContain(READY);
@@ -66,7 +66,7 @@ describe.skipIf(!requirePeer('quorate'))('quorate dev', () => {
     expect((await client.kv.get('greeting'))?.text()).toBe('hello');
   });
 
-  it('survives the kill of an in-memory leader, and leaves no member or file behind when it is killed', async () => {
+  it('keeps serving if its in-memory leader is killed, and leaves no process or file if killed itself', async () => {
     const TMPDIR = await tempFolder();
     const dev = await startDev(['--members', '3', '--port', String(await freePorts(6))], { TMPDIR });
     await expect.poll(dev.log).toContain(READY);

@@ -15,26 +15,29 @@ async function clientOf({ members }: Cluster) {
   return client;
 }
 
-describe.runIf(requirePeer('quorate'))('leader election before the election timeout', () => {
-  it.each(['builtin', 'grpc-js'])('starts after each kill of the leader with --grpc-server=%s', async (server) => {
-    await withCluster(
-      { program: 'quorate', extraArgs: [SLOW_ELECTION, `--grpc-server=${server}`] },
-      async (cluster) => {
-        const client = await clientOf(cluster);
-        for (let round = 1; round <= 2; round += 1) {
-          const { leader, followers } = await cluster.untilSettled();
-          leader.kill();
-          await client.kv.put('key', 'value', BEFORE_ELECTION);
-          expect(followers).toContain((await cluster.untilLeadership()).leader);
-          await leader.exited();
-          await leader.start();
-        }
-        expect((await client.kv.get('key'))?.version).toBe(2);
-      },
-    );
-  });
+describe.runIf(requirePeer('quorate'))('an early election (without waiting for the election timeout)', () => {
+  it.each(['builtin', 'grpc-js'])(
+    "starts whenever the leader's process is killed (--grpc-server=%s)",
+    async (server) => {
+      await withCluster(
+        { program: 'quorate', extraArgs: [SLOW_ELECTION, `--grpc-server=${server}`] },
+        async (cluster) => {
+          const client = await clientOf(cluster);
+          for (let round = 1; round <= 2; round += 1) {
+            const { leader, followers } = await cluster.untilSettled();
+            leader.kill();
+            await client.kv.put('key', 'value', BEFORE_ELECTION);
+            expect(followers).toContain((await cluster.untilLeadership()).leader);
+            await leader.exited();
+            await leader.start();
+          }
+          expect((await client.kv.get('key'))?.version).toBe(2);
+        },
+      );
+    },
+  );
 
-  it('is not triggered by failing peer proxies, but is by a leader killed behind a proxy', async () => {
+  it('starts if a leader behind a proxy is killed, but not if only the proxies fail', async () => {
     const proxies: FaultProxy[] = [];
     const forPeers = async (endpoint: string) => {
       const proxy = await FaultProxy.start(endpoint);

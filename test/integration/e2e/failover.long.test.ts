@@ -114,7 +114,7 @@ function reportChecks(program: Program, { operations, appends }: History, violat
 }
 
 describe.runIf(needsExplore() && hasSubject() && requirePeer('etcd 3.4'))(`${subject} after a leader crash`, () => {
-  it('accepts writes again no later than etcd', { timeout: testTimeoutMs }, async () => {
+  it('resumes accepting writes at least as quickly as etcd', { timeout: testTimeoutMs }, async () => {
     const random = seededRandom(seed);
     const outages = await withCluster({ program: subject }, (ours) =>
       withCluster({ program: 'etcd 3.4' }, (theirs) => alternate(ours, theirs, random)),

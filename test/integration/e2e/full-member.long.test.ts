@@ -50,7 +50,7 @@ it('the memory exhaustion test has a request generator for every RPC', () => {
 });
 
 it.each(seeds.map((seed) => ({ shape: SHAPES[seed % SHAPES.length] as Shape, seed })))(
-  'a member that is full of $shape.name survives every kind of request, a restart and a snapshot (seed $seed)',
+  'a member filled to its memory limit with $shape.name survives all RPCs, a restart and a snapshot (seed $seed)',
   ({ shape, seed }) =>
     withCluster(OPTIONS, async ({ members }) => {
       const member = members[0] as ClusterMember;

@@ -193,12 +193,12 @@ describe('the consistency checks of a recorded history', () => {
     ['a store that was not empty at first', evidence({ firstRevision: 2 }), [/revision order/]],
   ];
 
-  it.each(faults)('reject %s', (_name, bad, complaints) => {
+  it.each(faults)('reject a history with this anomaly: %s', (_name, bad, complaints) => {
     const report = violationsOf(bad).join('\n');
     for (const complaint of complaints) expect(report).toMatch(complaint);
   });
 
-  it('throw if the final state of no member is given', () => {
+  it("throw if they receive no member's final state to compare with", () => {
     expect(() => violationsOf(evidence({ members: {} }))).toThrow('nothing to check');
   });
 });

@@ -27,7 +27,7 @@ async function clientOf(cluster: Cluster): Promise<Client> {
   return client;
 }
 
-it("the leader compacts history when a follower's heap fills, and reports it in events, metrics and doctor", async () => {
+it("the leader compacts history if a follower's heap fills, as shown in events, metrics and `quoratectl doctor`", async () => {
   const options = { program: 'quorate', extraArgs: ['--auto-compaction-retention=24h'] } as const;
   const cluster = await Cluster.start(options);
   const client = await clientOf(cluster);

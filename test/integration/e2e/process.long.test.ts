@@ -83,7 +83,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
   });
 
   it.runIf(subject === 'quorate' && needsLinux() && needs('nice value 0', getPriority() === 0))(
-    'raises its priority above other processes and its compaction threads, where permitted',
+    'gives its main thread a higher CPU priority than other processes and RocksDB threads, if the OS permits',
     { timeout: testTimeoutMs },
     async () => {
       const { pid } = await serve(await planOne());
@@ -199,13 +199,17 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: refuses to start
     ['an unknown flag', ['--snapshot-cuont', '5'], '--snapshot-cuont'],
     ['a value out of range', ['--heartbeat-interval', '0'], '--heartbeat-interval'],
     ['timers that do not fit together', ['--heartbeat-interval', '900'], 'election-timeout: 1000'],
-  ])('%s, without creating files', { timeout: testTimeoutMs }, async (_name, extraArgs, named) => {
-    const spec = await planOne();
-    const { code, log } = await refusal(spec, extraArgs);
-    expect(code).toBe(exitCodes.badConfig);
-    expect(log).toContain(named);
-    expect(existsSync(spec.dataDir)).toBe(false);
-  });
+  ])(
+    'an invalid configuration (%s), and creates no data directory',
+    { timeout: testTimeoutMs },
+    async (_name, extraArgs, named) => {
+      const spec = await planOne();
+      const { code, log } = await refusal(spec, extraArgs);
+      expect(code).toBe(exitCodes.badConfig);
+      expect(log).toContain(named);
+      expect(existsSync(spec.dataDir)).toBe(false);
+    },
+  );
 });
 
 describe.runIf(subject === 'quorate' && hasSubject())('quorate: informational flags', () => {

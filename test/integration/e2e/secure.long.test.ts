@@ -58,13 +58,16 @@ describe.skipIf(!requirePeer('quorate', 'etcdctl'))('three members with certific
     rmSync(root, { recursive: true });
   });
 
-  it.for(['', newerEtcdFolder])('serve etcdctl %s', async (folder, { skip }) => {
-    skip(folder !== '' && !requirePeer('etcd 3.5'), 'there is no newer etcdctl');
-    expect(await etcdctl(['put', 'k', 'v'], folder)).toBe('OK\n');
-    expect(await etcdctl(['get', 'k', '--print-value-only'], folder)).toBe('v\n');
-    expect((await etcdctl(['member', 'list'], folder)).match(/https:/g)).toHaveLength(6);
-    expect(await etcdctl(['lease', 'grant', '60'], folder)).toContain('granted with TTL(60s)');
-  });
+  it.for(['', newerEtcdFolder])(
+    'serve etcdctl over TLS (folder of the binary, if not the default: %s)',
+    async (folder, { skip }) => {
+      skip(folder !== '' && !requirePeer('etcd 3.5'), 'there is no newer etcdctl');
+      expect(await etcdctl(['put', 'k', 'v'], folder)).toBe('OK\n');
+      expect(await etcdctl(['get', 'k', '--print-value-only'], folder)).toBe('v\n');
+      expect((await etcdctl(['member', 'list'], folder)).match(/https:/g)).toHaveLength(6);
+      expect(await etcdctl(['lease', 'grant', '60'], folder)).toContain('granted with TTL(60s)');
+    },
+  );
 
   it('serve the SDK, whose keepalive thread uses the same certificate files', async () => {
     const program = `

@@ -61,7 +61,7 @@ function waitAt(client: Client): readonly OpenStream[] {
 
 describe.runIf(subject === 'quorate' && hasSubject())('quorate: graceful shutdown with waiting calls', () => {
   it.each(['the leader', 'a follower'])(
-    '%s fails the calls and removes their lock and election keys',
+    'stopping %s fails its pending calls and deletes the keys of its lock and election waiters',
     { timeout: timeoutMs },
     async (which) => {
       await withCluster({ program: subject }, async (cluster) => {

@@ -51,7 +51,7 @@ async function delaysOf(program: 'etcd 3.4' | 'quorate'): Promise<readonly numbe
 }
 
 it.runIf(needsExplore())(
-  `under any load, the p99.9 of small reads is at most ${RATIO_MAX} times that of etcd, and no election starts`,
+  `under each tested load, the p99.9 latency of small reads is at most ${RATIO_MAX} times that of etcd, and no election starts`,
   async () => {
     const etcd = await delaysOf('etcd 3.4');
     const quorate = await delaysOf('quorate');

@@ -107,7 +107,7 @@ describe('the consistency checks of a history from concurrent writers', () => {
     expect(violationsOf(recorded)).toEqual([]);
   });
 
-  it('run on a history with successful, failed and indeterminate calls', () => {
+  it('are tested on a history that has successful, failed and indeterminate calls', () => {
     const kinds = new Set(recorded.operations.map(({ outcome }) => outcome.kind));
     expect([...kinds].sort()).toEqual(['failed', 'ok', 'unknown']);
     expect(new Set(recorded.appends.map(({ outcome }) => outcome))).toContain('ok');

@@ -8,7 +8,7 @@ it('import-etcd ignores ETCDCTL_ENDPOINTS when a file is given', () => {
   expect(parseImportArgs(['etcd.db'], environment).source).toBeUndefined();
 });
 
-it('import-etcd uses the default endpoint if ETCDCTL_USER is set, and rejects ETCDCTL_DISCOVERY_SRV', () => {
+it('import-etcd connects to the default endpoint if only ETCDCTL_USER is set, and rejects ETCDCTL_DISCOVERY_SRV', () => {
   expect(parseImportArgs([], { ETCDCTL_USER: 'u:p' }).source?.endpoints).toMatchObject([{ port: 2379 }]);
   expect(() => parseImportArgs([], { ETCDCTL_DISCOVERY_SRV: 'example.test' })).toThrow('is not supported');
 });

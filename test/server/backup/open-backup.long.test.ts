@@ -28,7 +28,7 @@ async function makeState(engine: (typeof ENGINES)[number], location: string): Pr
   }
 }
 
-describe.each(ENGINES)('openThreadedBackup on %s', (engine) => {
+describe.each(ENGINES)('a backup in a worker thread with the storage engine %s', (engine) => {
   let location: string;
   beforeEach(async () => {
     location = await mkdtemp(join(tmpdir(), 'quorate-backup-'));
@@ -36,7 +36,7 @@ describe.each(ENGINES)('openThreadedBackup on %s', (engine) => {
   });
   afterEach(() => rm(location, { recursive: true }));
 
-  it('rejects with CORRUPT and names the corrupt table file', async () => {
+  it('fails with CORRUPT if an SST file is corrupt, and names that file', async () => {
     const open = () => openThreadedBackup({ engine, location, generation: 1 }, silentLogger);
     const whole = await open();
     expect(whole?.revision).toBe(ENTRIES + 1);
@@ -53,22 +53,25 @@ describe.each(ENGINES)('openThreadedBackup on %s', (engine) => {
     });
   });
 
-  it.skipIf(!requirePeer('strace'))('succeeds when a sandbox denies setpriority', async () => {
-    const program = `
+  it.skipIf(!requirePeer('strace'))(
+    "succeeds even if a sandbox forbids changing the thread's priority (setpriority)",
+    async () => {
+      const program = `
       const { openThreadedBackup } = await import(process.argv[1]);
       const backup = await openThreadedBackup(JSON.parse(process.argv[2]), { warn: console.error });
       console.log(backup.revision);
       await backup.close();`;
-    const forbidden = ['-f', '-o', '/dev/null', '-e', 'inject=setpriority:error=EPERM'];
-    const source = JSON.stringify({ engine, location, generation: 1 });
-    const module = new URL(packaged, import.meta.url).href;
-    const args = [...forbidden, process.execPath, '--input-type=module', '-e', program, module, source];
-    const { stdout, stderr } = await promisify(execFile)('strace', args);
-    expect([stdout, stderr]).toEqual([`${ENTRIES + 1}\n`, '']);
-  });
+      const forbidden = ['-f', '-o', '/dev/null', '-e', 'inject=setpriority:error=EPERM'];
+      const source = JSON.stringify({ engine, location, generation: 1 });
+      const module = new URL(packaged, import.meta.url).href;
+      const args = [...forbidden, process.execPath, '--input-type=module', '-e', program, module, source];
+      const { stdout, stderr } = await promisify(execFile)('strace', args);
+      expect([stdout, stderr]).toEqual([`${ENTRIES + 1}\n`, '']);
+    },
+  );
 });
 
-it('openThreadedBackup detects a failed worker thread under --unhandled-rejections=warn', async () => {
+it('a backup detects that its worker thread failed, even if Node.js runs with --unhandled-rejections=warn', async () => {
   const program = `
     const { openThreadedBackup } = await import(process.argv[1]);
     const source = { engine: 'rocksdb', location: '/nowhere', generation: 1 };

@@ -6,7 +6,7 @@ import { parseRestoreArgs } from '../../../server/backup/restore-args.js';
 describe.each([
   ['restore', parseRestoreArgs],
   ['import-etcd', (args: readonly string[]) => parseImportArgs(args, {})],
-])('quorate %s', (_, parse) => {
+])('the argument parser of quorate %s', (_, parse) => {
   it.each([
     ['a.db', { file: 'a.db', isChecked: true, replaces: false, waitsForMajority: false, bumpRevision: undefined }],
     ['--data-dir d a.db --name n', { file: 'a.db', others: ['--data-dir', 'd', '--name', 'n'] }],
@@ -15,19 +15,22 @@ describe.each([
     ['-- -name', { file: '-name' }],
     ['--skip-hash-check=1 --replace --replace=F', { isChecked: false, replaces: false }],
     ['-bump-revision 7 -mark-compacted --initial-memory-map-size 9 a', { file: 'a', bumpRevision: 7, others: [] }],
-  ])('accepts %s', (line, expected) => {
+  ])('extracts the file and options from the valid arguments %s', (line, expected) => {
     expect(parse(line.split(' '))).toMatchObject(expected);
   });
 
   it.each([
     ['--wait-for-majority=no', '--wait-for-majority: "no": must be true or false'],
     ['--bump-revision --replace', '--bump-revision needs a value'],
-  ])('rejects %s', (line, message) => {
+  ])('rejects a flag with an invalid or missing value: %s', (line, message) => {
     expect(() => parse(line.split(' '))).toThrow(message);
   });
 });
 
-it.each(['--replace', '-name', ' "quoted" '])('import-etcd takes --password %j literally', (password) => {
-  const { source } = parseImportArgs(['--endpoints=127.0.0.1:1', '--user=root', '--password', password], {});
-  expect(source?.login).toEqual({ user: 'root', password });
-});
+it.each(['--replace', '-name', ' "quoted" '])(
+  'import-etcd takes the value of --password literally, even if it looks like a flag or is quoted (%j)',
+  (password) => {
+    const { source } = parseImportArgs(['--endpoints=127.0.0.1:1', '--user=root', '--password', password], {});
+    expect(source?.login).toEqual({ user: 'root', password });
+  },
+);

@@ -32,16 +32,19 @@ it.each([
   [WAL, '.'],
   [WAL, 'member'],
   [WAL, 'member/wal'],
-])('a member refuses to start and changes nothing if %s exists and --data-dir is %s', async (file, folder) => {
-  const dataDir = join(directoryWith(file), folder);
-  const contents = (): unknown => [readdirSync(dataDir, { recursive: true }), statSync(dataDir).mode];
-  const before = contents();
-  const message = expect.stringContaining('quorate restore etcd-snapshot.db');
-  await expect(start(dataDir)).rejects.toMatchObject({ reason: 'badDataDir', message });
-  expect(contents()).toEqual(before);
-});
+])(
+  "a member refuses to start on etcd's data files, and changes nothing (etcd file: %s, --data-dir: %s)",
+  async (file, folder) => {
+    const dataDir = join(directoryWith(file), folder);
+    const contents = (): unknown => [readdirSync(dataDir, { recursive: true }), statSync(dataDir).mode];
+    const before = contents();
+    const message = expect.stringContaining('quorate restore etcd-snapshot.db');
+    await expect(start(dataDir)).rejects.toMatchObject({ reason: 'badDataDir', message });
+    expect(contents()).toEqual(before);
+  },
+);
 
-it('the restore command suggested for an etcd data directory works, and the member then warns', async () => {
+it('the restore command suggested for an etcd data directory works, and the member warns about leftover etcd files', async () => {
   const source = await start(join(root, 'source'));
   const writer = await connect(source);
   const { revision } = await writer.kv.put('old', 'data');

@@ -24,7 +24,7 @@ function listen(clusterId: bigint, to: bigint, urlLists: readonly string[][]): P
   });
 }
 
-it('listenForPeers returns undefined after several redial intervals if no peer dials', async () => {
+it('the startup check for an existing cluster finds none if no peer connects within several reconnect intervals', async () => {
   const startedAt = performance.now();
   expect(await listenForPeers({ ...parts, config })).toBeUndefined();
   expect(performance.now() - startedAt).toBeGreaterThan(600);
@@ -34,23 +34,26 @@ it.each([
   ['has its cluster ID', config.clusterId, OTHER_ID, [peerUrl]],
   ['dials its member ID', OTHER_ID, config.memberId, [peerUrl]],
   ['advertises no URL', config.clusterId, config.memberId, []],
-])('listenForPeers reports a peer that %s', async (_, clusterId, to, urls) => {
+])('the startup check for an existing cluster reports a connecting peer that %s', async (_, clusterId, to, urls) => {
   expect(await listen(clusterId, to, [urls, urls])).toEqual(urls);
 });
 
 it.each([
   ['reports', 'lists', url, [peerUrl]],
   ['ignores', 'does not list', peerUrl, undefined],
-])('listenForPeers %s a peer with other IDs whose cluster %s this address', async (_, __, listed, expected) => {
-  const peer = new StartupPeerPort();
-  onTestFinished(() => peer.close());
-  const members = [{ id: OTHER_ID, name: 'a', peerUrls: [listed], clientUrls: [] }];
-  const { listenPeerUrls } = createConfig({ 'listen-peer-urls': peerUrl });
-  await peer.open(listenPeerUrls, parts, () => ({ clusterId: OTHER_ID, members, bootstrapDisks: new Map() }));
-  expect(await listen(OTHER_ID, OTHER_ID, [[peerUrl]])).toEqual(expected);
-});
+])(
+  "the startup check for an existing cluster %s a peer with unknown IDs if its cluster %s this member's URL",
+  async (_, __, listed, expected) => {
+    const peer = new StartupPeerPort();
+    onTestFinished(() => peer.close());
+    const members = [{ id: OTHER_ID, name: 'a', peerUrls: [listed], clientUrls: [] }];
+    const { listenPeerUrls } = createConfig({ 'listen-peer-urls': peerUrl });
+    await peer.open(listenPeerUrls, parts, () => ({ clusterId: OTHER_ID, members, bootstrapDisks: new Map() }));
+    expect(await listen(OTHER_ID, OTHER_ID, [[peerUrl]])).toEqual(expected);
+  },
+);
 
-it('listenForPeers limits the URLs of each caller and of all callers', async () => {
+it('the startup check for an existing cluster records a limited number of URLs per connecting peer and in total', async () => {
   const urlLists = Array.from({ length: CALLERS_MAX + 1 }, (_, caller) =>
     Array.from({ length: CALLER_URLS_MAX + 1 }, (__, index) => `${peerUrl}/${caller}/${index}`),
   );

@@ -15,7 +15,7 @@ function spaceOf(frees: readonly number[], size = 10_000 * MIB) {
   return { space: new DiskSpace('/data', { logger, signal: stop.signal }, 1, readSpace), logged, stop, samples };
 }
 
-test('DiskSpace retries opening the storage engine while the disk is full', async () => {
+test('a member retries opening the storage engine while the disk is full', async () => {
   const full = [
     new EngineError('NO_SPACE', 'rocksdb: No space left on device'),
     Object.assign(new Error('write'), { code: 'ENOSPC' }),
@@ -32,7 +32,7 @@ test('DiskSpace retries opening the storage engine while the disk is full', asyn
   expect(logged).toEqual(['the disk is full: waiting for space', { dataDir: '/data', reason }]);
 });
 
-test('DiskSpace retries opening the storage engine only after free space has grown', async () => {
+test('after a disk-full error, a member retries opening the storage engine only once free space has grown', async () => {
   const { space, samples } = spaceOf([5 * MIB, 5 * MIB, 4 * MIB, 5 * MIB, 6 * MIB, 0]);
   const samplesLeft: number[] = [];
   await space.opening(async () => {
@@ -42,13 +42,13 @@ test('DiskSpace retries opening the storage engine only after free space has gro
   expect(samplesLeft).toEqual([6, 1]);
 });
 
-test('DiskSpace rethrows an open error other than a full disk', async () => {
+test('a member does not retry opening the storage engine after an error other than a full disk', async () => {
   const { space } = spaceOf([]);
   const failure = new EngineError('CORRUPTION', 'damaged');
   await expect(space.opening(() => Promise.reject(failure))).rejects.toBe(failure);
 });
 
-test('DiskSpace delays startup until 16 MiB, or 1% of a small disk, is free', async () => {
+test('a member delays its startup until 16 MiB, or 1% of a small disk, is free', async () => {
   const large = spaceOf([0, 15 * MIB, 16 * MIB, 0]);
   await large.space.enough();
   expect(large.samples.length).toBe(1);
@@ -58,7 +58,7 @@ test('DiskSpace delays startup until 16 MiB, or 1% of a small disk, is free', as
   expect(small.samples.length).toBe(1);
 });
 
-test('spaceIn reports no free space when fewer than 32 inodes are free', () => {
+test('a disk with fewer than 32 free inodes counts as full', () => {
   const disk = { type: 0, bsize: 4_096, blocks: 1_000, bfree: 900, bavail: 800, files: 100, ffree: 32 };
   const space = { free: 800 * 4_096, size: 1_000 * 4_096 };
   expect(spaceIn(disk)).toEqual(space);
@@ -66,14 +66,14 @@ test('spaceIn reports no free space when fewer than 32 inodes are free', () => {
   expect(spaceIn({ ...disk, files: 0, ffree: 0 })).toEqual(space);
 });
 
-test('DiskSpace stops waiting when its signal is aborted', async () => {
+test('the wait for free disk space ends when its AbortSignal is aborted', async () => {
   const { space, stop } = spaceOf(Array.from({ length: 1_000_000 }, () => 0));
   const waiting = space.enough();
   stop.abort();
   await expect(waiting).rejects.toMatchObject({ reason: 'stopped' });
 });
 
-test('DiskSpace pauses an incoming snapshot until as many bytes are free as were written, up to 64 MiB', async () => {
+test('a member pauses an incoming snapshot while free disk space is below both the size received so far and 64 MiB', async () => {
   const { space, logged, samples } = spaceOf([500 * MIB, 30 * MIB, 29 * MIB, 31 * MIB, 63 * MIB, 64 * MIB, 0]);
   await space.enoughForState(0);
   await space.enoughForState(30 * MIB);
@@ -83,7 +83,7 @@ test('DiskSpace pauses an incoming snapshot until as many bytes are free as were
   expect(samples.length).toBe(1);
 });
 
-test('DiskSpace rejects a snapshot that does not fit, and delays the next until more space is free', async () => {
+test('a member rejects a snapshot that does not fit on disk, and delays the next one until more space is free', async () => {
   const full = Array.from({ length: 10 }, () => 20 * MIB);
   const { space, samples } = spaceOf([60 * MIB, ...full, 60 * MIB, 75 * MIB, 76 * MIB, 0]);
   await space.enoughForState(0);

@@ -84,7 +84,7 @@ describe('an etcd YAML file passed to --config-file', () => {
     ['in UTF-16LE with a byte-order mark', Buffer.from(`\ufeff${etcdFile}`, 'utf16le')],
     ['in UTF-16LE without a byte-order mark', Buffer.from(etcdFile, 'utf16le')],
     ['in UTF-16BE', Buffer.from(`\ufeff${etcdFile}`, 'utf16le').swap16()],
-  ])('is parsed identically %s', (_, content) => {
+  ])('gives the same configuration when it is saved in a different form: %s', (_, content) => {
     const expected = load(etcdFile);
     expect(load(content)).toEqual(expected);
   });
@@ -117,7 +117,7 @@ describe('YAML 1.1 syntax in a config file', () => {
       `${clientSection}peer-transport-security:\n  client-cert-auth: false\n  <<: [{ client-cert-auth: true, allowed-cn: b }, *tls]`,
       `${clientSection}peer-transport-security:\n  auto-tls: true\n  allowed-cn: b`,
     ],
-  ])('parses %j like %j', (content, same) => {
+  ])('treats the notation %j as equivalent to %j', (content, same) => {
     expect(load(content).config).toEqual(load(same).config);
   });
 
@@ -133,7 +133,7 @@ describe('YAML 1.1 syntax in a config file', () => {
     ['<<: text', 'FILE:1: <<: must be a mapping'],
     ['snapshot-count: 1.5e+00', '1.5e+00'],
     ['snapshot-count: yes', 'yes'],
-  ])('rejects %j', (content, problem) => {
+  ])('rejects extra documents, recursive aliases and values of the wrong type: %j', (content, problem) => {
     expect(problemsOf(content)).toEqual([expect.stringContaining(problem)]);
   });
 });
@@ -162,7 +162,7 @@ describe('config file errors', () => {
     ['name=a\n', 'FILE:1: must contain "name: value" lines or one JSON object'],
     ['[]', 'FILE:1: must contain "name: value" lines or one JSON object'],
     [Buffer.from('name: a # für\n', 'latin1'), 'config file FILE: is neither UTF-8 nor UTF-16: save it as UTF-8'],
-  ])('%j is reported as: %s', (content, problem) => {
+  ])('the invalid content %j is reported with the message: %s', (content, problem) => {
     expect(problemsOf(content)).toEqual([problem]);
   });
 

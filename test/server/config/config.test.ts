@@ -220,7 +220,7 @@ describe('valid server options', () => {
     expect(() => checkServerConfig(configOf([`--${flag}=${value}`]))).not.toThrow();
   });
 
-  it('a ServerConfig may omit grpcServer, but may not name an unknown server', () => {
+  it('a configuration object may omit grpcServer, but if set it must be builtin or grpc-js', () => {
     const older = Object.fromEntries(Object.entries(createConfig()).filter(([field]) => field !== 'grpcServer'));
     expect(() => checkServerConfig(older)).not.toThrow();
     expect(() => checkServerConfig({ ...older, grpcServer: 'node' })).toThrow('must be builtin or grpc-js');
@@ -460,7 +460,7 @@ describe.each([
 ])('the deprecated option %s', (alias, name) => {
   const pod = ['--name=q-2', '--peer-service=q'];
 
-  it(`works like ${name} as a flag, a variable, a file key and in createConfig`, () => {
+  it(`works like its replacement ${name} as a flag, a variable, a file key and in createConfig`, () => {
     const expected = configOf([...pod, `--${name}=2`]);
     expect(expected).not.toEqual(configOf(pod));
     expect(configOf([...pod, `--${alias}=2`])).toEqual(expected);
@@ -469,7 +469,7 @@ describe.each([
     expect(createConfig({ name: 'q-2', 'peer-service': 'q', [alias]: 2 })).toEqual(expected);
   });
 
-  it(`may accompany ${name} only with the same value`, () => {
+  it(`may be combined with its replacement ${name} only with the same value`, () => {
     expect(problemsOf([`--${name}=2`, `--${alias}=2.0`])).toEqual([]);
     expect(problemsOf([`--${name}=2`], { [environmentName(alias)]: '1' })).toEqual([
       `${environmentName(alias)}: 1 conflicts with --${name}, which is 2: remove the deprecated ${alias}`,
@@ -512,7 +512,7 @@ it('--initial-cluster of a joining member accepts the unnamed entries that etcdc
 });
 
 describe('configuration warnings', () => {
-  it("report quoratectl's TLS variables as unknown, unless QUORATE_ENDPOINTS is set", () => {
+  it('report client TLS variables (QUORATE_CERT) as unknown, unless QUORATE_ENDPOINTS suggests a client', () => {
     const files = { QUORATE_CACERT: '/ca', QUORATE_CERT: '/cert', QUORATE_KEY: '/key' };
     expect(loadConfig([], { ...files, QUORATE_ENDPOINTS: 'a:2379' })).toMatchObject({ warnings: [] });
     expect(loadConfig([], files)).toMatchObject({
@@ -562,7 +562,7 @@ describe('member and cluster IDs', () => {
     expect(a.initialCluster.find(({ name }) => name === 'a')?.peerUrls).toHaveLength(2);
   });
 
-  it('match fixed values, because existing data directories store them', () => {
+  it('are derived as in earlier releases, because existing data directories store them', () => {
     expect(memberIdOf(['http://b:2', 'http://a:1'], 'token')).toBe(memberIdOf(['http://a:1', 'http://b:2'], 'token'));
     expect(memberIdOf(['http://a:1'], 'token').toString(16)).toBe('f6fa2fa856a26ff3');
     expect(clusterIdOf([2n, 1n]).toString(16)).toBe('8c7654ecfd7b0b62');

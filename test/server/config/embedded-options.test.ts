@@ -20,12 +20,15 @@ it.each([
   ['./mine', './data'],
   [undefined, './data'],
   [null, './data'],
-])('startServer(%j) fails with an error that shows the correct call', async (given, directory) => {
-  expect(await problemsOf(given)).toEqual([
-    `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': '${directory}' })). ` +
-      "For an in-memory member without listeners, pass only { dataDir: ':memory:' }",
-  ]);
-});
+])(
+  'startServer rejects an argument that is not from createConfig (%j), and the error shows the correct call',
+  async (given, directory) => {
+    expect(await problemsOf(given)).toEqual([
+      `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': '${directory}' })). ` +
+        "For an in-memory member without listeners, pass only { dataDir: ':memory:' }",
+    ]);
+  },
+);
 
 it('startServer validates a configuration that was modified after createConfig', async () => {
   const config = createConfig({ 'data-dir': ':memory:' });
@@ -63,7 +66,7 @@ it.each<[options: unknown, problem: string]>([
   ],
   [{ 'enable-reflection': 1 }, 'enable-reflection: 1: must be true or false'],
   ['./mine', 'createConfig takes an object of options, not "./mine"'],
-])('createConfig(%o) throws a ConfigError that names the problem', (options, problem) => {
+])('createConfig rejects the invalid options %o with a ConfigError that names the problem', (options, problem) => {
   expect(() => createConfig(options as object)).toThrow(new ConfigError([problem]));
 });
 

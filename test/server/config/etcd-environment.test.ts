@@ -98,13 +98,13 @@ describe('a member upgraded from a release that ignored ETCD_* variables', () =>
     ]);
   });
 
-  it('uses the variables if they name the same directory, or if QUORATE_DATA_DIR chooses one', () => {
+  it('applies the variables if they name its current data directory, or if QUORATE_DATA_DIR is set', () => {
     symlinkSync(used, join(folder, 'link'));
     expect(settings({ ETCD_DATA_DIR: join(folder, 'link'), ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
     expect(settings({ ETCD_DATA_DIR: empty, QUORATE_DATA_DIR: empty, ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
   });
 
-  it('is not replaced by a restore if ETCD_DATA_DIR names another directory', () => {
+  it("makes quorate restore require --data-dir if ETCD_DATA_DIR is not the member's directory", () => {
     const { problems } = withEtcdEnvironment(collectGiven([], { ETCD_DATA_DIR: empty }), 'restore', used);
     expect(problems).toEqual([expect.stringContaining(`${used} holds a member. Set --data-dir`)]);
   });
@@ -121,13 +121,13 @@ describe('a member upgraded from a release that ignored ETCD_* variables', () =>
   });
 
   it.each(['ETCD_CLIENT_CERT_AUTH', 'ETCD_AUTH_TOKEN', 'ETCD_LISTEN_CLIENT_URLS'])(
-    'does not start with an invalid %s',
+    'does not start if the security-relevant variable %s is invalid',
     (name) => {
       expect(() => loadConfig([`--data-dir=${used}`], { [name]: '?' })).toThrow(name);
     },
   );
 
-  it('refuses a missing ETCD_CONFIG_FILE, which may have enabled TLS', () => {
+  it('does not start if ETCD_CONFIG_FILE names a missing file, which might have enabled TLS', () => {
     const missing = { ETCD_CONFIG_FILE: join(folder, 'missing.yml') };
     expect(() => loadConfig([`--data-dir=${used}`], missing)).toThrow('missing.yml');
   });
@@ -145,18 +145,21 @@ describe.each([
   ['an existing member', 'serve', memberDirectory('paired')],
   ['a new or imported member', 'serve', empty],
   ['an import', 'restore', empty],
-] as const)('an ETCD_* variable that conflicts with a flag, for %s', (_, purpose, directory) => {
+] as const)('an ETCD_* variable combined with a flag, for %s', (_, purpose, directory) => {
   it.each([
     ['ETCD_AUTO_COMPACTION_MODE', 'revision', '--auto-compaction-retention=24h', '--auto-compaction-retention=24'],
     ['ETCD_HEARTBEAT_INTERVAL', '300', '--election-timeout=1000', '--election-timeout=1500'],
-  ])('%s=%s is ignored with %s, and used with %s', (name, value, conflicting, compatible) => {
-    const loadWith = (flag: string) => loadConfig([`--data-dir=${directory}`, flag], { [name]: value }, purpose);
-    expect(loadWith(conflicting)).toMatchObject({ etcdWarnings: [expect.stringContaining(`${name} is ignored`)] });
-    expect(loadWith(compatible)).toMatchObject({ etcdWarnings: [`using settings of etcd: ${name}`] });
-  });
+  ])(
+    '%s=%s is ignored with the conflicting flag %s, and applied with the compatible flag %s',
+    (name, value, conflicting, compatible) => {
+      const loadWith = (flag: string) => loadConfig([`--data-dir=${directory}`, flag], { [name]: value }, purpose);
+      expect(loadWith(conflicting)).toMatchObject({ etcdWarnings: [expect.stringContaining(`${name} is ignored`)] });
+      expect(loadWith(compatible)).toMatchObject({ etcdWarnings: [`using settings of etcd: ${name}`] });
+    },
+  );
 });
 
-it('ETCD_DATA_DIR is ignored if the default data directory is unreadable, since it may contain data', () => {
+it("ETCD_DATA_DIR is ignored if the default data directory is unreadable and so might hold the member's data", () => {
   const locked = mkdtempSync(join(tmpdir(), 'quorate-locked-'));
   const given = collectGiven([], { ETCD_DATA_DIR: empty });
   const isRoot = process.geteuid?.() === 0;

@@ -12,7 +12,7 @@ const pod = (name: string, more: object = {}) =>
     ...more,
   });
 
-describe('a StatefulSet pod with --peer-service', () => {
+describe('a StatefulSet pod that finds its peers through a headless Service (--peer-service)', () => {
   it('bootstraps with the first three pods, and advertises its own DNS name', () => {
     const { initialCluster, initialClusterState, initialAdvertisePeerUrls, advertiseClientUrls } = pod('q-1');
     expect(initialCluster.map(({ name, peerUrls }) => `${name}=${peerUrls.join()}`).sort()).toEqual([
@@ -37,7 +37,7 @@ describe('a StatefulSet pod with --peer-service', () => {
     expect(pod('q-1', urls).advertiseClientUrls.map(({ url }) => url)).toEqual(['https://q-1.example.com:443']);
   });
 
-  it('qualifies its client URL with --advertise-client-domain, and keeps its peer URLs', () => {
+  it('appends --advertise-client-domain to the host of its client URL, but not of its peer URLs', () => {
     const config = pod('q-1', { 'advertise-client-domain': 'shop.svc.cluster.local' });
     expect(config.advertiseClientUrls).toMatchObject([
       { url: 'http://q-1.quorate-headless.shop.svc.cluster.local:2379' },
@@ -55,13 +55,13 @@ describe('a StatefulSet pod with --peer-service', () => {
     expect(pod('q-3', { 'initial-cluster-state': 'new' }).initialClusterState).toBe('existing');
   });
 
-  it('joins the existing cluster if its ordinal is beyond --bootstrap-size', () => {
+  it('joins instead of bootstrapping if it is not among the first --bootstrap-size pods', () => {
     expect(pod('q-3')).toMatchObject({ initialClusterState: 'existing', joinsByItself: true });
     expect(pod('q-3').initialCluster).toHaveLength(4);
     expect(pod('q-0', { 'bootstrap-size': 1 }).initialCluster).toHaveLength(1);
   });
 
-  it('derives the peer URLs of pods beyond --bootstrap-size only if it is an initial member', () => {
+  it('lists the non-initial pods to probe before a bootstrap only if it is an initial member itself', () => {
     const later = (name: string, more: object = {}) => pod(name, more).laterPeerUrls.map(({ url }) => url);
     expect(later('q-0', { 'bootstrap-size': 7 })).toEqual([
       'http://q-7.quorate-headless:2380',
@@ -70,7 +70,7 @@ describe('a StatefulSet pod with --peer-service', () => {
     expect([later('q-3'), later('q-8', { 'bootstrap-size': 9 })]).toEqual([[], []]);
   });
 
-  it('counts the initial members from the ordinal in --bootstrap-start', () => {
+  it('takes --bootstrap-start as the ordinal of the first initial member', () => {
     const start = { 'bootstrap-start': 5 };
     const founding = pod('q-5', start);
     expect(founding.initialCluster.map(({ name }) => name).sort()).toEqual(['q-5', 'q-6', 'q-7']);

@@ -21,7 +21,7 @@ it.each([
   ['has only a newline', () => fileWith('newline', '\n'), 'is empty'],
   ['is too large', () => fileWith('large', 'x'.repeat(4_097)), 'has 4097 bytes, at most 4096'],
   ['is not text', () => fileWith('binary', Buffer.from([0xc3, 0x28])), 'is neither UTF-8 nor UTF-16'],
-])('--initial-root-password-file rejects a file that %s', (_, create, reason) => {
+])('--initial-root-password-file rejects an unusable password file: one that %s', (_, create, reason) => {
   const path = create();
   expect(() => createConfig({ 'initial-root-password-file': path })).toThrow(
     `initial-root-password-file: ${path}: ${reason}`,

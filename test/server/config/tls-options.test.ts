@@ -122,7 +122,7 @@ it('a non-loopback https peer URL causes a warning without --peer-trusted-ca-fil
 });
 
 it.each([['cert'], ['key'], ['cert', 'key']])(
-  'an unusable peer client %s file is an error only with TLS',
+  'a missing --peer-client-%s-file is an error if a peer URL uses TLS, and a warning otherwise',
   (...kinds) => {
     const args = kinds.map((kind) => `--peer-client-${kind}-file=${inFolder('missing')}`);
     const loaded = loadConfig(args, {});

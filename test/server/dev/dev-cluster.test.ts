@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { DevCluster } from '../../../server/dev/dev-cluster.js';
 import { TestClock } from '../../../server/index.js';
 
-it('quorate dev does not print a leader from an older term whose report arrives late', async () => {
+it('quorate dev ignores a delayed leader notification from an older Raft term when it prints the current leader', async () => {
   const member = (name: string, reports: readonly object[]) => ({
     name,
     clientPort: 1,

@@ -42,7 +42,7 @@ describe('the flags of quorate dev', () => {
     ]);
   });
 
-  it('give npm run cluster its documented ports and directories, and pass other flags to each member', () => {
+  it('give the members of `npm run cluster` the documented ports and directories, and forward other flags', () => {
     const { members } = clusterPlanOf('--log-level debug');
     expect(members.map(({ args }) => args)).toEqual(
       ['2', '22', '32'].map((prefix, index) => [
@@ -75,7 +75,7 @@ describe('the flags of quorate dev', () => {
     ['--listen-metrics-urls http://0.0.0.0:2381', 'http://0.0.0.0:2381: quorate dev listens on loopback only'],
     ['--log-level loud', '--log-level: "loud"'],
     ['3', '"3" is not a flag'],
-  ])('reject %s', (line, message) => {
+  ])('are rejected with an explanation if invalid or unsupported: %s', (line, message) => {
     expect(() => planOf(line)).toThrow(message);
   });
 
@@ -90,7 +90,7 @@ describe('the flags of quorate dev', () => {
   });
 });
 
-describe('npm run cluster', () => {
+describe('npm run cluster (a local three-member cluster)', () => {
   const loaded = ({ members, environment }: DevPlan) => loadConfig(members[0]?.args ?? [], environment);
 
   it.each<[string, Environment, object]>([
@@ -100,7 +100,7 @@ describe('npm run cluster', () => {
     ['--advertise-client-urls=http://localhost:9', {}, { advertiseClientUrls: [{ url: 'http://localhost:9' }] }],
     ['--members=1 --initial-cluster=m1=http://127.0.0.1:2380', {}, { initialCluster: [{ name: 'm1' }] }],
     ['--members=1 --listen-metrics-urls=http://0.0.0.0:2381', {}, { listenMetricsUrls: [{ port: 2381 }] }],
-  ])('applies the flags %j and the variables %j', (line, environment, config) => {
+  ])('configures its members from the flags %j and the environment variables %j', (line, environment, config) => {
     const plan = clusterPlanOf(line, environment);
     expect(loaded(plan)).toMatchObject({ config });
     expect(plan.ignored).toEqual([]);
@@ -138,13 +138,13 @@ describe('the data directory of quorate dev', () => {
     await expect(claimDataDir(folder, { members: 3 })).rejects.toThrow('was created with --members 1');
   });
 
-  it('has the default ports if it holds three members and no dev.json', async () => {
+  it('is assumed to use the default ports if it holds three members but no saved settings (dev.json)', async () => {
     const folder = await folderWith('m1', 'm2', 'm3');
     await claimDataDir(folder, { members: 3 });
     await expect(claimDataDir(folder, { members: 3, port: 4000 })).rejects.toThrow('--members 3 and no --port');
   });
 
-  it("must not be a member's own directory or a file, or have a corrupt dev.json", async () => {
+  it('is rejected if it is a file, is the directory of one member, or has corrupt settings (dev.json)', async () => {
     const folder = await folderWith('m1');
     await writeFile(join(folder, 'dev.json'), '[]');
     const claim = (path: string): Promise<void> => claimDataDir(join(folder, path), { members: 1 });

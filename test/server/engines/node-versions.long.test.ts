@@ -110,7 +110,7 @@ describe.concurrent.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb })
       });
     });
 
-    test(`serves with ${engine}, and again after a restart`, async () => {
+    test(`stores data with the engine ${engine}, and reads it back after a restart`, async () => {
       const spec = await planOne();
       await withMember(binary, spec, async (client) => {
         await client.put('key', 'value');
@@ -123,7 +123,7 @@ describe.concurrent.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb })
     });
 
     if (loadsRocksdb) return;
-    test('exits with code 8 for --storage-engine rocksdb', async () => {
+    test('exits with code 8 (storage unavailable) if RocksDB is requested but cannot load on this version', async () => {
       const member = await start(binary, await planOne(), '--storage-engine', 'rocksdb');
       expect(await member.exited, member.logTail()).toEqual({ code: STORAGE_UNAVAILABLE, signal: null });
       expect(member.logTail()).toContain('--storage-engine classic-level');
@@ -135,7 +135,7 @@ const older = binaries.get(lastNode20) ?? '';
 const newer = binaries.get('22') ?? '';
 
 describe.skipIf(older === '' || newer === '').concurrent('a data directory opened by another Node.js version', () => {
-  test('keeps using classic-level even if RocksDB is available', async () => {
+  test('keeps its LevelDB engine (classic-level) even if this version supports RocksDB', async () => {
     const spec = await planOne();
     await withMember(newer, spec, async (client) => {
       await client.put('key', 'value');

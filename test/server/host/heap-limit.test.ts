@@ -22,7 +22,7 @@ describe('heapLimitOf', () => {
   });
 });
 
-it('heapLimitBytes returns the limit of a real process', async () => {
+it('heapLimitBytes returns the V8 heap limit of a real Node.js process', async () => {
   const program = "import { heapLimitBytes } from './server/host/heap-limit.ts'; console.log(heapLimitBytes())";
   const env = { ...process.env, NODE_OPTIONS: '--max-old-space-size=96' };
   const args = ['--import', 'tsx', '--input-type=module', '--eval', program];

@@ -16,7 +16,7 @@ const SCRIPT = `
   console.log(JSON.stringify({ main, ours, others: await resultOf(new Worker(script, options)) }));
 `;
 
-it('startWorker turns off background compilation before Node.js 24, and only in its own workers', async () => {
+it("before Node.js 24, V8 background compilation is disabled in Quorate's worker threads, but in no other thread", async () => {
   const args = ['--allow-natives-syntax', '--import', 'tsx', '--input-type=module', '--eval', SCRIPT];
   const { stdout } = await promisify(execFile)(process.execPath, args);
   const isSafe = Number.parseInt(process.versions.node, 10) >= 24;

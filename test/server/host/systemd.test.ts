@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { notifyReady } from '../../../server/host/systemd.js';
 
-it('notifyReady warns if systemd-notify is missing, and does nothing outside systemd', async () => {
+it('the systemd readiness notification warns if systemd-notify is missing, and is skipped outside systemd', async () => {
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
   await notifyReady({ PATH: '/nowhere' }, logger);

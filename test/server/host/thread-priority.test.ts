@@ -20,7 +20,7 @@ async function after(call: string, started = 0): Promise<number> {
 }
 
 it.runIf(needsLinux() && needs('nice value 0', getPriority() === 0))(
-  'the main thread raises its priority where permitted, unless it was started with another priority',
+  'the main thread raises its CPU priority if the OS permits, unless it was started with a non-default nice value',
   async () => {
     expect(await after('prioritizeMainThread')).toBe(mayRaisePriority() ? -10 : 0);
     expect(await after('prioritizeMainThread', 7)).toBe(7);

@@ -236,7 +236,7 @@ describe('HTTPS on the client port', () => {
   });
 });
 
-it("a write with an unknown outcome returns 504 from the REST API, and etcd's 503 from the gateway", async () => {
+it('a write with an unknown outcome returns 504 from the REST API, but 503 from the JSON gateway, as in etcd', async () => {
   member.kv.put = () => Promise.reject(new QuorateError('OUTCOME_UNKNOWN', 'not decided in time'));
   const gateway = await member.http('/v3/kv/put', { method: 'POST', body: '{"key": "YQ=="}' });
   const plain = await member.http('/kv/a', { method: 'PUT', body: 'x' });

@@ -33,7 +33,7 @@ function put(key: string, value: string): Promise<{ readonly json: unknown }> {
   return call('/v3/kv/put', { key: base64(key), value: base64(value) });
 }
 
-it('POST /v3/kv/txn returns the results of add and append operations', async () => {
+it("POST /v3/kv/txn returns the results of Quorate's add (counter) and append (sequential key) operations", async () => {
   const success = [{ request_add: { key: base64('n'), delta: '-5' } }, { request_append: { prefix: base64('p/') } }];
   expect((await call('/v3/kv/txn', { success })).json).toMatchObject({
     responses: [

@@ -36,7 +36,7 @@ function eventsIn(json: string): number {
   return (JSON.parse(json) as { result: { events?: unknown[] } }).result.events?.length ?? 0;
 }
 
-it('the gateway converts a large response only as fast as the client reads, and ends the stream after it', () => {
+it('the JSON gateway encodes a large response only as fast as the client reads, and sends it all before ending', () => {
   let handler: LocalStreamHandler | undefined;
   const stream = (_path: string, _metadata: unknown, given: LocalStreamHandler) => {
     handler = given;
@@ -66,13 +66,13 @@ it('the gateway converts a large response only as fast as the client reads, and 
   expect(Math.max(...written.map(Number))).toBeLessThan(2 * VALUE_BYTES);
 });
 
-it('the gateway sends a large response as one line', async () => {
+it('the JSON gateway sends a large watch response as a single line of JSON', async () => {
   const counts: number[] = [];
   for await (const line of await linesOf('/v3/watch', CREATE)) if (counts.push(eventsIn(line)) === 2) break;
   expect(counts).toEqual([0, KEYS.length]);
 });
 
-it('the gateway sends each response as one HTTP chunk', async () => {
+it('the JSON gateway sends each watch response as one HTTP chunk', async () => {
   const socket = connect(member.port, '127.0.0.1').setEncoding('latin1');
   onTestFinished(() => void socket.destroy());
   socket.write(`POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${CREATE.length}\r\n\r\n${CREATE}`);
@@ -88,7 +88,7 @@ it('the gateway sends each response as one HTTP chunk', async () => {
   expect([Number.parseInt(size, 16), eventsIn(json)]).toEqual([json.length, KEYS.length]);
 });
 
-it('the gateway closes the connection if a bad request interrupts a large response', async () => {
+it('the JSON gateway closes the connection if an invalid request arrives while it is sending a large response', async () => {
   const sent = request(`${member.url}/v3/watch`, { method: 'POST' }).on('error', () => undefined);
   sent.write(CREATE);
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
@@ -106,7 +106,7 @@ it('a WebSocket sends a large response as one text message', async () => {
   expect([eventsIn(data.toString()), isBinary]).toEqual([KEYS.length, false]);
 });
 
-it('GET /watch sends the SSE id of a large revision only with the last event of that revision', async () => {
+it('GET /watch sends the SSE id only with the last event of a revision, even if the revision has a lot of data', async () => {
   const lines: string[] = [];
   for await (const line of await linesOf('/watch/k?prefix&rev=2')) {
     if (line === 'event: put' || line === 'id: 2') lines.push(line);

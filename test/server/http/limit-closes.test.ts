@@ -67,7 +67,7 @@ it('the client port logs an oversized WebSocket message', async () => {
   await expectOneWarning('a WebSocket message exceeds 4194304 bytes');
 });
 
-it('the client port logs a rejected oversized upload that does not end within 5 s', async () => {
+it('the client port logs when a client is still sending an oversized upload 5 s after it was rejected', async () => {
   const socket = connect((await open()).port, '127.0.0.1').on('error', () => undefined);
   vi.useFakeTimers({ toFake: ['setTimeout'] });
   socket.write(`POST /v3/kv/put HTTP/1.1\r\nhost: localhost\r\ncontent-length: 5000000\r\n\r\n`);
@@ -91,7 +91,7 @@ it('the client port closes and logs an HTTP/2 connection that sends no request',
 it.each([
   ['incomplete headers', 'GET / HTTP/1.1\r\n', 'the request did not arrive within 200 ms'],
   ['an idle connection', 'GET / HTTP/1.1\r\nhost: localhost\r\n\r\n', 'no request within 1 ms'],
-])('logLimitCloses logs the HTTP/1.1 timeout of %s', async (_, request, reason) => {
+])('the server logs a warning when a timeout closes an HTTP/1.1 connection (case: %s)', async (_, request, reason) => {
   const limits = { maxHeaderSize: 1_024, headersTimeout: request.endsWith('\r\n\r\n') ? 0 : 200, keepAliveTimeout: 1 };
   const server = createServer({ ...limits, connectionsCheckingInterval: 20 }, (__, response) => response.end());
   server.on('connection', (socket) => logLimitCloses(socket, limits, new CloseLog(systemClock, logger)));

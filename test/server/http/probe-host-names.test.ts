@@ -25,19 +25,19 @@ async function listen(hosts: readonly string[], port = 0): Promise<{ server: Pro
 }
 
 // macOS has only one IPv4 loopback address.
-describe.skipIf(process.platform === 'darwin')('ProbeServer with a host name that has two addresses', () => {
+describe.skipIf(process.platform === 'darwin')('the health probe server on a host name with two IP addresses', () => {
   it('listens on both addresses with the same port', async () => {
     const { port } = await listen(['localhost']);
     expect((await fetch(`http://127.0.0.1:${port}/livez`)).status).toBe(200);
     expect((await fetch(`http://127.0.0.2:${port}/livez`)).status).toBe(200);
   });
 
-  it('fails if the first address is in use', async () => {
+  it('fails to listen if the port is in use on the first address', async () => {
     const { port } = await listen(['127.0.0.1']);
     await expect(listen(['localhost'], port)).rejects.toThrow('EADDRINUSE');
   });
 
-  it('accepts another URL that names the second address', async () => {
+  it('starts without a port conflict if another listen URL names the second address explicitly', async () => {
     const { server: first, port } = await listen(['localhost']);
     await first.close();
     const { server } = await listen(['localhost', '127.0.0.2'], port);

@@ -49,7 +49,7 @@ describe('health probes during startup', () => {
     expect(await probe('/health')).toEqual([503, expect.stringContaining('"health":"false"')]);
   });
 
-  it('individual /readyz checks fail too, and ?exclude=start has no effect', async () => {
+  it('/readyz/<check> returns 503, and ?exclude=start cannot skip the startup check', async () => {
     for (const path of ['/readyz/non_learner', '/readyz/data_corruption', '/readyz?exclude=start']) {
       expect(await probe(path)).toEqual([503, expect.stringContaining('[-]start failed')]);
     }
@@ -113,7 +113,7 @@ describe("etcd's health check names", () => {
     ['/readyz/quorum', 503, '[-]quorum failed: no majority\n'],
     ['/livez/serializable_read?verbose', 200, '[+]serializable_read ok\nok\n'],
     ['/readyz/other', 404, expect.stringContaining('not found')],
-  ])('%s returns %i', async (path, status, body) => {
+  ])('can be requested individually by path (%s returns status %i)', async (path, status, body) => {
     expect(await probe(path)).toEqual([status, body]);
   });
 
@@ -154,7 +154,7 @@ it('GET /version reports the compatible etcd version even during startup', async
   });
 });
 
-it('ProbeServer serves routes that are added later', async () => {
+it('the health probe server serves routes that are added after it has started', async () => {
   server.routes.add('/more', (query) => ({ status: 200, type: 'text/plain', body: `more of ${query.get('what')}` }));
   expect(await probe('/more?what=this')).toEqual([200, 'more of this']);
 });
@@ -201,7 +201,7 @@ describe('the health probe server', () => {
   });
 });
 
-it('ProbeServer.close does not wait for open connections', async () => {
+it('closing the health probe server does not wait for open connections', async () => {
   const silent = raw('GET /livez HTTP/1.1\r\n');
   expect((await probe('/livez'))[0]).toBe(200);
   await server.close();
@@ -209,7 +209,7 @@ it('ProbeServer.close does not wait for open connections', async () => {
   await expect(probe('/livez')).rejects.toThrow('fetch failed');
 });
 
-it('ProbeServer.listen throws ListenError for a port in use, and close frees the other ports', async () => {
+it('the health probe server throws ListenError for a port in use, and closing it frees its other ports', async () => {
   const second = new ProbeServer(() => 0);
   const free = endpointUrl('127.0.0.1', await freePort());
   const both = [free, parseEndpointUrl(url)];

@@ -44,7 +44,7 @@ describe('POST /kv/{key}', () => {
     expect([lease, await json('/kv/n')]).toMatchObject([expect.any(String), { value: '-2', lease }]);
   });
 
-  it('does not repeat the reason in the body of an out-of-bounds error', async () => {
+  it('states the reason only once in the error when ?add would take a counter out of bounds', async () => {
     const { body } = await post('/kv/n?add=-777&min=0');
     expect(body.match(/-777/g)).toHaveLength(1);
   });
@@ -64,10 +64,13 @@ describe('POST /kv/{key}', () => {
     ['/kv/n?add=1&lease=1'],
     ['/kv/n?add=1', 'body'],
     ['/kv/n?add=1', '', { 'if-match': '"2"' }],
-  ] as [string, string?, object?][])('rejects %s %s %o', async (...request) => {
-    expect((await post(...request)).status).toBe(400);
-    expect((await member.http('/kv/n')).headers['quorate-revision']).toBe('1');
-  });
+  ] as [string, string?, object?][])(
+    'returns 400 and writes nothing for an invalid request (URL %s, body %s, headers %o)',
+    async (...request) => {
+      expect((await post(...request)).status).toBe(400);
+      expect((await member.http('/kv/n')).headers['quorate-revision']).toBe('1');
+    },
+  );
 });
 
 describe('the REST API at /kv/{key}', () => {
@@ -153,7 +156,7 @@ describe('the REST API at /kv/{key}', () => {
     expect(responses).toMatch(/\r\n\r\n399$/);
   });
 
-  it('revokes the lease of a PUT with ?ttl that fails', async () => {
+  it('revokes the lease that it created for a PUT with ?ttl if the write fails', async () => {
     await put('/kv/a', '1');
     expect((await put('/kv/a?ttl=60', '1', { 'if-none-match': '*' })).status).toBe(412);
     expect((await put('/kv/a?ttl=3600', 'x'.repeat(1_600_000))).status).toBe(400);
@@ -173,7 +176,7 @@ describe('the REST API at /kv/{key}', () => {
     ['GET', '/kv/a?list&after=b', 'after: must begin with the prefix'],
     ['DELETE', '/locks/a', 'lease: required'],
     ['POST', '/locks/a?wait=-1', 'wait: "-1" is not an integer'],
-  ])('returns 400 with an explanation for %s %s', async (method, path, why) => {
+  ])('returns 400 with an explanation for the invalid request %s %s', async (method, path, why) => {
     const { status, body } = await member.http(path, { method });
     expect([status, body]).toEqual([400, expect.stringContaining(why)]);
   });
@@ -315,7 +318,7 @@ describe('GET /watch/{key}', () => {
     events.end();
   });
 
-  it('reports a start beyond the next revision as compacted, unless ?future is set', async () => {
+  it('sends a `compacted` event if ?rev is beyond the next revision, but waits for that revision with ?future', async () => {
     const watches = ['rev=3', 'rev=3&future', 'rev=2'].map((query) => new Events(`/watch/a?${query}`));
     for (const { response } of watches) await response;
     for (const value of ['1', '2']) await put('/kv/a', value);
@@ -358,7 +361,7 @@ describe('the REST API at /locks/{name}', () => {
       expect((await send(`${path}?lease=${first.lease}`, method)).status).toBe(404);
   });
 
-  it('excludes an SDK mutex of the same name, and vice versa', async () => {
+  it('uses the same lock as an SDK mutex of that name, so each blocks the other', async () => {
     const client = await connectClient(member.url);
     const mutex = client.mutex('a/job');
     const { token, lease } = await acquireLock('/locks/a/job');
@@ -371,7 +374,7 @@ describe('the REST API at /locks/{name}', () => {
     await client.close();
   });
 
-  it('honors, renews and releases a lock that was acquired through an earlier release', async () => {
+  it('honors, renews and releases a lock that was acquired under an older Quorate version', async () => {
     const { id } = await member.leases.grant({ id: 0n, ttl: 60n });
     const grants = new NodeGrantMember({ node: member.node, clock: systemClock, clusterId: 0xc1n });
     await grants.acquire(acquire('former', id, { names: ['a'] }));
@@ -396,7 +399,7 @@ describe('the REST API at /locks/{name}', () => {
     expect((await member.http('/locks/a', { method: 'POST', headers, body: '' })).status).toBe(200);
   });
 
-  it('queues 1,024 pipelined requests behind a lock wait, and returns 503 for the next one', async () => {
+  it('queues 1,024 pipelined requests behind one that waits for a lock, and returns 503 for the next', async () => {
     await acquireLock('/locks/a');
     const head = `HTTP/1.1\r\nhost: ${new URL(member.url).host}\r\n\r\n`;
     const responses = await member.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);

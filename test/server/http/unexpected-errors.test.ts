@@ -35,8 +35,8 @@ describe('JSON gateway', () => {
   });
 });
 
-describe('ProbeServer', () => {
-  it('responds with 500 and logs the error if a route rejects', async () => {
+describe('the health probe server', () => {
+  it('responds with 500 and logs the error if a route handler fails', async () => {
     const logger = { ...silentLogger, error: vi.fn<() => void>() };
     const server = new ProbeServer(() => 0);
     onTestFinished(() => server.close());

@@ -15,14 +15,17 @@ describe.each(['server', 'client'])('systemClock.setTimer of the %s', (side) => 
     vi.resetModules();
   });
 
-  it.each([7, 2 ** 31 - 1, 2 ** 31, 2 ** 33 + 5])('fires after exactly %i ms', (ms) => {
-    let fired = 0;
-    clock.setTimer(() => (fired += 1), ms);
-    vi.advanceTimersByTime(ms - 1);
-    expect(fired).toBe(0);
-    vi.advanceTimersByTime(1);
-    expect(fired).toBe(1);
-  });
+  it.each([7, 2 ** 31 - 1, 2 ** 31, 2 ** 33 + 5])(
+    'fires after exactly the requested delay, even beyond the 32-bit limit of setTimeout (%i ms)',
+    (ms) => {
+      let fired = 0;
+      clock.setTimer(() => (fired += 1), ms);
+      vi.advanceTimersByTime(ms - 1);
+      expect(fired).toBe(0);
+      vi.advanceTimersByTime(1);
+      expect(fired).toBe(1);
+    },
+  );
 
   it('never fires a canceled long timer or one with an infinite delay', () => {
     let fired = 0;

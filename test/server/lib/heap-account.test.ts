@@ -11,7 +11,7 @@ function accountWith(stateMib: number, deletableKeys = 0) {
   return { heap, state };
 }
 
-describe('HeapAccount', () => {
+describe("HeapAccount (a member's estimate of its heap usage)", () => {
   it('adds the growth of the state machine to the last heap measurement', () => {
     const { heap, state } = accountWith(100);
     heap.measured(500 * MIB);
@@ -20,7 +20,7 @@ describe('HeapAccount', () => {
     expect(shareOf(heap)).toBe(1);
   });
 
-  it('ignores garbage that only some measurements include', () => {
+  it('uses the lowest recent measurement, so that uncollected garbage is not counted', () => {
     const { heap } = accountWith(400);
     for (const mib of [700, 480, 790]) heap.measured(mib * MIB);
     expect(heap.retainedBytes).toBe(480 * MIB);
@@ -38,29 +38,29 @@ describe('HeapAccount', () => {
     expect(heap.retainedBytes).toBe(516 * MIB);
   });
 
-  it('counts the unused rest of heap pages, which a measurement misses', () => {
+  it('reports a full heap from the estimated data size, even if the measured usage is much lower', () => {
     const { heap } = accountWith(800);
     heap.measured(420 * MIB);
     expect(shareOf(heap)).toBeGreaterThan(1);
   });
 
-  it('is full earlier if one request could delete many keys', () => {
+  it('reports a full heap earlier if there are many keys, to leave room for deleting them at once', () => {
     expect(shareOf(accountWith(700).heap)).toBeLessThan(1);
     expect(shareOf(accountWith(700, 500_000).heap)).toBeGreaterThan(1);
   });
 
-  it('ignores the memory of a program that embeds a small member', () => {
+  it('does not report a full heap if the host application, not the embedded member, fills it', () => {
     const { heap } = accountWith(1);
     heap.measured(950 * MIB);
     expect(shareOf(heap)).toBeLessThan(0.1);
   });
 
-  it('leaves the least headroom for data, more for locks, and the most for sessions', () => {
+  it('runs out of room first for key-value data, then for locks, and last for client sessions', () => {
     const { heap } = accountWith(800 - 16);
     expect((['data', 'coordination', 'access'] as const).map((use) => roomFor(use, heap) / MIB)).toEqual([20, 40, 50]);
   });
 
-  it('limits reservations to the free heap, and to half of the total', () => {
+  it('lets requests reserve at most the free heap, and never more than half of the whole heap', () => {
     expect(accountWith(0).heap.reservableBytes).toBe(500 * MIB);
     const { heap } = accountWith(800 - 16);
     heap.hold(150 * MIB);
@@ -76,14 +76,14 @@ describe('HeapAccount', () => {
     expect(heap.retainedBytes).toBe(700 * MIB);
   });
 
-  it('leaves a little for connections and requests if data has overfilled the heap', () => {
+  it('grants a little memory to connections and requests even if stored data exceeds its limit', () => {
     const { heap } = accountWith(860 - 16, 300_000);
     expect([heap.freeBytes < 0, heap.hasRoomForRequest(5 * MIB, 'low')]).toEqual([true, true]);
     const { heap: overfull } = accountWith(910 - 16);
     expect([overfull.tryRetain(9 * MIB), overfull.tryRetain(2 * MIB)]).toEqual([true, false]);
   });
 
-  it('assertLoadable throws only if both the estimated and the measured heap are too large', () => {
+  it('refuses to load stored data only if both the estimated and the measured usage are too high', () => {
     const heap = new HeapAccount(64 * MIB);
     const accepted = roomFor('access', heap);
     expect(() => heap.assertLoadable(accepted, () => 64 * MIB)).not.toThrow();

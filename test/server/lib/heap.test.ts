@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { Heap } from '../../../server/lib/heap.js';
 import { seededRandom } from '../../../server/lib/random.js';
 
-it('Heap pops the minimum after random push, pop and retain calls', () => {
+it('the min-heap pops its smallest element after random insertions, pops and filtering', () => {
   const random = seededRandom(1);
   const heap = new Heap<number>((a, b) => a - b);
   const model: number[] = [];

@@ -5,7 +5,7 @@ import { firstSeed } from '../../harness/seed.js';
 
 const SEED = firstSeed();
 
-it(`LargeMap behaves like a single Map (QUORATE_SEED=${SEED})`, () => {
+it(`LargeMap (split into several Maps to avoid V8's size limit) behaves like one Map (QUORATE_SEED=${SEED})`, () => {
   const random = seededRandom(SEED);
   const model = new Map<number, number>();
   const map = new LargeMap<number, number>(3);
@@ -19,7 +19,7 @@ it(`LargeMap behaves like a single Map (QUORATE_SEED=${SEED})`, () => {
   }
 });
 
-it('LargeMap limits the number of entries in each underlying Map', () => {
+it("LargeMap (split into several Maps to avoid V8's size limit) limits the number of entries in each Map", () => {
   const map = new LargeMap<number, number>(3);
   const set = vi.spyOn(Map.prototype, 'set');
   for (let key = 0; key < 10; key += 1) map.set(key, key);

@@ -13,8 +13,8 @@ function nearlyFull() {
   return { heap, state };
 }
 
-describe('RequestMemory', () => {
-  it('distinguishes a response that can never fit from one that can be retried', () => {
+describe('RequestMemory (heap reserved for one request)', () => {
+  it('fails differently for a response that can never fit and for one that may fit on a retry', () => {
     const { heap } = nearlyFull();
     const [first, second] = [new RequestMemory(heap), new RequestMemory(heap)];
     expect(() => first.reserve(61 * MIB)).toThrow(withCode('RESPONSE_TOO_LARGE'));
@@ -62,7 +62,7 @@ describe('RequestMemory', () => {
   });
 });
 
-it('HeapAccount counts lazily loaded code once: before, during and after loading', () => {
+it('the heap usage estimate counts lazily loaded code exactly once, before, during and after it is loaded', () => {
   const { heap } = nearlyFull();
   const onLoaded = heap.expectCode(5 * MIB);
   heap.measured(900 * MIB);

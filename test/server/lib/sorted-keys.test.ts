@@ -17,7 +17,7 @@ function scanAll(keys: SortedKeys<number>, from = '', end?: string, slice = Infi
   return found;
 }
 
-describe('SortedKeys', () => {
+describe('SortedKeys (an ordered in-memory map)', () => {
   it(`matches a sorted Map under random sets and deletes (QUORATE_SEED=${SEED})`, () => {
     const random = seededRandom(SEED);
     const keys = new SortedKeys<number>();

@@ -34,7 +34,7 @@ function generated(write: (writer: BinaryWriter) => void): Buffer {
   return Buffer.from(writer.finish());
 }
 
-describe('WireWriter', () => {
+describe('WireWriter (the protobuf encoder)', () => {
   it('encodes integers like the protobuf library, in the predicted size', () => {
     fc.assert(
       fc.property(safe, (value) => {
@@ -117,7 +117,7 @@ describe('WireWriter', () => {
   });
 });
 
-describe('WireReader', () => {
+describe('WireReader (the protobuf decoder)', () => {
   it('decodes the output of WireWriter', () => {
     const id = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
     fc.assert(

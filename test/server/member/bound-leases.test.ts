@@ -13,7 +13,7 @@ async function start() {
   return { cluster, member: await cluster.nodes.untilLeader() };
 }
 
-it('only a user who may revoke a lease can make it expire on disconnect', async () => {
+it('binding a lease to a connection, so that it expires on disconnect, requires permission to revoke the lease', async () => {
   const { cluster, member } = await start();
   const { auth, leases, node } = member;
   for (const name of ['root', 'owner', 'other'])
@@ -42,7 +42,7 @@ it('only a user who may revoke a lease can make it expire on disconnect', async 
   }
 });
 
-it('a member limits the number of leases that expire on disconnect, and frees unused slots', async () => {
+it('a member limits how many leases are set to expire on disconnect, and stops counting bindings that have ended', async () => {
   const { cluster, member } = await start();
   const first = member.leases.boundLeases(NOBODY, ignore);
   const second = member.leases.boundLeases(NOBODY, ignore);

@@ -282,8 +282,8 @@ describe('the cluster event log', () => {
   });
 });
 
-describe('Diagnosis.renewals', () => {
-  it('returns the client that last renewed each lease, only on the leader and for up to 1,000 leases', async () => {
+describe('the diagnostics of lease renewals', () => {
+  it('name the client that last renewed each lease, only on the leader and for up to 1,000 leases', async () => {
     const leader = await start(3);
     const other = follower();
     for (const id of [1n, 2n]) await cluster.run(leader.leases.grant({ id, ttl: 60n }));
@@ -306,7 +306,7 @@ describe('the report of slow requests', () => {
   const reasons = async (member: RunningMember): Promise<readonly string[]> =>
     (await reportOf(member)).slowRequests.map(({ reason }) => reason);
 
-  it('blames an event loop stall, not the disk sync that overlapped with it', async () => {
+  it('attributes a delay to an event loop stall, not to a disk sync that overlapped with the stall', async () => {
     const leader = await start(1);
     const { loopDelays, syncs } = leader.stats;
     loopDelays.start();

@@ -71,7 +71,7 @@ describe('an authenticated user', () => {
     expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('done');
   });
 
-  it('gets PERMISSION_DENIED for an in-flight write if its role is revoked first', async () => {
+  it('gets PERMISSION_DENIED if the revocation of its role precedes its write in the Raft log', async () => {
     const { leader, root } = await startCluster();
     const alice = { caller: await login(leader, 'alice') };
     const revoked = leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root });

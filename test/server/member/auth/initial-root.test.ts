@@ -49,18 +49,21 @@ describe('a new cluster with --initial-root-password-file', () => {
   it.each([
     ['the user was added', (member: RunningMember) => rootOn(member) !== undefined],
     ['the role was granted', (member: RunningMember) => rootOn(member)?.roles.length === 1],
-  ])('finishes the setup if all members crash after %s', async (_, isReached) => {
-    const leader = await started();
-    const first = begin(leader);
-    for (let ms = 0; ms < 5_000 && !isReached(leader); ms += 1) await cluster.clock.advance(1);
-    expect([isReached(leader), first.isOpen]).toEqual([true, false]);
-    for (const id of cluster.ids) cluster.crash(id);
-    await cluster.startAll();
-    expect(await beginAll()).toEqual([true, true, true]);
-    expect(rootOn(cluster.member(1n))).toMatchObject({ password: 'hash of secret', roles: ['root'] });
-  });
+  ])(
+    'finishes enabling authentication if all members crash while creating root, just after %s',
+    async (_, isReached) => {
+      const leader = await started();
+      const first = begin(leader);
+      for (let ms = 0; ms < 5_000 && !isReached(leader); ms += 1) await cluster.clock.advance(1);
+      expect([isReached(leader), first.isOpen]).toEqual([true, false]);
+      for (const id of cluster.ids) cluster.crash(id);
+      await cluster.startAll();
+      expect(await beginAll()).toEqual([true, true, true]);
+      expect(rootOn(cluster.member(1n))).toMatchObject({ password: 'hash of secret', roles: ['root'] });
+    },
+  );
 
-  it('admits no client on a member without a quorum, logs why, and recovers', async () => {
+  it('rejects clients on a member without a quorum, logs why, and admits them once the quorum is back', async () => {
     await started();
     cluster.isolate(1n);
     const root = begin(cluster.member(1n));

@@ -46,7 +46,7 @@ it('a failed login does not log an unknown user name, which could be a password'
   expect(lines).toEqual([refused({ caller: 'h:1', reason: 'no such user' })]);
 });
 
-it('the login of an unknown user fails normally again after a transient hashing error', async () => {
+it("a transient password hashing error is not cached: an unknown user's next login gets AUTHENTICATION_FAILED", async () => {
   let calls = 0;
   const hash = (password: string) =>
     ++calls === 1 ? Promise.reject(new Error('no memory')) : plainSecrets.hash(password);

@@ -135,7 +135,7 @@ describe("KeyQueue (etcd's lock recipe)", () => {
     expect(waiter.outcome).toBe('TURN_LOST');
   });
 
-  it('deletes only the key that a canceled call has created', async () => {
+  it('deletes the key of a canceled Lock call only if that call created the key', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
     const [kept, canceled] = [new AbortController(), new AbortController()];
