@@ -3,7 +3,7 @@ import { GRANT_ENTRIES_MAX } from '../../../server/member/requests.js';
 import { NodeCluster } from '../node/node-cluster.js';
 import { acquire, release } from '../state/grant-commands.js';
 
-it('at the limit of lock holders and waiters, a new acquire fails, but a retry and a release succeed', async () => {
+it('at the limit of lock holders and waiters, a new acquire fails, but a retried acquire and a release succeed', async () => {
   const cluster = new NodeCluster(1);
   await cluster.startAll();
   const { node, leases, grants } = await cluster.untilLeader();

@@ -35,7 +35,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: QuorateError) => error.code,
   );
 
-describe('a server-side lock (grant)', () => {
+describe('a server-side lock', () => {
   it('passes to the next waiter on release, with the same fencing token on every member', async () => {
     await startCluster();
     const [one, two, three] = [1n, 2n, 3n].map((id) => cluster.member(id)) as [
@@ -56,7 +56,7 @@ describe('a server-side lock (grant)', () => {
     expect(await cluster.run(one.grants.release(release('a')))).toMatchObject({ released: false });
   });
 
-  it('returns no token when a wait reaches its deadline, and can be awaited again', async () => {
+  it('returns no fencing token to a waiter that times out, and lets that waiter resume waiting', async () => {
     const leader = await startCluster(1);
     for (const id of [1n, 2n]) await lease(leader, id);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -71,7 +71,7 @@ describe('a server-side lock (grant)', () => {
     expect(await cluster.run(again)).toMatchObject({ token: 2 });
   });
 
-  it('fails and skips a waiter whose lease is revoked', async () => {
+  it('returns an error to a waiter whose lease is revoked, and skips that waiter', async () => {
     const leader = await startCluster(1);
     for (const id of [1n, 2n, 3n]) await lease(leader, id);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -121,7 +121,7 @@ describe('a server-side lock (grant)', () => {
     expect(await cluster.run(next)).toMatchObject({ token: 2, isWanted: true });
   });
 
-  it('can reserve a range of fencing tokens, and the next holder gets a higher token', async () => {
+  it('can give its holder a range of fencing tokens, and gives the next holder a token above that range', async () => {
     const leader = await startCluster(1);
     for (const id of [1n, 2n]) await lease(leader, id);
     expect(await cluster.run(leader.grants.acquire(acquire('a', 1n, { tokens: 256 })))).toMatchObject({ token: 1 });
@@ -147,7 +147,7 @@ describe('a server-side lock (grant)', () => {
     expect(await cluster.run(next.grants.acquire(acquire('c', 1n)))).toMatchObject({ place: 3, token: 3 });
   });
 
-  it('notifies a waiter on a partitioned member once that member catches up', async () => {
+  it('that passes to a waiter on a partitioned member notifies the waiter once the member catches up', async () => {
     const leader = await startCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     const cutOff = cluster.followers()[0] as RunningMember;
     for (const id of [1n, 2n]) await lease(leader, id, 600);
@@ -175,10 +175,10 @@ describe('a server-side lock (grant)', () => {
   });
 });
 
-describe('the lock-delay', () => {
+describe('the lock-delay (a pause before a lost lock passes on)', () => {
   /** Covers both just after a cluster time update and just before the next one. */
   it.each([100, 9_900])(
-    'blocks the next holder for 3 s after a forced release, %i ms after a cluster clock update',
+    'lasts its full 3 s after a forced release, even if the replicated clock is %i ms behind',
     async (idleMs) => {
       const leader = await startCluster(1);
       await lease(leader, 1n, 600);

@@ -37,8 +37,8 @@ function stallDisk(member: RunningMember): () => void {
   };
 }
 
-describe('KvMember', () => {
-  it('returns a key that a transaction reads between its own put and delete', async () => {
+describe("KvMember (a member's key-value API)", () => {
+  it('lets a transaction put a key, read its value and then delete it', async () => {
     const { kv } = await single();
     // Only nested transactions may write a key and delete it again.
     const again = txn({ success: [getAll(), del('k')] });
@@ -95,7 +95,7 @@ describe('KvMember', () => {
     expect([again.kvs.length, new Set(again.kvs.map(({ value }) => value))]).toEqual([5000, new Set(['old'])]);
   });
 
-  it("returns the state machine's error code, and still advances the applied index", async () => {
+  it('returns the error code of a write that fails during apply, and advances the applied index', async () => {
     const { kv, node } = await single();
     const before = node.status().appliedIndex;
     expect(await cluster.run(codeOf(kv.put(put('', 'x'))))).toBe('EMPTY_KEY');
@@ -115,7 +115,7 @@ describe('KvMember', () => {
     expect(node.status().lastIndex).toBe(before);
   });
 
-  it('returns TOO_MANY_REQUESTS beyond the limits of pending writes and reads, and recovers', async () => {
+  it('returns TOO_MANY_REQUESTS only while too many writes or reads are pending', async () => {
     cluster = new NodeCluster(3);
     const { kv, node } = await cluster.start(1n);
     const waiting = Array.from({ length: LIMITS.proposalsMax }, () => codeOf(kv.put(put('k', 'v'))));
@@ -201,7 +201,7 @@ describe('a request deadline', () => {
     expect(node.machine.pin({ main: 4, sub: 0 }).release()).toBeUndefined();
   });
 
-  it('applies to HashKV only if the caller sets one', async () => {
+  it('is not set by default for HashKV, which times out only at the deadline of its caller', async () => {
     const leader = await single();
     await writeSome(leader, 3);
     const { kv, store } = leader;
@@ -244,7 +244,7 @@ it('an oversized historical range fails with RESPONSE_TOO_LARGE before all value
   expect(fetched).toBeLessThan(200);
 });
 
-it('KvMember.openReads counts historical reads until they finish', async () => {
+it("a member's count of open reads includes reads of old revisions until they finish", async () => {
   const leader = await single();
   const { kv, sessions, store } = leader;
   await writeSome(leader, 20);
@@ -343,7 +343,7 @@ describe('while a follower installs a snapshot', () => {
     for (const { kvs } of await cluster.run(all)) expect(kvs.map(({ value }) => value)).toEqual(['v51']);
   });
 
-  it('the next chunk of a range stream waits, and fails if the snapshot lacks its revision', async () => {
+  it('a streamed range read pauses, then fails with COMPACTED if the snapshot lacks its revision', async () => {
     const { reloaded, finish } = await reloading();
     const code = codeOf(reloaded.kv.rangeChunk(getAll({ revision: 26, serializable: true })));
     await cluster.clock.advance(100);

@@ -3,7 +3,7 @@ import type { LogFields } from '../../../server/lib/logger.js';
 import { LeaderlessLog } from '../../../server/member/diagnosis/leaderless-log.js';
 import { VirtualClock } from '../node/virtual-clock.js';
 
-it('LeaderlessLog logs why there is no leader within 10 s, and then once a minute', async () => {
+it('a member without a leader logs the reason within 10 s, and then once a minute', async () => {
   const clock = new VirtualClock();
   const lines: (LogFields | undefined)[] = [];
   let reason: string | undefined;

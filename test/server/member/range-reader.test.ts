@@ -27,7 +27,7 @@ function cursorOf(keys: number, keyBytes = 0): RangeCursor {
   return cursor as unknown as RangeCursor;
 }
 
-it('RangeReader fails with RESPONSE_TOO_LARGE if a range selects too many keys', async () => {
+it('a range read fails with RESPONSE_TOO_LARGE if it selects too many keys', async () => {
   const reader = new RangeReader(
     { machine: {}, isServing: true } as never,
     {} as never,
@@ -38,7 +38,7 @@ it('RangeReader fails with RESPONSE_TOO_LARGE if a range selects too many keys',
   await expect(reader.read(cursorOf(2 * RANGE_KEYS_MAX))).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
 });
 
-it('RangeReader completes one of many concurrent reads that together exceed the heap budget', async () => {
+it('if 50 concurrent range reads compete for heap memory that fits only one, one succeeds and the others fail', async () => {
   const heap = new HeapAccount(KEYS * 4_000);
   const reader = new RangeReader({ machine: {}, isServing: true } as never, {} as never, systemClock, heap);
   const reads = await Promise.allSettled(Array.from({ length: 50 }, async () => reader.read(cursorOf(KEYS, 1_000))));

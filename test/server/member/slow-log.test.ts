@@ -20,7 +20,7 @@ function setup() {
   return { clock, lines, log, explained, add };
 }
 
-it('SlowLog logs the first slow call of each method at once, with its cause and trace ID', () => {
+it('the slow request log reports the first slow call of each method at once, with its cause and trace ID', () => {
   const { lines, add } = setup();
   add('put', 120.4, traceparent);
   add('read', 130);
@@ -33,7 +33,7 @@ it('SlowLog logs the first slow call of each method at once, with its cause and 
   ]);
 });
 
-it('SlowLog summarizes further slow calls in one line every 10 s', async () => {
+it('the slow request log summarizes repeated slow calls in one line every 10 s', async () => {
   const { clock, lines, explained, add } = setup();
   for (const ms of [100, 300, 200, 500, 400, 400]) add('put', ms);
   expect(lines).toHaveLength(1);
@@ -50,7 +50,7 @@ it('SlowLog summarizes further slow calls in one line every 10 s', async () => {
   expect(lines).toHaveLength(4);
 });
 
-it('SlowLog flushes its pending summary on stop, and logs nothing afterwards', () => {
+it('the slow request log writes its pending summary at shutdown, and nothing afterwards', () => {
   const { clock, lines, log, add } = setup();
   for (const ms of [100, 200]) add('put', ms);
   log.stop();

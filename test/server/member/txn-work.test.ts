@@ -64,7 +64,7 @@ it('a large transaction that deletes, recreates and deletes a key emits three di
   ]);
 });
 
-it('a historical range includes the values that it will load in its heap estimate', async () => {
+it('the memory estimate for a range read at an old revision includes the values to be loaded from disk', async () => {
   const { header } = await member.kv.deleteRange(del('k', keyOf(500)));
   const opened = member.node.machine.openRange(range('k', keyOf(500), { revision: header.revision - 1 }));
   if (!opened.ok) throw new Error(opened.detail);

@@ -37,13 +37,13 @@ async function campaigns(
   return campaignTimes;
 }
 
-it('a newly started member campaigns within three heartbeats, and again if no leader is elected', async () => {
+it('a newly started member campaigns within three heartbeat intervals, and retries if no leader is elected', async () => {
   expect((await campaigns({}))[0]).toBe(25);
   expect((await campaigns({}, 11))[0]).toBe(300);
   expect((await campaigns({})).length).toBeGreaterThan(1);
 });
 
-it('a newly started member stops its early campaigns after one election timeout', async () => {
+it('a newly started member campaigns at short intervals only during its first election timeout', async () => {
   expect(Math.max(...(await campaigns({})))).toBeLessThan(ELECTION_MS);
 });
 

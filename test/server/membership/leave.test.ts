@@ -24,9 +24,12 @@ it.each([
   ['q-5', scale(2, { firstNumber: 3 }), true],
   ['q-0', scale(2, { firstNumber: 3 }), true],
   ['other', scale(1), false],
-])('isSurplus decides whether a scale-down removes pod %s of the StatefulSet %j: %s', (name, set, expected) => {
-  expect(isSurplus(name, set)).toBe(expected);
-});
+])(
+  'a pod counts as scaled down only if its ordinal is outside a running StatefulSet (pod %s, set %j: %s)',
+  (name, set, expected) => {
+    expect(isSurplus(name, set)).toBe(expected);
+  },
+);
 
 describe('a member whose pod stops', () => {
   const run = async (scales: readonly (Scale | Error)[], refusals: readonly (Error | undefined)[]) => {
@@ -72,18 +75,18 @@ describe('a member whose pod stops', () => {
     expect(await run([scale(4)], [undefined])).toMatchObject({ left: false, changes: [], lines: [] });
   });
 
-  it('retries its removal after UNHEALTHY_CLUSTER and after an unknown outcome', async () => {
+  it('retries removing itself from the cluster after UNHEALTHY_CLUSTER and after an unknown outcome', async () => {
     const lost = new QuorateError('OUTCOME_UNKNOWN');
     const gone = new QuorateError('MEMBER_NOT_FOUND');
     const { left, changes } = await run([scale(3)], [refused, refused, lost, gone]);
     expect([left, changes.length]).toEqual([true, 4]);
   });
 
-  it('stays in the cluster if the StatefulSet is scaled up again between retries', async () => {
+  it('stops retrying its own removal if the StatefulSet is scaled back up', async () => {
     expect(await run([scale(3), scale(5)], [refused])).toMatchObject({ left: false, changes: [{}] });
   });
 
-  it('stops retrying a rejected removal after a timeout, and logs the manual command', async () => {
+  it('stops retrying its own rejected removal after a timeout, and logs the command for removing it manually', async () => {
     const { left, lines, ms } = await run([scale(3)], [refused]);
     expect(left).toBe(false);
     expect(ms).toBeLessThanOrEqual(leaveMsMax + 1_000);

@@ -69,14 +69,17 @@ it.each<[string, Scale | Error, MemberInfo]>([
   ['the API cannot be read', new Error('403'), pod(3)],
   ['it belongs to another Service', scale(3), pod(3, { peerUrls: ['http://q-3.peers.other:2380'] })],
   ['it belongs to another StatefulSet', scale(3), pod(3, { name: 'r-3', peerUrls: ['http://r-3.peers:2380'] })],
-])('an unreachable voter is not removed and does not block readiness if %s', async (_, response, other) => {
-  const { clock, state, missing, removed } = setUp([response], [other]);
-  await clock.advance(1_000);
-  expect(missing.readiness(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
-  await clock.advance(59_000);
-  expect(removed).toEqual([]);
-  expect(state.reads).toBeLessThanOrEqual(12);
-});
+])(
+  'an unreachable voter is not removed and does not block readiness without proof of a scale-down: %s',
+  async (_, response, other) => {
+    const { clock, state, missing, removed } = setUp([response], [other]);
+    await clock.advance(1_000);
+    expect(missing.readiness(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
+    await clock.advance(59_000);
+    expect(removed).toEqual([]);
+    expect(state.reads).toBeLessThanOrEqual(12);
+  },
+);
 
 it('a StatefulSet scale-up stops the removal of unreachable members', async () => {
   const { clock, removed } = setUp([scale(3), scale(3), scale(5)]);
@@ -95,7 +98,7 @@ it('a ready follower stays ready and does not query Kubernetes when scaled-down 
   expect([missing.readiness(true).problem, state.reads, removed]).toEqual([undefined, 0, []]);
 });
 
-it('an unready follower removes scaled-down members itself if the leader does not', async () => {
+it('a follower that is not ready yet removes the members of scaled-down pods if the leader fails to', async () => {
   const { clock, node, removed } = setUp([scale(3)]);
   node.leader = 2n;
   await clock.advance(14_000);
@@ -104,7 +107,7 @@ it('an unready follower removes scaled-down members itself if the leader does no
   expect(removed).toEqual([4n, 5n]);
 });
 
-it('a removed member learns of its removal from a peer that has since been replaced', () => {
+it('a removed member is notified of its removal even if the peer that it dials now has a different member ID', () => {
   const toFormerPeer = hello({ clusterId: 7n, memberId: 4n }, 1n, 'control');
   expect(helloRefusal(toFormerPeer, { clusterId: 7n, memberId: 9n }, (id) => id === 4n)).toContain(REMOVED);
 });

@@ -24,7 +24,7 @@ async function podDns(names: readonly string[]): Promise<DnsSettings> {
 }
 
 it.each(['peers', 'peers.shop', 'peers.shop.svc.cluster.local', 'peers.shop.svc.cluster.local.'])(
-  'isServicePod accepts a pod of the Service %s that other Services select too',
+  'the reverse DNS check of a peer accepts a pod of the Kubernetes Service %s, even if it is in other Services too',
   async (service) => {
     const dns = await podDns(['a.first.shop.svc.cluster.local', PEER, 'a.last.shop.svc.cluster.local']);
     expect(await isServicePod(IP, `q-0.${service}`, dns)).toBe(true);
@@ -36,11 +36,14 @@ it.each([
   ['a name in another Service', ['q-1.other.shop.svc.cluster.local']],
   ['a name in another namespace', ['q-1.peers.staging.svc.cluster.local']],
   ['a name in another cluster domain', ['q-1.peers.shop.svc.west.local']],
-])('isServicePod rejects an address with %s', async (_, names) => {
-  expect(await isServicePod(IP, 'q-0.peers', await podDns(names))).toBe(false);
-});
+])(
+  "the reverse DNS check of a peer rejects an address outside the cluster's Kubernetes Service: it has %s",
+  async (_, names) => {
+    expect(await isServicePod(IP, 'q-0.peers', await podDns(names))).toBe(false);
+  },
+);
 
-it('isServicePod rejects an address if the name server does not respond', async () => {
+it('the reverse DNS check of a peer rejects an address if the name server does not respond', async () => {
   const silent = createSocket('udp4').bind(0, '127.0.0.1');
   onTestFinished(() => void silent.close());
   await once(silent, 'listening');

@@ -39,7 +39,7 @@ const scaleOf = (status: number, body: unknown) => {
   return scaleReader('my-quorate-12', access)();
 };
 
-it("scaleReader requests the pod's StatefulSet with the service account token", async () => {
+it("the Kubernetes client requests the pod's StatefulSet with the service account token", async () => {
   await scaleOf(200, { metadata: {}, spec: { replicas: 5 } });
   expect(requests).toEqual([
     { url: '/apis/apps/v1/namespaces/prod/statefulsets/my-quorate', authorization: 'Bearer secret' },
@@ -63,9 +63,12 @@ it.each([
     { metadata: { deletionTimestamp: '2026-12-20T00:00:00Z' }, spec: { replicas: 0 } },
     { firstNumber: 0, replicas: 0, isDeleted: true },
   ],
-])('scaleReader parses the StatefulSet %j as %j', async (body, scale) => {
-  expect(await scaleOf(200, body)).toEqual(scale);
-});
+])(
+  'the Kubernetes client reads the replica count, first ordinal and deletion state of a StatefulSet (%j gives %j)',
+  async (body, scale) => {
+    expect(await scaleOf(200, body)).toEqual(scale);
+  },
+);
 
 it.each([
   [
@@ -76,11 +79,14 @@ it.each([
   [404, {}, 'returned 404'],
   [200, 'no JSON', 'JSON'],
   [200, { metadata: {}, spec: { replicas: 'many' } }, 'replicas'],
-])('scaleReader fails on the Kubernetes API response %i %j', async (status, body, message) => {
-  await expect(scaleOf(status, body)).rejects.toThrow(message);
-});
+])(
+  'reading the StatefulSet from Kubernetes fails on an error status or a malformed body (status %i, body %j)',
+  async (status, body, message) => {
+    await expect(scaleOf(status, body)).rejects.toThrow(message);
+  },
+);
 
-it("scaleReader fails outside a pod, and if the API server's certificate is not trusted", async () => {
+it("reading the StatefulSet from Kubernetes fails outside a pod, and if the API server's certificate is untrusted", async () => {
   await expect(scaleReader('q-0', apiAccess({}))()).rejects.toThrow('is not running in a pod');
   const { port } = access;
   const other = { host: 'localhost', port, folder: mkdtempSync(join(tmpdir(), 'quorate-account-')) };

@@ -58,7 +58,7 @@ describe('GrantStats (lock metrics)', () => {
     apply({ kind: 'leaseGrant', id: 2n, ttlMs: 60_000 });
   });
 
-  it('records wait times, hold times and end reasons', () => {
+  it('records how long locks were awaited and held, and why each hold ended', () => {
     apply(acquire('one'));
     now = 1_000;
     apply(acquire('two', { lease: 2n }));
@@ -75,7 +75,7 @@ describe('GrantStats (lock metrics)', () => {
     expect(grants.load().mutex).toEqual({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
   });
 
-  it('counts a lock that a transaction releases as released', () => {
+  it('counts a release inside a transaction as a normal release', () => {
     apply(acquire('one'));
     apply(acquire('two'));
     now = 2_000;
@@ -83,7 +83,7 @@ describe('GrantStats (lock metrics)', () => {
     expect([grants.ended.released, grants.holds.mutex.sum, grants.waits.mutex.sum]).toEqual([1, 2, 2]);
   });
 
-  it('does not count a force-released lock as held during its lock-delay', () => {
+  it('does not count a force-released lock as held during the delay before the next holder gets it', () => {
     const applied = apply(acquire('one', { lockDelayMs: 5_000 }));
     const { outcome } = applied;
     const token = outcome.ok && outcome.result.kind === 'grantAcquire' ? outcome.result.token : 0;
@@ -92,7 +92,7 @@ describe('GrantStats (lock metrics)', () => {
     expect(grants.load().mutex.held).toBe(0);
   });
 
-  it('records only on the leader, and a new leader knows the full hold time', () => {
+  it('records only on the leader, whose hold times include the time before it was elected', () => {
     leads = false;
     apply(acquire('one', { mode: 'shared' }));
     now = 2_000;
@@ -109,7 +109,7 @@ describe('GrantStats (lock metrics)', () => {
     ['leader-election/mutex/a', 'mutex'],
     ['app.cron/election/a', 'election'],
     ['teamelection/a', 'election'],
-  ] as const)('classifies the lock name %s as %s', (name, kind) => {
+  ] as const)('derives the kind of a lock from its name: %s counts as %s', (name, kind) => {
     apply(acquire('one', { names: [name] }));
     expect([grants.load()[kind].held, grants.waits[kind].count]).toEqual([1, 1]);
   });
@@ -125,7 +125,7 @@ describe('GrantStats (lock metrics)', () => {
   });
 });
 
-it('ClusterStats counts requests that were rejected for a stale fencing token', () => {
+it('the cluster metrics count requests that were rejected for a stale fencing token', () => {
   const guard = { key: 'a', rangeEnd: '', result: 'equal', target: 'grant', operand: 7 } as const;
   apply({ kind: 'txn', compares: [guard], success: [], failure: [] });
   const claim = (token: number): Command => ({
@@ -140,7 +140,7 @@ it('ClusterStats counts requests that were rejected for a stale fencing token', 
   expect(cluster.fenceRefusals).toEqual({ guard: 1, proclaim: 1, write: 1 });
 });
 
-it('ClusterStats counts a retried session write as a duplicate, not as a second put', () => {
+it('the cluster metrics count a retried exactly-once put as a duplicate, not as a second put', () => {
   apply({ kind: 'sessionOpen', clientName: 'test', ttlMs: 60_000 });
   const put: Command = {
     kind: 'put',
@@ -157,7 +157,7 @@ it('ClusterStats counts a retried session write as a duplicate, not as a second 
   expect(cluster.ops.get('put')?.durations.count).toBe(1);
 });
 
-it('ClusterStats counts lease operations and records the remaining TTL at renewal', () => {
+it('the cluster metrics count lease operations and record the remaining TTL at renewal', () => {
   apply({ kind: 'leaseGrant', id: 1n, ttlMs: 60_000 });
   apply({ kind: 'leaseRevoke', id: 1n });
   cluster.renewed(15_000, 60_000);

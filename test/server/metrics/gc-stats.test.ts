@@ -2,7 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { GcStats, occupiedHeapBytes } from '../../../server/metrics/gc-stats.js';
 
-it('GcStats reports the live heap size to HeapAccount after a full garbage collection', async () => {
+it("after a full garbage collection, the member's memory accounting receives the measured live heap size", async () => {
   const heap = new HeapAccount();
   const measured = vi.spyOn(heap, 'measured');
   const collections = new GcStats(heap);

@@ -5,7 +5,7 @@ import { silentLogger as logger } from '../../../server/lib/logger.js';
 import { MetricsPage } from '../../../server/metrics/metrics-page.js';
 import { Stats } from '../../../server/stats/stats.js';
 
-it('concurrent scrapes share one response, and a later scrape gets a new one', async () => {
+it('concurrent metrics scrapes share one response, and a later scrape gets a new one', async () => {
   const certificates = { client: undefined, peer: undefined };
   const page = new MetricsPage({
     heap: new HeapAccount(),

@@ -17,8 +17,8 @@ function build() {
   return { clock, raft, notifier, commit, iterations: () => iterations };
 }
 
-describe('CommitNotifier', () => {
-  it('schedules one commit index update if no append has carried it in time', async () => {
+describe('CommitNotifier (sends the commit index to followers)', () => {
+  it('schedules one separate message if no AppendEntries has carried the new index in time', async () => {
     const { clock, notifier, commit, iterations } = build();
     commit(5);
     expect([notifier.mayWait, iterations()]).toEqual([true, 0]);
@@ -28,7 +28,7 @@ describe('CommitNotifier', () => {
     expect(notifier.mayWait).toBe(true);
   });
 
-  it('schedules nothing if an append has carried the commit index', async () => {
+  it('schedules no message if an AppendEntries has already carried the new index', async () => {
     const { clock, raft, notifier, commit, iterations } = build();
     commit(5);
     raft.hasCommitUpdates = false;
@@ -36,7 +36,7 @@ describe('CommitNotifier', () => {
     expect([notifier.mayWait, iterations(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });
 
-  it('restarts its timer on each commit, and while the update is still unsent', async () => {
+  it('restarts its delay on each commit, and retries if the scheduled message was not sent', async () => {
     const { clock, notifier, commit, iterations } = build();
     commit(5);
     await clock.advance(LIMITS.commitNotifyMs / 2);
@@ -59,7 +59,7 @@ describe('CommitNotifier', () => {
   });
 });
 
-describe('deferred commit index updates', () => {
+describe('commit index updates that wait to be piggybacked on an append', () => {
   async function three() {
     const cluster = new NodeCluster(3);
     await cluster.startAll();
@@ -70,7 +70,7 @@ describe('deferred commit index updates', () => {
     return { cluster, leader, follower };
   }
 
-  it('reach a follower within the notification delay', async () => {
+  it('reach a follower after a bounded delay if no append follows', async () => {
     const { cluster, leader, follower } = await three();
     const { header } = await cluster.run(leader.kv.put(put('k', 'v')));
     expect(follower.node.machine.revision).toBe(header.revision - 1);

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { Conditions } from '../../../server/node/conditions.js';
 import { microtasks, VirtualClock } from './virtual-clock.js';
 
-describe('Conditions.until', () => {
-  it('resolves at once if the predicate is true, and otherwise rechecks it on settle()', async () => {
+describe('Conditions.until (waits for a predicate)', () => {
+  it('resolves at once if the predicate is true, and otherwise rechecks it only when settle() is called', async () => {
     const conditions = new Conditions(new VirtualClock());
     await conditions.until(() => true);
     let holds = false;

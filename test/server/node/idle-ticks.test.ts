@@ -17,7 +17,7 @@ async function idleCluster(phaseMs = 0, options: ClusterOptions = {}) {
   return { cluster, leader, clock: cluster.clock };
 }
 
-it('a sleeping ticker delivers the elapsed ticks when it is woken, and then every tick', async () => {
+it('the Raft tick timer, which sleeps when idle, delivers the missed ticks on wake-up and then ticks normally', async () => {
   const clock = new VirtualClock();
   const delivered: number[] = [];
   const ticker = new Ticker(clock, TICK_MS, { due: (ticks) => void delivered.push(ticks), idleTicks: () => 12 });
@@ -29,7 +29,7 @@ it('a sleeping ticker delivers the elapsed ticks when it is woken, and then ever
 });
 
 describe('an idle cluster', () => {
-  it('sets one timer per member and heartbeat, and sends every heartbeat', async () => {
+  it('wakes each member only once per heartbeat interval, and misses no heartbeat', async () => {
     const { cluster, clock } = await idleCluster();
     const counts = { timers: 0, heartbeats: 0 };
     for (const { process } of cluster.running) {
@@ -47,27 +47,33 @@ describe('an idle cluster', () => {
     expect(counts).toEqual({ timers: 30, heartbeats: 20 });
   });
 
-  it.each(PHASES_MS)('expires a lease within a tick of its deadline (phase %i ms)', async (phaseMs) => {
-    const { cluster, leader, clock } = await idleCluster(phaseMs);
-    await cluster.run(leader.leases.grant({ id: 1n, ttl: 2n }));
-    const { lastIndex } = leader.node.status();
-    await clock.advance((leader.node.timedLease(1n)?.deadline ?? NaN) - clock.now() + TICK_MS);
-    expect(leader.node.status().lastIndex).toBe(lastIndex + 1);
-  });
+  it.each(PHASES_MS)(
+    'expires a lease within one Raft tick of its deadline, although its timers sleep (start offset %i ms)',
+    async (phaseMs) => {
+      const { cluster, leader, clock } = await idleCluster(phaseMs);
+      await cluster.run(leader.leases.grant({ id: 1n, ttl: 2n }));
+      const { lastIndex } = leader.node.status();
+      await clock.advance((leader.node.timedLease(1n)?.deadline ?? NaN) - clock.now() + TICK_MS);
+      expect(leader.node.status().lastIndex).toBe(lastIndex + 1);
+    },
+  );
 
-  it.each(PHASES_MS)('detects a frozen leader as fast as followers that never sleep (phase %i ms)', async (phaseMs) => {
-    const detectionMs = async (isAwake: boolean): Promise<number> => {
-      const { cluster, leader, clock } = await idleCluster(phaseMs, { seed: 1 + phaseMs });
-      const [followers, frozenAt] = [cluster.followers(), clock.now()];
-      cluster.pause(leader.node.id);
-      while (followers.every(({ node }) => node.leader === leader.node.id)) {
-        if (isAwake) for (const { node } of followers) node.unreachable(leader.node.id);
-        await clock.advance(1);
-      }
-      return clock.now() - frozenAt;
-    };
-    expect(Math.abs((await detectionMs(false)) - (await detectionMs(true)))).toBeLessThan(TICK_MS);
-  });
+  it.each(PHASES_MS)(
+    'detects a frozen leader as fast with sleeping tick timers as with running ones (start offset %i ms)',
+    async (phaseMs) => {
+      const detectionMs = async (isAwake: boolean): Promise<number> => {
+        const { cluster, leader, clock } = await idleCluster(phaseMs, { seed: 1 + phaseMs });
+        const [followers, frozenAt] = [cluster.followers(), clock.now()];
+        cluster.pause(leader.node.id);
+        while (followers.every(({ node }) => node.leader === leader.node.id)) {
+          if (isAwake) for (const { node } of followers) node.unreachable(leader.node.id);
+          await clock.advance(1);
+        }
+        return clock.now() - frozenAt;
+      };
+      expect(Math.abs((await detectionMs(false)) - (await detectionMs(true)))).toBeLessThan(TICK_MS);
+    },
+  );
 
   it('starts no election when its followers resume from a long pause', async () => {
     const { cluster, clock } = await idleCluster(0, { electionMs: 3 * TEST_OPTIONS.heartbeatMs });

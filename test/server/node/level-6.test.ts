@@ -34,7 +34,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
   );
 const levels = (): number[] => cluster.running.map(({ node }) => node.machine.level);
 
-describe('closed sessions', () => {
+describe('the records of closed client sessions', () => {
   async function connectAndClose({ sessions }: RunningMember, count: number): Promise<number> {
     let session = 0;
     for (let n = 0; n < count; n += 1) {
@@ -48,7 +48,7 @@ describe('closed sessions', () => {
     return session;
   }
 
-  it('are kept until a threshold raises the feature level, and freed immediately from then on', async () => {
+  it('accumulate up to a limit, which triggers a cluster version upgrade that deletes them on close', async () => {
     const leader = await start(6);
     await cluster.run(leader.sessions.register('open'));
     await connectAndClose(leader, closedSessionsMax - 1);
@@ -66,13 +66,13 @@ describe('closed sessions', () => {
     expect([node.machine.sessions.size, node.machine.sessions.openCount]).toEqual([1, 1]);
   });
 
-  it('stay while a member runs an older release', async () => {
+  it('are not deleted while a member runs an older release that would keep them', async () => {
     const leader = await start(5);
     await connectAndClose(leader, 3 * closedSessionsMax);
     expect([levels(), leader.node.machine.sessions.closedCount]).toEqual([[0, 0, 0], 3 * closedSessionsMax]);
   });
 
-  it('are freed at twice the usual threshold while a member is down', async () => {
+  it('accumulate to twice the usual limit before they are deleted if a member is down', async () => {
     const leader = await start(6);
     cluster.crash(3n);
     await connectAndClose(leader, 2 * closedSessionsMax - 1);
@@ -82,7 +82,7 @@ describe('closed sessions', () => {
   });
 });
 
-describe('a write that may use reserved space during a NOSPACE alarm', () => {
+describe('a write that is exempt from the NOSPACE alarm in newer releases', () => {
   const commitCursor = (id: bigint) =>
     codeOf(cluster.member(id).kv.put(put('feed/f/cursor', '{"revision":5,"synced":true}')));
   async function raiseAlarm({ kv }: RunningMember): Promise<void> {
@@ -92,7 +92,7 @@ describe('a write that may use reserved space during a NOSPACE alarm', () => {
     await cluster.quiet();
   }
 
-  it('raises the feature level only during the alarm, even if a member is down', async () => {
+  it('upgrades the cluster version only when an alarm is active, and does so even if a member is down', async () => {
     const leader = await start(6);
     expect([await commitCursor(2n), levels()]).toEqual(['ok', [0, 0, 0]]);
     await raiseAlarm(leader);
@@ -100,7 +100,7 @@ describe('a write that may use reserved space during a NOSPACE alarm', () => {
     expect([await commitCursor(2n), levels()]).toEqual(['ok', [6, 6]]);
   });
 
-  it('gets NO_SPACE through any member while one runs an older release', async () => {
+  it('fails with NO_SPACE on leader and follower while any member runs an older release', async () => {
     await raiseAlarm(await start(5));
     expect([await commitCursor(1n), await commitCursor(2n), levels()]).toEqual(['NO_SPACE', 'NO_SPACE', [4, 4, 4]]);
   });

@@ -39,7 +39,7 @@ it.each<[string, Command | undefined, Stamp | undefined, number]>([
   ['a transaction', ranges, undefined, 201],
   ['a transaction in a session', ranges, STAMP, 201],
 ])(
-  'the delete events of %s are built in bounded batches per event loop iteration',
+  'the watch events of a large delete are built in bounded batches per event loop iteration (%s)',
   async (_, command, stamp, deleted) => {
     const cluster = new NodeCluster(1, { iterationBudgetMs: 0, deletionSliceKeys: SLICE_KEYS });
     await cluster.startAll();

@@ -72,7 +72,7 @@ class SyncSkippingEngine extends MemoryEngine {
   }
 }
 
-describe('the power failure checker', () => {
+describe('the test harness that simulates power failures', () => {
   it('detects data loss when the disk ignores fsync', async () => {
     const lying: PowerCutOptions = { ...singleMember, diskOf: (hooks) => new LyingDisk(hooks) };
     const whole = await powerCutRun(lying);

@@ -106,7 +106,7 @@ describe('an exactly-once session write', () => {
     }
   });
 
-  it('is rejected for a sequence gap, an acknowledged sequence number or an unknown session', async () => {
+  it('is rejected if it skips a sequence number, reuses an acknowledged one, or names an unknown session', async () => {
     const leader = await start(1);
     await register(leader);
     expect(await cluster.run(codeOf(send(leader, put('a', '1'), { sequence: 2 })))).toBe('SEQUENCE_GAP');
@@ -134,7 +134,7 @@ describe('an exactly-once session write', () => {
     for (const command of everyKind) expect((await write(leader, command, 1)).kind).toBe('put');
   });
 
-  it('is canceled by an earlier no-op with its sequence number, but not by a later one', async () => {
+  it('can be canceled by a no-op with the same sequence number only if the no-op is applied before the write', async () => {
     const leader = await start(3);
     await register(leader);
     expect(await write(leader, VOID, 1)).toEqual({ kind: 'void' });
@@ -183,7 +183,7 @@ describe('an exactly-once session write', () => {
     expect(kvs[0]).toMatchObject({ version: writes, value: String(writes) });
   });
 
-  it('of a physical compaction completes after the old revisions are deleted', async () => {
+  it('that requests a physical compaction completes only after the old revisions are deleted', async () => {
     const leader = await start(1);
     await register(leader);
     for (let i = 1; i <= 5; i += 1) await write(leader, put('a', String(i)), i);
@@ -193,7 +193,7 @@ describe('an exactly-once session write', () => {
     expect((await leader.store.readRevisions([{ main: 3, sub: 0 }]))[0]).toBeUndefined();
   });
 
-  it('of LeaseGrant does not restart the TTL when retried', async () => {
+  it("that grants a lease does not restart the lease's TTL when it is retried", async () => {
     const leader = await start(3);
     await register(leader);
     const granted = cluster.clock.now();
@@ -208,7 +208,7 @@ describe('an exactly-once session write', () => {
   });
 });
 
-describe('a session', () => {
+describe('a client session for exactly-once writes', () => {
   it('rejects a client name longer than 128 bytes', async () => {
     const leader = await start(1);
     expect(await cluster.run(codeOf(leader.sessions.register('é'.repeat(64))))).toBeUndefined();
@@ -257,7 +257,7 @@ describe('a session', () => {
     expect(leader.node.status().lastIndex).toBe(lastIndex);
   });
 
-  it('does not age while there is no leader', async () => {
+  it('does not use up its TTL while there is no leader', async () => {
     const leader = await start(3);
     const id = await register(leader);
     const [one, two] = cluster.followers();
@@ -304,7 +304,7 @@ describe('read consistency', () => {
     return { leader, follower };
   }
 
-  it('a session read waits until the member has the revision that the client last saw', async () => {
+  it('a read with session consistency waits until the member has the revision that the client last saw', async () => {
     const { leader, follower } = await cutOff();
     const { header } = await cluster.run(leader.kv.put(put('a', '2')));
     const read = follower.sessions.read(get('a'), { kind: 'session', seenRevision: header.revision });
@@ -315,7 +315,7 @@ describe('read consistency', () => {
     expect((await cluster.run(read)).kvs[0]?.value).toBe('2');
   });
 
-  it("a session read times out if the member never reaches the client's revision", async () => {
+  it("a read with session consistency times out if the member never reaches the client's last seen revision", async () => {
     const { leader, follower } = await cutOff();
     const { header } = await cluster.run(leader.kv.put(put('a', '2')));
     const deadline = cluster.clock.now() + 700;
@@ -324,7 +324,7 @@ describe('read consistency', () => {
     expect(cluster.clock.now()).toBeLessThan(deadline + 20);
   });
 
-  it('a maxStaleness read is served locally within the bound, and otherwise contacts the leader', async () => {
+  it("a maxStaleness read is served locally if the member's data is recent enough, and otherwise contacts the leader", async () => {
     const { leader, follower } = await cutOff();
     const confirmed = cluster.clock.now();
     await cluster.run(leader.kv.put(put('a', '2')));
@@ -352,7 +352,7 @@ describe('read consistency', () => {
     expect(await cluster.run(codeOf(read))).toBe('TIMEOUT');
   });
 
-  it("the consistency option overrides the query's flag: only serializable reads work without a leader", async () => {
+  it("the consistency option, not the range request's serializable flag, decides whether a read needs a leader", async () => {
     const { follower } = await cutOff();
     await cluster.until(() => follower.node.leader === 0n);
     const local = await cluster.run(follower.sessions.read(get('a'), { kind: 'serializable' }));

@@ -19,20 +19,20 @@ test('a deferred commit index update is piggybacked on the next append', () => {
   expect(commits(scenario)).toEqual([3, 2, 2]);
 });
 
-test('a commit index update is sent separately once it is no longer deferred', () => {
+test('the leader sends a pending commit index in its own message once it stops waiting for an append to carry it', () => {
   const scenario = withDeferredCommit();
   scenario.cluster.deferCommitUpdates = false;
   scenario.run('quiet stabilize');
   expect([commits(scenario), scenario.cluster.raft(1n).hasCommitUpdates]).toEqual([[2, 2, 2], false]);
 });
 
-test('a heartbeat delivers a deferred commit index update', () => {
+test('a heartbeat delivers a new commit index that no append has carried to the followers yet', () => {
   const scenario = withDeferredCommit();
   scenario.run('tick 1\nquiet stabilize');
   expect(commits(scenario)).toEqual([2, 2, 2]);
 });
 
-test('awaitCommit sends the commit index immediately, and only to the waiting follower', () => {
+test('the leader sends a new commit index immediately only to the follower that is waiting for that commit', () => {
   const scenario = withDeferredCommit();
   scenario.run('quiet propose 1 b');
   scenario.cluster.raft(1n).awaitCommit(2n, 3);
@@ -40,7 +40,7 @@ test('awaitCommit sends the commit index immediately, and only to the waiting fo
   expect(commits(scenario)).toEqual([3, 3, 2]);
 });
 
-test('awaitCommit for several entries notifies the follower as soon as the first commits', () => {
+test('the leader notifies a follower that waits for several entries to commit as soon as the earliest one commits', () => {
   const scenario = withDeferredCommit();
   scenario.cluster.raft(1n).awaitCommit(2n, 2);
   scenario.cluster.raft(1n).awaitCommit(2n, 9);

@@ -11,12 +11,12 @@ const tick = (scenario: ScriptedCluster, id: bigint, times: number) => {
 };
 
 describe("early election after the leader's process exits", () => {
-  test('the voter with the lowest ID leads one tick later', () => {
+  test('the voter with the lowest ID becomes leader after one tick, without an election timeout', () => {
     const scenario = three('crash 1\nexited 2 1\nexited 3 1\nrun 1');
     expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
-  test('the next voter leads two ticks later if the first lacks an entry', () => {
+  test('the voter with the second-lowest ID wins two ticks later if the lowest one has an outdated log', () => {
     const scenario = three('quiet propose 1 a\ndrop to=2\nquiet deliver to=3\ncrash 1\nexited 2 1\nexited 3 1\nrun 2');
     expect(scenario.roles()).toEqual(['preCandidate/1', 'follower/1']);
     scenario.run('run 1');
@@ -32,13 +32,13 @@ describe("early election after the leader's process exits", () => {
     expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
-  test('a voter that misses the exit, as an older release does, delays the election only by its own timeout', () => {
+  test('a voter that does not notice the exit delays the election only until its own election timeout', () => {
     const scenario = three('quiet propose 1 a\ndrop to=3\nquiet deliver to=2\ncrash 1\nexited 2 1');
     scenario.run(`run ${electionTicks + 4}`);
     expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
-  test('a member without a quorum returns to one pre-vote per election timeout', () => {
+  test('a member that reaches no quorum slows down to one pre-vote per election timeout', () => {
     const scenario = three(`crash 1\ncrash 3\nexited 2 1\nrun ${2 * electionTicks}`);
     tick(scenario, 2n, electionTicks);
     expect(scenario.inFlight('voteRequest').filter(({ to }) => to === 3n)).toHaveLength(1);
@@ -46,7 +46,7 @@ describe("early election after the leader's process exits", () => {
 });
 
 describe('a healthy leader', () => {
-  test('stays leader if one follower keeps falsely reporting its exit', () => {
+  test("stays leader if one follower repeatedly and wrongly detects that the leader's process has exited", () => {
     const scenario = three();
     for (let round = 0; round < 3 * electionTicks; round += 1) {
       scenario.run('exited 2 1');

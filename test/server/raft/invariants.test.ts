@@ -26,7 +26,7 @@ describe('checkStep (Raft invariants)', () => {
       before: leader,
       after: { ...leader, role: 'candidate', leader: 2n, peers: [] },
     },
-  ])('throws on a violation of "$wrong"', ({ wrong, before, after }) => {
+  ])('throws if a state transition violates the invariant "$wrong"', ({ wrong, before, after }) => {
     expect(() => checkStep(statusWith(before), statusWith(after))).toThrow(wrong);
   });
 
@@ -35,7 +35,7 @@ describe('checkStep (Raft invariants)', () => {
     { name: 'a follower truncates', before: { lastIndex: 5 }, after: { lastIndex: 4 } },
     { name: 'a peer is removed', before: leader, after: { ...leader, peers: [] } },
     { name: 'a leader steps down', before: leader, after: { vote: 1n, lastIndex: 5 } },
-  ])('allows a step in which $name', ({ before, after }) => {
+  ])('accepts a legal state transition: $name', ({ before, after }) => {
     expect(() => checkStep(statusWith(before), statusWith(after))).not.toThrow();
   });
 });

@@ -33,7 +33,7 @@ describe('RaftLog.termAt', () => {
     [7, 3],
     [8, undefined],
     [-1, undefined],
-  ])('for index %i of a log trimmed to index 5 returns %s', (index, term) => {
+  ])('returns a term only from the last trimmed entry to the last entry (index %i gives %s)', (index, term) => {
     expect(logOf([2, 3], { start: 5, startTerm: 2 }).termAt(index)).toBe(term);
   });
 });
@@ -46,7 +46,7 @@ describe('RaftLog.isUpToDate', () => {
     { last: { term: 2, index: 2 }, isUpToDate: false, why: 'same term, shorter' },
     { last: { term: 1, index: 9 }, isUpToDate: false, why: 'an older term loses at any length' },
     { last: { term: 0, index: 0 }, isUpToDate: false, why: 'an empty log against one with entries' },
-  ])('returns $isUpToDate: $why', ({ last, isUpToDate }) => {
+  ])("compares a candidate's log by last term, then by length: returns $isUpToDate ($why)", ({ last, isUpToDate }) => {
     expect(logOf([1, 1, 2]).isUpToDate(last)).toBe(isUpToDate);
   });
 
@@ -71,19 +71,25 @@ describe('RaftLog.findTermAtMost', () => {
     { index: 2, term: 4, found: '1/2' },
     { index: 9, term: 0, found: '0/0' },
     { index: 0, term: 9, found: '0/0' },
-  ])('returns $found for index <= $index and term <= $term', ({ index, term, found }) => {
-    const id = logOf(terms).findTermAtMost(index, term);
-    expect(`${id.term}/${id.index}`).toBe(found);
-  });
+  ])(
+    'finds the last entry with at most a given index and term ($found for index $index, term $term)',
+    ({ index, term, found }) => {
+      const id = logOf(terms).findTermAtMost(index, term);
+      expect(`${id.term}/${id.index}`).toBe(found);
+    },
+  );
 
   test.each([
     { index: 8, term: 1, found: '3/5' },
     { index: 5, term: 9, found: '3/5' },
     { index: 2, term: 9, found: '3/2' },
-  ])('returns $found for index <= $index and term <= $term in a trimmed log', ({ index, term, found }) => {
-    const id = logOf([4, 4, 4], { start: 5, startTerm: 3 }).findTermAtMost(index, term);
-    expect(`${id.term}/${id.index}`).toBe(found);
-  });
+  ])(
+    'stops searching backwards at the trimmed part of the log ($found for index $index, term $term)',
+    ({ index, term, found }) => {
+      const id = logOf([4, 4, 4], { start: 5, startTerm: 3 }).findTermAtMost(index, term);
+      expect(`${id.term}/${id.index}`).toBe(found);
+    },
+  );
 });
 
 describe('RaftLog.findNew', () => {
@@ -92,9 +98,12 @@ describe('RaftLog.findNew', () => {
     { name: 'one new entry', entries: [entry(2, 3), entry(2, 4)], index: 4 },
     { name: 'a conflict', entries: [entry(1, 2), entry(3, 3), entry(3, 4)], index: 3 },
     { name: 'no entries', entries: [], index: undefined },
-  ])('returns index $index for $name', ({ entries, index }) => {
-    expect(logOf([1, 1, 2]).findNew(entries)?.index).toBe(index);
-  });
+  ])(
+    'finds the first received entry that the log lacks or contradicts (index $index for $name)',
+    ({ entries, index }) => {
+      expect(logOf([1, 1, 2]).findNew(entries)?.index).toBe(index);
+    },
+  );
 });
 
 describe('RaftLog.slice', () => {
@@ -113,9 +122,12 @@ describe('RaftLog.slice', () => {
     { from: 3, bytesMax: 100, indexes: [3] },
     { from: 4, bytesMax: 100, indexes: [4] },
     { from: 5, bytesMax: 100, indexes: [] },
-  ])('returns $indexes from index $from with a limit of $bytesMax bytes', ({ from, bytesMax, indexes }) => {
-    expect(log.slice(from, bytesMax).map((each) => each.index)).toEqual(indexes);
-  });
+  ])(
+    'stops at the byte limit, except for the first entry ($indexes from index $from, limit $bytesMax)',
+    ({ from, bytesMax, indexes }) => {
+      expect(log.slice(from, bytesMax).map((each) => each.index)).toEqual(indexes);
+    },
+  );
 
   test('honors the index and count limits', () => {
     expect(log.slice(1, Infinity, 3).map((each) => each.index)).toEqual([1, 2, 3]);
@@ -161,7 +173,7 @@ describe('RaftLog append and truncate', () => {
   });
 });
 
-describe('RaftLog.stableIndex', () => {
+describe('RaftLog.stableIndex (the last persisted index)', () => {
   test('advances as each disk write completes', () => {
     const log = logOf([]);
     log.append(entry(1, 1));
@@ -260,7 +272,7 @@ describe('RaftLog commit and apply', () => {
     expect(seen).toEqual([1, 2, 3, 4, 5]);
   });
 
-  test('a lower applied index throws, but is ignored if a snapshot covers it', () => {
+  test('moving the applied index backwards throws, but an index that a restored snapshot covers is ignored', () => {
     const log = logOf([1, 1, 1], { commit: 3, applied: 2 });
     expect(() => log.appliedTo(1)).toThrow('applied goes back');
     log.restore({ index: 9, term: 2, conf: { voters: [1n], learners: [] } });
@@ -289,12 +301,12 @@ describe('RaftLog trim and restore', () => {
   test.each([
     { to: 3, why: 'unapplied entries' },
     { to: 0, why: 'entries before the log start' },
-  ])('$why cannot be trimmed', ({ to }) => {
+  ])('trimming outside the applied part of the log throws: $why', ({ to }) => {
     const log = logOf([1, 1, 1], { start: 1, startTerm: 1, commit: 4, applied: 2 });
     expect(() => log.trimTo(to)).toThrow(InvariantError);
   });
 
-  test('a snapshot must lie ahead of the commit index', () => {
+  test('restoring a snapshot throws unless its index is above the commit index', () => {
     const log = logOf([1, 1], { commit: 2 });
     const conf = { voters: [1n], learners: [] };
     expect(() => log.restore({ index: 2, term: 1, conf })).toThrow('snapshot goes back');
@@ -305,7 +317,10 @@ describe('RaftLog trim and restore', () => {
   test.each([
     { commit: 3, applied: 0, wrong: 'commit <= last' },
     { commit: 0, applied: 1, wrong: 'applied <= commit' },
-  ])('the constructor rejects indexes that violate $wrong', ({ commit, applied, wrong }) => {
-    expect(() => logOf([1, 1], { commit, applied })).toThrow(wrong);
-  });
+  ])(
+    'the constructor rejects inconsistent applied, commit and last indexes (violated rule: $wrong)',
+    ({ commit, applied, wrong }) => {
+      expect(() => logOf([1, 1], { commit, applied })).toThrow(wrong);
+    },
+  );
 });

@@ -67,7 +67,7 @@ describe('changeConf (Raft membership)', () => {
     { name: 'rejects removing an unknown member', change: { kind: 'remove', id: 9n }, result: undefined },
     { name: 'rejects ID 0', change: { kind: 'addVoter', id: 0n }, result: undefined },
     { name: 'rejects a negative ID', change: { kind: 'addLearner', id: -1n }, result: undefined },
-  ])('$name', ({ change, result }) => {
+  ])('applies only valid changes: $name', ({ change, result }) => {
     expect(changeConf(conf, change)).toEqual(result);
   });
 
@@ -112,7 +112,7 @@ describe('Raft configuration history', () => {
     [8, [1n, 2n]],
     [9, [1n, 2n, 4n]],
     [99, [1n, 2n, 4n]],
-  ])('at index %i has the voters %s', (index, voters) => {
+  ])('returns the configuration in effect at a log index (index %i, voters %s)', (index, voters) => {
     expect(history().at(index).voters).toEqual(voters);
   });
 
@@ -131,21 +131,27 @@ describe('Raft configuration history', () => {
     [7, [1n, 2n], 7],
     [6, [1n, 2n, 3n], 5],
     [5, [1n, 2n, 3n], 5],
-  ])('truncated after index %i reverts to the voters %s', (index, voters, currentIndex) => {
-    const membership = history();
-    membership.truncateAfter(index);
-    expect(membership.current.voters).toEqual(voters);
-    expect(membership.currentIndex).toBe(currentIndex);
-  });
+  ])(
+    'undoes the membership changes of truncated entries (log ends at index %i, voters %s)',
+    (index, voters, currentIndex) => {
+      const membership = history();
+      membership.truncateAfter(index);
+      expect(membership.current.voters).toEqual(voters);
+      expect(membership.currentIndex).toBe(currentIndex);
+    },
+  );
 
-  test.each([5, 6, 7, 8, 9, 12])('trimmed to index %i keeps the configurations from that index on', (index) => {
-    const trimmed = history();
-    trimmed.trimTo(index);
-    for (let later = index; later <= 12; later += 1) expect(trimmed.at(later)).toEqual(history().at(later));
-    if (index > 5) expect(() => trimmed.at(index - 1)).toThrow('before the base');
-  });
+  test.each([5, 6, 7, 8, 9, 12])(
+    'keeps the configurations from index %i on when the log is compacted to that index',
+    (index) => {
+      const trimmed = history();
+      trimmed.trimTo(index);
+      for (let later = index; later <= 12; later += 1) expect(trimmed.at(later)).toEqual(history().at(later));
+      if (index > 5) expect(() => trimmed.at(index - 1)).toThrow('before the base');
+    },
+  );
 
-  test('keeps the configuration of trimmed entries after a truncation', () => {
+  test('falls back to the last compacted configuration if all remaining entries are truncated', () => {
     const membership = history();
     membership.trimTo(8);
     membership.truncateAfter(8);

@@ -18,7 +18,7 @@ describe('Raft paper §5.1 terms', () => {
     { role: 'preCandidate', setUp: 'campaign 1' },
     { role: 'candidate', setUp: 'campaign 1\ndeliver from=1\ndeliver to=1' },
     { role: 'leader', setUp: 'elect 1' },
-  ])('a $role that sees a higher term becomes follower in it', ({ role, setUp }) => {
+  ])('a $role that sees a higher term adopts that term and becomes a follower', ({ role, setUp }) => {
     const scenario = new ScriptedCluster(`${THREE}\n${setUp}`);
     expect(scenario.status(1n).role).toBe(role);
     scenario.run('inject heartbeat from=2 to=1 term=7');
@@ -241,7 +241,7 @@ describe('Raft paper §5.3 log replication', () => {
     expect(scenario.terms(2n)).toEqual([1, 1]);
   });
 
-  test('an empty append is a consistency check like any other', () => {
+  test('an AppendEntries without entries is also rejected if its previous entry does not match', () => {
     const scenario = new ScriptedCluster(`${THREE}\nprior 2 terms=(1 1)`);
     scenario.run('inject appendRequest from=1 to=2 term=3 prev=1/2');
     scenario.run('inject appendRequest from=1 to=2 term=3 prev=1/5');
@@ -259,7 +259,7 @@ describe('Raft paper §5.3 log replication', () => {
     { follower: 'd', terms: '1 1 1 4 4 5 5 6 6 6 7 7' },
     { follower: 'e', terms: '1 1 1 4 4 4 4' },
     { follower: 'f', terms: '1 1 1 2 2 2 3 3 3 3 3' },
-  ])('figure 7: follower ($follower) ends with the log of the leader', ({ terms }) => {
+  ])("the log of follower ($follower) in figure 7 converges to the leader's log", ({ terms }) => {
     const scenario = new ScriptedCluster(`${THREE}
       prior 1 terms=(${leaderTerms}) term=7
       prior 2 terms=(${terms}) term=7
@@ -273,7 +273,7 @@ describe('Raft paper §5.3 log replication', () => {
     expect(scenario.status(2n).appliedIndex).toBe(11);
   });
 
-  test('a follower with conflicts costs one refusal for each conflicting term, not for each entry', () => {
+  test("repairing a follower's log takes at most one rejected append per conflicting term, not one per entry", () => {
     const mine = Array.from({ length: 40 }, (_, place) => 1 + Math.floor(place / 10) * 2);
     const theirs = Array.from({ length: 40 }, (_, place) => (place < 5 ? 1 : 2 + Math.floor(place / 10) * 2));
     const scenario = new ScriptedCluster(`cluster voters=(1 2 3) appendBytesMax=100000
@@ -317,7 +317,7 @@ describe('Raft paper §5.4 safety', () => {
     { voter: '1 1 2', candidate: '3/1', granted: true, why: 'later last term, though shorter' },
     { voter: '', candidate: '0/0', granted: true, why: 'both logs empty' },
   ])(
-    '§5.4.1 a voter with log terms ($voter) votes for last entry $candidate: $granted ($why)',
+    '§5.4.1 only an up-to-date candidate gets a vote (voter log $voter, candidate $candidate: $granted, $why)',
     ({ voter, candidate, granted }) => {
       const scenario = new ScriptedCluster(`${THREE}\nprior 2 terms=(${voter}) term=4`);
       scenario.run(`inject voteRequest from=1 to=2 term=5 last=${candidate}`);
@@ -415,7 +415,7 @@ describe('Raft paper §7 log compaction', () => {
     quiet propose 1 a times=5
     quiet stabilize`;
 
-  test('a trimmed log keeps the id of the entry before its first for the consistency check', () => {
+  test('a compacted log keeps the index and term of the last discarded entry for the AppendEntries check', () => {
     const scenario = new ScriptedCluster(
       `${THREE}\nelect 1\nquiet propose 1 a times=3\nquiet stabilize\ntrim 1 4\nquiet propose 1 b\nquiet stabilize`,
     );
@@ -429,14 +429,14 @@ describe('Raft paper §7 log compaction', () => {
     expect(scenario.applied(3n)).toEqual(['1/1']);
   });
 
-  test('a snapshot that is ahead of the log replaces it', () => {
+  test('a follower replaces its whole log with a snapshot that is ahead of the log', () => {
     const scenario = new ScriptedCluster(`${lagging}\nquiet inject appendRequest from=2 to=3 term=1 prev=1/1`);
     expect(scenario.status(3n).lastIndex).toBe(1);
     scenario.run('trim 1 6\nheal\nrun 3');
     expect(scenario.status(3n)).toMatchObject({ startIndex: 6, lastIndex: 6, stableIndex: 6 });
   });
 
-  test('a snapshot of a prefix leaves the entries that follow', () => {
+  test('a follower that receives a snapshot of a prefix of its log keeps the later entries', () => {
     const scenario = new ScriptedCluster(`${THREE}\nelect 1\nquiet propose 1 a times=4\nquiet deliver to=3`);
     scenario.run('quiet inject installSnapshot from=1 to=3 term=1 at=1/1 voters=(1 2 3)');
     expect(scenario.terms(3n)).toEqual([1, 1, 1, 1, 1]);

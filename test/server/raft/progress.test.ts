@@ -22,7 +22,7 @@ function shape(progress: Progress): string {
 }
 
 describe('follower Progress in probe mode', () => {
-  test('sends one append and waits', () => {
+  test('sends one append, and no other until the follower responds', () => {
     const progress = probing(5);
     expect(shape(progress)).toBe('probe match=0 next=5 inflight=0/0');
     progress.sent(7, 30);
@@ -33,7 +33,7 @@ describe('follower Progress in probe mode', () => {
     { name: 'lowers the next index by at least one', next: 5, rejected: 4, hint: 9, result: 'next=4' },
     { name: 'lowers the next index to the hint', next: 9, rejected: 8, hint: 3, result: 'next=4' },
     { name: 'lowers the next index to the log start', next: 9, rejected: 8, hint: 0, result: 'next=1' },
-  ])('on a rejection, $name', ({ next, rejected, hint, result }) => {
+  ])('backtracks when the follower rejects an append: $name', ({ next, rejected, hint, result }) => {
     const progress = probing(next);
     progress.sent(next, 1);
     expect(progress.rejected(rejected, hint)).toBe(true);
@@ -45,7 +45,7 @@ describe('follower Progress in probe mode', () => {
     { name: 'a rejection of a later append', rejected: 8, hint: 2 },
     { name: 'a rejection of an acknowledged index', rejected: 3, hint: 0 },
     { name: 'a rejection hint below the match index', rejected: 7, hint: 2 },
-  ])('ignores $name', ({ rejected, hint }) => {
+  ])('ignores a rejection that does not match the current probe: $name', ({ rejected, hint }) => {
     const progress = probing(8);
     progress.acknowledged(3);
     progress.sent(8, 1);
@@ -54,7 +54,7 @@ describe('follower Progress in probe mode', () => {
     expect(shape(progress)).toBe(before);
   });
 
-  test('ignores a rejection at the match index', () => {
+  test('ignores a stale rejection of the index that the follower has already acknowledged', () => {
     const progress = probing(4);
     progress.acknowledged(3);
     progress.sent(4, 1);
@@ -79,7 +79,7 @@ describe('follower Progress in probe mode', () => {
     expect(shape(progress)).toBe('probe match=7 next=8 paused inflight=0/0');
   });
 
-  test('resumes after the match index if a rejection hints at it', () => {
+  test("continues at match index + 1 if a rejection's hint equals the match index", () => {
     const progress = probing(9);
     progress.acknowledged(5);
     progress.sent(9, 1);
@@ -159,14 +159,14 @@ describe('follower Progress in snapshot mode', () => {
     expect(progress.mode).toBe('snapshot');
   });
 
-  test('probes after the snapshot index once the transfer succeeds', () => {
+  test('switches to probing at snapshot index + 1 once the transfer succeeds', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     progress.snapshotEnded(20);
     expect(shape(progress)).toBe('probe match=3 next=21 inflight=0/0');
   });
 
-  test('probes after the match index if that has passed the snapshot index', () => {
+  test('switches to probing at match index + 1 if the follower is already ahead of the snapshot', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     progress.acknowledged(30);
@@ -174,14 +174,14 @@ describe('follower Progress in snapshot mode', () => {
     expect(shape(progress)).toBe('probe match=30 next=31 inflight=0/0');
   });
 
-  test('switches to a paused probe if the transfer fails', () => {
+  test('switches to probe mode, with appends paused, if the transfer fails', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();
     progress.snapshotEnded(undefined);
     expect(shape(progress)).toBe('probe match=3 next=4 paused inflight=0/0');
   });
 
-  test('ignores a transfer result after it has left the mode', () => {
+  test('ignores a late snapshot transfer result once it is back in replicate mode', () => {
     const progress = replicating(3);
     progress.sent(4, 10);
     const before = shape(progress);

@@ -43,7 +43,7 @@ describe('quorumSize', () => {
     [5, 3],
     [6, 4],
     [7, 4],
-  ])('of %i members is %i', (members, quorum) => {
+  ])('is a majority: for %i members it is %i', (members, quorum) => {
     expect(quorumSize(members)).toBe(quorum);
   });
 });

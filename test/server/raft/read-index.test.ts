@@ -72,8 +72,8 @@ describe('ReadIndex rounds', () => {
   });
 });
 
-describe('postponed ReadIndex requests', () => {
-  test('are deduplicated and share one heartbeat round when started', () => {
+describe("ReadIndex requests that wait for a new leader's first commit", () => {
+  test('are deduplicated and then share one heartbeat round', () => {
     const rounds = new ReadRounds();
     rounds.hold({ from: SELF, token: 1 });
     rounds.hold({ from: 2n, token: 1 });
@@ -86,8 +86,8 @@ describe('postponed ReadIndex requests', () => {
   });
 });
 
-describe('ReadRounds.drop', () => {
-  test('discards all pending reads and returns the tokens of the local ones', () => {
+describe("dropping a leader's pending ReadIndex rounds", () => {
+  test("discards all pending reads, and returns the IDs of the leader's own reads", () => {
     const rounds = new ReadRounds();
     rounds.hold({ from: SELF, token: 1 });
     rounds.start({ from: SELF, token: 2 }, 10);

@@ -16,7 +16,7 @@ describe('Raft thesis §3.8 persisted state', () => {
     expect(scenario.status(2n)).toMatchObject({ role: 'follower', term: 1, vote: 1n, lastIndex: 2, leader: 0n });
   });
 
-  test('a lost commit index is learned again', () => {
+  test('a member that loses its commit index in a restart learns it again', () => {
     const scenario = new ScriptedCluster(`${THREE}\nelect 1\nquiet propose 1 a\nquiet stabilize\ncrash 2\nrestart 2`);
     expect(scenario.status(2n).commitIndex).toBeLessThan(2);
     scenario.run('run 2');
@@ -109,17 +109,20 @@ describe('Raft thesis §4 membership changes', () => {
     { shape: 'add and remove', first: 'addVoter 5', second: 'remove 4' },
     { shape: 'two adds', first: 'addVoter 5', second: 'addVoter 6' },
     { shape: 'two removes', first: 'remove 4', second: 'remove 3' },
-  ])('§4.1, corrected 2015: no change before an own-term commit ($shape)', ({ first, second }) => {
-    const scenario = new ScriptedCluster(
-      `cluster voters=(1 2 3 4)\nelect 1\nisolate 1\nquiet conf 1 ${first}\nquiet drop`,
-    );
-    scenario.run('quiet tick 2 10\nquiet tick 3 10\nquiet tick 4 10\ncampaign 2');
-    for (let round = 0; round < 2; round += 1) scenario.run('quiet deliver from=2\nquiet deliver to=2');
-    expect(scenario.status(2n).role).toBe('leader');
-    expect(scenario.run(`conf 2 ${second}`)).toContain('2| refused: confChangePending');
-    scenario.run('quiet stabilize');
-    expect(scenario.run(`conf 2 ${second}`).some((line) => line.includes('conf voters'))).toBe(true);
-  });
+  ])(
+    '§4.1 (2015 fix) a new leader rejects changes until it commits an entry of its own term ($shape)',
+    ({ first, second }) => {
+      const scenario = new ScriptedCluster(
+        `cluster voters=(1 2 3 4)\nelect 1\nisolate 1\nquiet conf 1 ${first}\nquiet drop`,
+      );
+      scenario.run('quiet tick 2 10\nquiet tick 3 10\nquiet tick 4 10\ncampaign 2');
+      for (let round = 0; round < 2; round += 1) scenario.run('quiet deliver from=2\nquiet deliver to=2');
+      expect(scenario.status(2n).role).toBe('leader');
+      expect(scenario.run(`conf 2 ${second}`)).toContain('2| refused: confChangePending');
+      scenario.run('quiet stabilize');
+      expect(scenario.run(`conf 2 ${second}`).some((line) => line.includes('conf voters'))).toBe(true);
+    },
+  );
 
   test('§4.2.1 a learner catches up without counting toward the quorum', () => {
     const scenario = new ScriptedCluster(
@@ -131,7 +134,7 @@ describe('Raft thesis §4 membership changes', () => {
     expect(scenario.status(1n).commitIndex).toBe(scenario.status(1n).lastIndex - 1);
   });
 
-  test('§4.2.2 a leader that is not in the new configuration does not count itself, and steps down at its commit', () => {
+  test('§4.2.2 a leader that removes itself does not count toward the quorum, and steps down once the removal commits', () => {
     const scenario = new ScriptedCluster(
       `${THREE}\nelect 1\nquiet conf 1 remove 1\nquiet deliver to=2\nquiet deliver from=2`,
     );

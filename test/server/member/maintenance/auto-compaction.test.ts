@@ -84,7 +84,7 @@ async function compactions(
 }
 
 it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])(
-  "auto-compaction keeps a change feed's unread revisions for four times the retention %j",
+  'auto-compaction keeps revisions that a change feed has not read for up to four times the retention (%j)',
   async (kept) => {
     const keys = {
       'a/cursor': '{"revision":5,',
@@ -102,7 +102,7 @@ it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])(
   },
 );
 
-it('auto-compaction polls only the change feed cursor that blocks it, and resumes when it advances', async () => {
+it('auto-compaction blocked by a slow change feed polls only its cursor key, and resumes once the feed advances', async () => {
   const keys = { 'feed/f/cursor': '{"revision":100,', other: '' };
   const searches: number[] = [];
   const onVisit = (key: string, minute: number): void => {
@@ -118,7 +118,7 @@ it.each([
   [false, 61],
   [true, 5],
 ])(
-  'during NOSPACE, auto-compaction respects change feed cursors only with --pressure-compaction (%s)',
+  "during NOSPACE, auto-compaction drops a change feed's unread revisions unless low-space compaction is on (on: %s)",
   async (hasPressureCompaction, revision) => {
     const keys = { 'feed/f/cursor': '{"revision":5,"synced":true}' };
     const done = await compactions({ revisions: 30 }, 2, {
@@ -131,7 +131,7 @@ it.each([
 );
 
 it.each([60, 3, 0.25])(
-  'auto-compaction keeps slightly more than the retention period, with a restart every %d minutes',
+  'auto-compaction keeps slightly more history than the retention, even if the member restarts every %d minutes',
   async (restartMinutes) => {
     const done = await compactions({ ms: 10 * MINUTE }, 60, { restartMinutes });
     expect(done[0]?.[0]).toBeLessThan(660);

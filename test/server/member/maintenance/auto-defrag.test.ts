@@ -33,7 +33,7 @@ function setup(used: number, allocated: number, freed: number) {
   return { clock, files, defrag };
 }
 
-it('AutoDefrag defragments before the files reach twice the size of the live data', async () => {
+it('automatic defragmentation runs before the files reach twice the size of the live data', async () => {
   const { clock, files, defrag } = setup(100, 190, 70);
   await clock.advance(10 * 60_000);
   expect(files).toMatchObject({ defragCount: 1, allocated: 120 * MIB });
@@ -47,7 +47,7 @@ it('AutoDefrag defragments before the files reach twice the size of the live dat
   expect(files.defragCount).toBe(defragCount);
 });
 
-it('AutoDefrag does not repeat a defragmentation that freed nothing', async () => {
+it('automatic defragmentation is not repeated after a run that freed nothing', async () => {
   const { clock, files } = setup(100, 250, 0);
   await clock.advance(60 * 60_000);
   expect(files.defragCount).toBe(1);
@@ -56,7 +56,7 @@ it('AutoDefrag does not repeat a defragmentation that freed nothing', async () =
 it.each([
   ['a small store', 10, 200],
   ['files with little free space', 100, 150],
-])('AutoDefrag does not defragment %s', async (_, used, allocated) => {
+])('automatic defragmentation is skipped if there is little to gain: %s', async (_, used, allocated) => {
   const { clock, files } = setup(used, allocated, 10);
   await clock.advance(60 * 60_000);
   expect(files.defragCount).toBe(0);

@@ -76,7 +76,7 @@ describe('automatic compaction when space runs low', () => {
     expect(leader.node.machine.level).toBe(0);
   });
 
-  it('is proposed by a follower whose heap is the smallest', async () => {
+  it('is proposed by a follower if only that follower is short of heap memory', async () => {
     await start(3);
     const [small = leader] = cluster.followers();
     const heap = new HeapAccount(100_000);
@@ -94,7 +94,7 @@ describe('automatic compaction when space runs low', () => {
     expect(leader.node.machine.level).toBe(0);
   });
 
-  it('frees the disk, and compacts once while the storage engine is slow to return the space', async () => {
+  it('frees a nearly full disk, and does not discard extra history while the storage engine is slow to free it', async () => {
     await start(1);
     const { node, process: clock } = leader;
     let deadBytes = 0;
@@ -136,7 +136,7 @@ describe('automatic compaction when space runs low', () => {
     expect(leader.node.machine.level).toBe(0);
   });
 
-  it("compacts past a stalled change feed's cursor, but not past a more recent cursor", async () => {
+  it('discards unread revisions of a stalled change feed, but not those of a feed that is further ahead', async () => {
     await start(1);
     watchSpace(leader);
     await cluster.run(leader.kv.put(put('feed/stalled/cursor', '{"revision":3,"synced":true}')));
@@ -146,7 +146,7 @@ describe('automatic compaction when space runs low', () => {
     expect(leader.node.machine.compactedRevision).toBeLessThanOrEqual(80);
   });
 
-  it('raises no alarm for a burst of history that it can free', async () => {
+  it('prevents a NOSPACE alarm during a burst of large overwrites', async () => {
     await start(3);
     for (const member of cluster.running) watchSpace(member);
     for (let n = 0; n < 50; n += 1) await cluster.run(leader.kv.put(put('large', 'x'.repeat(QUOTA / 4))));
@@ -154,7 +154,7 @@ describe('automatic compaction when space runs low', () => {
     expect([leader.node.machine.level, leader.node.machine.bytes < 0.9 * QUOTA]).toEqual([0, true]);
   });
 
-  it('leaves live data to the NOSPACE alarm, which clears after keys with empty values are deleted', async () => {
+  it('does not run while live keys fill the quota, so puts fail until keys are deleted', async () => {
     await start(1);
     watchSpace(leader);
     const write = (n: number) =>
@@ -174,7 +174,7 @@ describe('automatic compaction when space runs low', () => {
     expect([await write(1), leader.node.machine.keyCount]).toEqual(['ok', 2]);
   });
 
-  it('does not compact for the quota if it is enabled only for disk and memory', async () => {
+  it('does not run at the storage quota if it is configured only for low disk space and low memory', async () => {
     await start(1);
     watchSpace(leader, { quotaBytes: QUOTA, pressure: { resources: ['disk', 'memory'], member: leader.kv } });
     await expect(churn(400)).rejects.toMatchObject({ code: 'NO_SPACE' });

@@ -10,7 +10,7 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 const HOUR = 3_600_000;
 
 describe('RevisionTimes (samples that map time to revisions)', () => {
-  it('needs few samples for a day, and reports the age of the history within 4 %', async () => {
+  it('covers a day with under 600 samples, and estimates the age of the oldest revision within 4 %', async () => {
     const clock = new VirtualClock();
     const startedAt = clock.now();
     const machine = {
@@ -31,7 +31,7 @@ describe('RevisionTimes (samples that map time to revisions)', () => {
     expect(times.historyMs).toBeGreaterThan(0.96 * HOUR);
   });
 
-  it('reports a history age of 0 after a compaction beyond its last sample', () => {
+  it('reports the age of the oldest revision as 0 if every sampled revision is compacted', () => {
     let now = 0;
     const clock = Object.assign(new VirtualClock(), { now: () => (now += 1) });
     const machine = { revision: 5, compactedRevision: -1 };
@@ -53,7 +53,7 @@ describe('RevisionTimes (samples that map time to revisions)', () => {
   });
 });
 
-describe('RevisionTimesFile', () => {
+describe('the file that records when revisions were written', () => {
   it('returns what was saved, unless the file is damaged or belongs to another cluster', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-revision-times-'));
     onTestFinished(() => rm(folder, { recursive: true }));

@@ -104,7 +104,7 @@ it('a follower that exceeds its own quota raises the NOSPACE alarm for the whole
   expect(alarms).toEqual([{ member: small.node.id, type: 'noSpace', isOwn: true }]);
 });
 
-it('the NOSPACE alarm of a crashed member clears after a minute, and returns when it restarts', async () => {
+it("a member's NOSPACE alarm clears a minute after the member crashes, and is raised again when it restarts", async () => {
   const leader = await start(3);
   const [small] = cluster.followers();
   if (small === undefined) throw new Error('no follower');
@@ -123,7 +123,7 @@ it('the NOSPACE alarm of a crashed member clears after a minute, and returns whe
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
-it('the NOSPACE alarm is not raised while a member of a release without alarms is connected', async () => {
+it('the NOSPACE alarm is not raised while a connected member runs an older release that does not support alarms', async () => {
   cluster = new NodeCluster(3);
   const older = { known: 3, levelOf: FEATURES.levelOf };
   cluster.releaseOf = (id) => (id === 3n ? older : FEATURES);
@@ -166,7 +166,7 @@ it('a follower receives the NOSPACE alarm through a snapshot', async () => {
   expect(await codeOf(away.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
-it('a session put that the NOSPACE alarm rejects does not consume its sequence number', async () => {
+it('an exactly-once put that the NOSPACE alarm rejects leaves its sequence number free for the next write', async () => {
   const leader = await start(3);
   cluster.running.forEach((member) => watchSpace(member));
   await fill(leader);
@@ -177,7 +177,7 @@ it('a session put that the NOSPACE alarm rejects does not consume its sequence n
   expect(await write(1, del('k'))).toBe('ok');
 });
 
-it('SpaceAlarm warns once that old revisions outweigh the live keys, until they are compacted', async () => {
+it('a warning that old revisions take more space than the live keys is logged once, and a compaction clears it', async () => {
   const leader = await start(1);
   const lines: string[] = [];
   const log = (text: string): number => lines.push(text);
@@ -195,7 +195,7 @@ it('SpaceAlarm warns once that old revisions outweigh the live keys, until they 
   expect(space.warnings()).toEqual([]);
 });
 
-it('SpaceAlarm logs warnings as usage nears the quota, and logs raising and clearing the alarm', async () => {
+it('a member logs warnings as usage nears the quota, and logs when the NOSPACE alarm is raised and cleared', async () => {
   const leader = await start(1);
   const logged: string[] = [];
   const log = (message: string): void => void logged.push(message);
@@ -215,7 +215,7 @@ it('SpaceAlarm logs warnings as usage nears the quota, and logs raising and clea
   expect((await cluster.run(leader.kv.range(getAll()))).kvs).toEqual([]);
 });
 
-it('on a nearly full disk, SpaceAlarm first reclaims space and only then raises NOSPACE', async () => {
+it('on a nearly full disk, a member reclaims unused storage space before it raises the NOSPACE alarm', async () => {
   const leader = await start(1);
   const { node, kv, process: clock } = leader;
   const disk = { free: 1_000_000, size: 1_000_000 };
@@ -319,7 +319,7 @@ it('the NOSPACE alarm clears if keys are deleted while the storage engine is rec
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('ok');
 });
 
-it('SpaceAlarm raises no alarm if the free disk space cannot be read', async () => {
+it('a member raises no NOSPACE alarm if the free disk space cannot be read', async () => {
   const { node, store, kv, process: clock } = await start(1);
   const disk = (): Promise<never> => Promise.reject(new Error('EIO'));
   const space = new SpaceAlarm({ node, store, member: kv.admin, clock, logger: silentLogger, quotaBytes: 0, disk });

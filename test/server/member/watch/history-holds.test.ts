@@ -23,16 +23,19 @@ describe('an up-to-date watcher whose client keeps reading', () => {
     { puts: 0, fragment: false },
     { puts: 3, fragment: false },
     { puts: 3, fragment: true },
-  ])('receives a large revision and the later ones despite a compaction: %o', async ({ puts, fragment }) => {
-    const small = await SmallHeap.start();
-    const keys = await small.load(100);
-    const client = new StallingClient(small).watch('data/', { prevKv: true, fragment });
-    await deleteAndCompact(small, puts);
-    await small.settle();
-    expect(prevSizes(client)).toEqual([...keys.map(() => VALUE_BYTES), ...[undefined, 1, 1].slice(0, puts)]);
-    await small.cluster.clock.advance(500);
-    expect(holdsHistory(small)).toBe(false);
-  });
+  ])(
+    'receives all events of a large delete and of later puts, even if they are compacted at once (%o)',
+    async ({ puts, fragment }) => {
+      const small = await SmallHeap.start();
+      const keys = await small.load(100);
+      const client = new StallingClient(small).watch('data/', { prevKv: true, fragment });
+      await deleteAndCompact(small, puts);
+      await small.settle();
+      expect(prevSizes(client)).toEqual([...keys.map(() => VALUE_BYTES), ...[undefined, 1, 1].slice(0, puts)]);
+      await small.cluster.clock.advance(500);
+      expect(holdsHistory(small)).toBe(false);
+    },
+  );
 
   it('loses no event to a compaction while the buffers of the member are full', async () => {
     const small = await SmallHeap.start({ bufferBytesMax: 1, recentRevisionsMax: 1 });
@@ -43,7 +46,7 @@ describe('an up-to-date watcher whose client keeps reading', () => {
     expect(client.keys()).toHaveLength(keys.length + 3);
   });
 
-  it('loses no event to a compaction if its range overlaps with too many others', async () => {
+  it('loses no event to a compaction while 60 watchers of overlapping ranges exceed the memory limit', async () => {
     const small = await SmallHeap.start({ revisionBytesMax: 50_000 });
     const keys = Array.from({ length: 60 }, (_, at) => `data/${'/'.repeat(at)}`);
     for (const key of keys) await small.put(key);

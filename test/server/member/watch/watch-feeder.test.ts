@@ -171,7 +171,7 @@ describe('a disk read error', () => {
 });
 
 describe('a compaction', () => {
-  it('cancels a watcher that starts before it, and reports the compact revision', async () => {
+  it('cancels a watcher whose start revision is compacted, and reports the compact revision', async () => {
     const { cluster, member } = await single();
     await putMany(cluster, member, 20);
     await cluster.run(member.kv.compact(compact(15), true));

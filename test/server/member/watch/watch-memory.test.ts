@@ -37,7 +37,7 @@ describe("a watcher's catch-up from history", () => {
     expect(small.heap.reservedBytes).toBe(0);
   });
 
-  it('sends unfragmented responses to single-key watchers, even if the whole revision is oversized', async () => {
+  it('does not fragment the small responses of single-key watchers, even if the whole revision is very large', async () => {
     const { small, keys } = await loaded();
     const from = await small.deleteAll();
     const client = new StallingClient(small);
@@ -59,7 +59,7 @@ describe("a watcher's catch-up from history", () => {
   });
 });
 
-describe.each(['live', 'past'])('a watched %s revision whose events exceed the memory limit', (when) => {
+describe.each(['live', 'past'])('a %s revision whose watch events exceed the memory limit', (when) => {
   async function watched(fragment: boolean, { isReading = true, responseBytesMax = HEAP_BYTES / 2 } = {}) {
     const { small, keys } = await loaded({ responseBytesMax, streamBytesMax: 100_000 });
     const client = new StallingClient(small);
@@ -93,7 +93,7 @@ describe.each(['live', 'past'])('a watched %s revision whose events exceed the m
     expect(small.large.bytes).toBe(0);
   });
 
-  it('cancels a watcher without fragments if the response is too large, and no other watcher', async () => {
+  it('cancels only the watcher that accepts no fragments if its response exceeds the maximum size', async () => {
     const { small, client } = await watched(false, { responseBytesMax: 500_000 });
     await small.put('data/later');
     await small.put('other');
@@ -105,7 +105,7 @@ describe.each(['live', 'past'])('a watched %s revision whose events exceed the m
     expect([small.large.bytes, small.feeder.hub.bufferedBytes]).toEqual([0, 0]);
   });
 
-  it('ends with a cancellation if it is compacted between its fragments', async () => {
+  it('cancels its watcher if the revision is compacted between two fragments', async () => {
     const { small, client } = await watched(true, { isReading: false });
     client.watch('third');
     await small.put('other');
@@ -123,7 +123,7 @@ describe.each(['live', 'past'])('a watched %s revision whose events exceed the m
   });
 });
 
-describe('large unfragmented watch responses', () => {
+describe('the memory limit for large unfragmented watch responses', () => {
   /** Returns a member on which a client has left one response unread, and a second client waits for memory. */
   async function waiting() {
     const { small, keys } = await loaded({ unsentBytesMax: 500_000 });
@@ -138,34 +138,34 @@ describe('large unfragmented watch responses', () => {
     return { small, keys, stalled, second };
   }
 
-  it('wait for memory until another client has read its response', async () => {
+  it("delays one client's response until another client has read its own", async () => {
     const { small, keys, stalled, second } = await waiting();
     stalled.resume();
     await small.settle();
     expect(second.keys()).toEqual(keys);
   });
 
-  it('reset the stream of a client that never reads, and reach the waiting client', async () => {
+  it('resets the stream of a client that never reads, so that a waiting client gets its response', async () => {
     const { small, keys, stalled, second } = await waiting();
     await small.cluster.clock.advance(6_000);
     await small.settle();
     expect([stalled.isReset, second.keys(), small.large.bytes]).toEqual([true, keys, 0]);
   });
 
-  it('do not reset a client that reads slowly', async () => {
+  it('does not reset the stream of a client that reads slowly, even if another client waits', async () => {
     const { small, stalled, second } = await waiting();
     for (; stalled.readProgress < 10; stalled.readProgress += 1) await small.cluster.clock.advance(4_000);
     expect([stalled.isReset, second.outline()]).toEqual([false, ['created 0']]);
   });
 
-  it('do not reset a client while no other client waits', async () => {
+  it('does not reset the stream of a stalled client if no other client waits for memory', async () => {
     const { small, stalled, second } = await waiting();
     second.call.closed();
     await small.cluster.clock.advance(20_000);
     expect(stalled.isReset).toBe(false);
   });
 
-  it('use bounded buffer memory while 20 of them are waiting', async () => {
+  it('keeps the event buffers bounded while 20 clients wait for their responses', async () => {
     const { small, keys, stalled } = await waiting();
     const clients: StallingClient[] = [];
     for (let at = 0; at < 20; at += 1) {
@@ -178,7 +178,7 @@ describe('large unfragmented watch responses', () => {
     await small.cluster.until(() => clients.every((client) => client.keys().length === keys.length));
   });
 
-  it('may be larger than the heap', async () => {
+  it('allows a single response that is larger than the heap budget', async () => {
     const small = await SmallHeap.start();
     for (let at = 0; at < 8; at += 1) await small.put(`data/${at}`, 'x'.repeat(1_100_000));
     const client = new StallingClient(small).watch('data/', { prevKv: true });
@@ -188,8 +188,8 @@ describe('large unfragmented watch responses', () => {
   });
 });
 
-describe('unread watch responses', () => {
-  it('do not delay the fragments of a large revision', async () => {
+describe('watch responses that stalled clients have not read', () => {
+  it('do not delay a fragmented response to another client', async () => {
     const { small, keys } = await loaded({ unsentBytesMax: 100_000, smallBytesMax: 25_000 });
     const watch = () => new StallingClient(small).watch('data/', { prevKv: true, fragment: true });
     const [stalled, reading] = [Array.from({ length: 8 }, watch), watch()];
@@ -237,7 +237,7 @@ describe('watch stream buffers', () => {
     expect(retainedBytes - small.heap.retainedBytes).toBeGreaterThanOrEqual(hub.limits.bufferBytesMax);
   });
 
-  it('do not delay a reading client, even when they are full', async () => {
+  it('that are filled by stalled clients do not delay a client that keeps reading', async () => {
     const { small } = await stalled();
     const reading = new StallingClient(small).watch('k0', { from: 1 });
     await small.put('k0');
@@ -245,7 +245,7 @@ describe('watch stream buffers', () => {
     expect(reading.keys()).toHaveLength(11);
   });
 
-  it('pause a stalled client after 64 requests when they are full', async () => {
+  it('that are full make the server stop reading from a stalled client after 64 watch requests', async () => {
     const { small } = await stalled();
     const client = new StallingClient(small);
     client.isReading = false;
@@ -258,7 +258,7 @@ describe('watch stream buffers', () => {
     expect([client.isPaused, client.responses.length]).toEqual([false, 64]);
   });
 
-  it('count an event once, however many streams hold it', async () => {
+  it('count an event once toward their memory limit, however many streams hold it', async () => {
     const small = await SmallHeap.start();
     for (let at = 0; at < 20; at += 1) new StallingClient(small).watch('k').isReading = false;
     await small.settle();
@@ -267,7 +267,7 @@ describe('watch stream buffers', () => {
     expect(small.feeder.hub.bufferedBytes).toBeLessThan(2 * VALUE_BYTES);
   });
 
-  it('count the previous values that the events keep alive for a watcher without prevKv', async () => {
+  it('count the memory of previous values that buffered events reference, even without prevKv', async () => {
     const small = await SmallHeap.start();
     await small.load(10);
     new StallingClient(small).watch('data/').isReading = false;

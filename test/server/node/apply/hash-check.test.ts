@@ -148,7 +148,7 @@ describe('a member whose state hash differs from the majority', () => {
 });
 
 describe('a diverged member that misses the hash mismatch notification', () => {
-  it('is checked and notified again until it stops', async () => {
+  it('is notified again after each later hash check, until it shuts down', async () => {
     const { leader, followers } = await start(3);
     const [wrong] = followers;
     if (wrong === undefined) throw new Error('no follower');
@@ -170,7 +170,7 @@ describe('a diverged member that misses the hash mismatch notification', () => {
   });
 });
 
-describe('a state hash mismatch without a majority', () => {
+describe('a state hash mismatch between two members', () => {
   it('stops both members of a two-member cluster', async () => {
     const { leader } = await start(2);
     injectDivergence(leader);
@@ -179,22 +179,25 @@ describe('a state hash mismatch without a majority', () => {
     expect(stopped()).toEqual([1n, 2n]);
   });
 
-  it.each([0, 1])('is resolved by a third member that restarts in time, after %i more writes', async (writes) => {
-    const { leader, followers } = await start(3);
-    const [wrong, offline] = followers;
-    if (wrong === undefined || offline === undefined) throw new Error('no followers');
-    cluster.crash(offline.node.id);
-    injectDivergence(wrong);
-    await write(leader);
-    await nextCheck();
-    expect(stopped()).toEqual([]);
-    if (writes > 0) await write(leader, 'later');
-    await cluster.start(offline.node.id);
-    await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
-    expect(stopped()).toEqual([wrong.node.id]);
-  });
+  it.each([0, 1])(
+    'stops only the diverged member if the third restarts in time to break the tie (writes meanwhile: %i)',
+    async (writes) => {
+      const { leader, followers } = await start(3);
+      const [wrong, offline] = followers;
+      if (wrong === undefined || offline === undefined) throw new Error('no followers');
+      cluster.crash(offline.node.id);
+      injectDivergence(wrong);
+      await write(leader);
+      await nextCheck();
+      expect(stopped()).toEqual([]);
+      if (writes > 0) await write(leader, 'later');
+      await cluster.start(offline.node.id);
+      await cluster.clock.advance(3 * LIMITS.stateCheckRepeatMs);
+      expect(stopped()).toEqual([wrong.node.id]);
+    },
+  );
 
-  it('is resolved by a third member that catches up from a newer snapshot', async () => {
+  it('is decided by the hash of a third member that catches up from a newer snapshot', async () => {
     const { leader, followers } = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 2 });
     const [wrong, offline] = followers;
     if (wrong === undefined || offline === undefined) throw new Error('no followers');
@@ -216,7 +219,7 @@ describe('a state hash mismatch without a majority', () => {
     expect(stopped()).toEqual([wrong.node.id]);
   });
 
-  it('stops both members after a timeout if the third stays down', async () => {
+  it('stops both after a timeout if the third member, which could break the tie, stays down', async () => {
     const { leader, followers } = await start(3);
     const [wrong, offline] = followers;
     if (wrong === undefined || offline === undefined) throw new Error('no followers');
@@ -229,8 +232,8 @@ describe('a state hash mismatch without a majority', () => {
   });
 });
 
-describe('a member whose state an older release wrote', () => {
-  it("adopts the leader's state hash and is checked from then on", async () => {
+describe('a member upgraded from a release without comparable state hashes', () => {
+  it("adopts the leader's state hash, and is checked for divergence from then on", async () => {
     const { leader, followers } = await start(3);
     const [updated] = followers;
     if (updated === undefined) throw new Error('no follower');

@@ -21,7 +21,7 @@ function encoded(seq: number, key = 'k'): Buffer {
   return encodeCommand({ member: 1n, boot: 1, seq }, { kind: 'put', ...put });
 }
 
-describe('batchLengths', () => {
+describe('batching of commands into Raft log entries', () => {
   it('packs commands into log entries in order, up to the size limit', () => {
     expect(batchLengths(commands(half, half, 1, 1))).toEqual([2, 2]);
     expect(batchLengths(commands(1, LIMITS.batchBytesMax, 1))).toEqual([1, 1, 1]);

@@ -3,8 +3,8 @@ import { systemClock } from '../../../../server/lib/clock.js';
 import { Disconnects } from '../../../../server/node/lease/disconnects.js';
 import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 
-describe('Disconnects', () => {
-  it('counts only 100 ms of a long gap between quorum confirmations toward a grace period', () => {
+describe('the grace period before the lease of a disconnected client expires', () => {
+  it('advances by only 100 ms during a long period in which the leader has not confirmed its quorum', () => {
     let now = 0;
     const reads: ReadWaiter[] = [];
     const clock = { ...systemClock, now: () => now };

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../../server/lib/random.js';
 import { LeaseDeadlines } from '../../../../server/node/lease/lease-deadlines.js';
 
-describe('LeaseDeadlines', () => {
+describe('the queue of lease deadlines', () => {
   it('returns exactly the expired leases under random adds, renewals and removals', () => {
     for (let seed = 1; seed <= 50; seed += 1) {
       const random = seededRandom(seed);

@@ -74,7 +74,7 @@ class KeeperFixture {
 const full = { ttlMs: 5000, leftMs: 5000 };
 const gone = { ttlMs: 0, leftMs: 0 };
 
-describe('LeaseKeeper on a new leader', () => {
+describe('lease tracking on a new leader', () => {
   it('loads 100,000 leases incrementally in less than a second of CPU time', () => {
     const fixture = new KeeperFixture();
     for (let id = 1n; id <= 100_000n; id += 1n) fixture.machine.apply(grant(id, 5000), TERM);
@@ -215,7 +215,7 @@ describe('lease expiry at the leader', () => {
     expect(fixture.machine.leases.size).toBe(0);
   });
 
-  it('spares a new lease that reuses the ID while the proposal is in flight', async () => {
+  it('does not affect a new lease that reuses the ID while the expiry proposal is in flight', async () => {
     const fixture = new KeeperFixture();
     const keeper = fixture.becomeLeader();
     fixture.apply(grant(1n, 5000));
@@ -254,7 +254,7 @@ describe('lease expiry at the leader', () => {
   });
 });
 
-describe('a lease checkpoint', () => {
+describe('a lease checkpoint (the remaining TTL, saved in the Raft log)', () => {
   it('is proposed only for long leases without a recent renewal', async () => {
     const fixture = new KeeperFixture();
     fixture.becomeLeader();
@@ -291,7 +291,7 @@ describe('a lease checkpoint', () => {
   });
 
   it.each(['applied', 'in flight'])(
-    'that is %s is cleared through the log before a renewal completes',
+    'is reset by another log entry before a renewal completes (checkpoint %s)',
     async (state) => {
       const fixture = new KeeperFixture();
       const keeper = fixture.becomeLeader();
@@ -337,7 +337,7 @@ describe('a lease request queued on a busy leader', () => {
     expect(responses).toEqual([full]);
   });
 
-  it('does not raise the reported time to live before it is confirmed', async () => {
+  it('does not raise the reported TTL if it is a renewal that no quorum has confirmed yet', async () => {
     const fixture = new KeeperFixture();
     fixture.becomeLeader();
     fixture.apply(grant(1n, 5000));
@@ -349,7 +349,7 @@ describe('a lease request queued on a busy leader', () => {
     expect(responses).toEqual([{ ttlMs: 5000, leftMs: 500 }]);
   });
 
-  it('postpones expiry by at most one TTL from its arrival', async () => {
+  it('postpones expiry by at most one TTL from its arrival if it is an unconfirmed renewal', async () => {
     const { fixture, ends } = await waiting(true, 4500);
     await fixture.clock.advance(4399);
     fixture.step();
@@ -362,12 +362,12 @@ describe('a lease request queued on a busy leader', () => {
   it.each([
     ['arrived after the deadline', true, 5050],
     ['only queries the TTL', false, 4500],
-  ])('does not prevent expiry if it %s', async (_, renew, requestedAt) => {
+  ])('does not prevent expiry unless it is a timely renewal: it %s', async (_, renew, requestedAt) => {
     expect((await waiting(renew, requestedAt)).ends()).toBe(1);
   });
 });
 
-describe('a lease that is bound to a connection', () => {
+describe('a lease that expires when its client disconnects', () => {
   const binding = (sequence: bigint, epoch = `${TERM}.1`): LeaseBinding => ({ graceMs: 500, sequence, epoch });
 
   /** Runs the leader with a quorum for `ms`, and returns whether the lease still exists. */
@@ -392,7 +392,7 @@ describe('a lease that is bound to a connection', () => {
     return fixture;
   }
 
-  it('expires one grace period after the first disconnect report, even if a renewal is reordered', async () => {
+  it('expires one grace period after the disconnect, even if an earlier renewal arrives late', async () => {
     const fixture = bound();
     fixture.request(1n, false, binding(3n));
     expect(await survives(fixture, 500)).toBe(true);
@@ -405,7 +405,7 @@ describe('a lease that is bound to a connection', () => {
   it.each([
     ['a newer renewal', binding(3n, '')],
     ['a renewal through an older member', undefined],
-  ])('survives after %s, even if the old renewal and disconnect report are duplicated', async (_, newer) => {
+  ])('survives a disconnect followed by %s, even if older messages are redelivered', async (_, newer) => {
     const fixture = bound();
     fixture.request(1n, false, binding(2n));
     await survives(fixture, 400);
@@ -422,7 +422,7 @@ describe('a lease that is bound to a connection', () => {
     expect(await survives(fixture, 1_000)).toBe(true);
   });
 
-  it('does not use up its grace period without a quorum, and is checkpointed with its normal TTL', async () => {
+  it('pauses its grace period while there is no quorum, and its checkpoint records the regular remaining TTL', async () => {
     const fixture = bound();
     fixture.request(1n, false, binding(2n));
     fixture.step();

@@ -57,16 +57,19 @@ describe('lease requests forwarded to the leader', () => {
   it.each([
     [true, 'TIMEOUT'],
     [false, 'NO_LEADER'],
-  ])('fail at their deadline (leader known: %s) with %s', (isLeaderKnown, code) => {
-    const requests = new LeaseRequests(STALE_MS);
-    const [results, later] = [addRequest(requests), addRequest(requests, 8000)];
-    requests.tick(6999, 6499, isLeaderKnown);
-    expect(results).toEqual([]);
-    requests.tick(7000, 6500, isLeaderKnown);
-    expect([results, later]).toEqual([[code], []]);
-    requests.failAll(new QuorateError('STOPPED'));
-    expect([results, later, requests.size]).toEqual([[code], ['STOPPED'], 0]);
-  });
+  ])(
+    'fail at their deadline with a code that depends on whether a leader is known (known: %s, code: %s)',
+    (isLeaderKnown, code) => {
+      const requests = new LeaseRequests(STALE_MS);
+      const [results, later] = [addRequest(requests), addRequest(requests, 8000)];
+      requests.tick(6999, 6499, isLeaderKnown);
+      expect(results).toEqual([]);
+      requests.tick(7000, 6500, isLeaderKnown);
+      expect([results, later]).toEqual([[code], []]);
+      requests.failAll(new QuorateError('STOPPED'));
+      expect([results, later, requests.size]).toEqual([[code], ['STOPPED'], 0]);
+    },
+  );
 
   it(`fail with TOO_MANY_REQUESTS when ${LIMITS.leaseRequestsMax} are pending`, () => {
     const requests = new LeaseRequests(STALE_MS);

@@ -90,7 +90,7 @@ describe('LeaseGrant', () => {
     ['raises a zero TTL to the minimum', { id: 7n, ttl: 0n }, { id: 7n, ttl: 2n }],
     ['raises a negative TTL to the minimum', { id: 7n, ttl: -(2n ** 63n) }, { id: 7n, ttl: 2n }],
     ['accepts the maximum TTL', { id: 7n, ttl: 9_000_000_000n }, { id: 7n, ttl: 9_000_000_000n }],
-  ])('%s', async (_, request, answer) => {
+  ])('returns the ID and a TTL within the allowed range: %s', async (_, request, answer) => {
     const leader = await start(1);
     expect(await cluster.run(leader.leases.grant(request))).toMatchObject({ ...answer, header: { revision: 1 } });
   });
@@ -143,7 +143,7 @@ describe('a lease without keepalives', () => {
     }
   });
 
-  it('is reported as revoked only after the member has deleted its keys', async () => {
+  it('is reported as revoked by a lagging follower only after that follower has deleted its keys', async () => {
     const leader = await start(3);
     await granted(leader, 1n, 100n);
     await cluster.quiet();
@@ -159,7 +159,7 @@ describe('a lease without keepalives', () => {
     expect(slow.node.machine.revision).toBe(header.revision);
   });
 
-  it('is listed in order of expiry', async () => {
+  it('is listed by LeaseLeases before the leases that expire later', async () => {
     const leader = await start(1);
     for (const [id, ttl] of [
       [1n, 50n],

@@ -124,7 +124,7 @@ describe('Raft log trimming', () => {
     );
   }
 
-  it('never passes the durable applied index', () => {
+  it('never removes entries whose applied state is not yet durable', () => {
     for (let durableIndex = 1000; durableIndex < 1400; durableIndex += 7) {
       for (const logBytes of [0, USUAL_BUDGET.logBytesMax + 1]) {
         for (const catchUp of [0, 50]) {

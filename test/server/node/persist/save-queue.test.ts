@@ -97,7 +97,7 @@ function build() {
   return { store, saved, failures, saveQueue };
 }
 
-describe('SaveQueue', () => {
+describe("SaveQueue (batches a member's disk writes)", () => {
   it('writes nothing when flushed while empty', () => {
     const { saveQueue, store } = build();
     saveQueue.flush(0);
@@ -187,7 +187,7 @@ describe('SaveQueue', () => {
     expect(saveQueue.writtenPoint.index).toBe(10);
   });
 
-  it('caps the commit index at the snapshot index until the later entries are saved', async () => {
+  it("saves a snapshot with the snapshot's index as commit index, and a higher one only with the later entries", async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
     saveQueue.addReady(ready(2, { entries: [entry(11, 2), entry(12, 2)], hardState: hard(2, 12) }));
@@ -197,7 +197,7 @@ describe('SaveQueue', () => {
     expect(store.lastBatch?.hardState).toEqual(hard(2, 12));
   });
 
-  it('releases responses that wait for an earlier batch without another disk write', async () => {
+  it('releases a Raft response once the batch that it depends on is saved, without an extra disk write', async () => {
     const { saveQueue, store, saved } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)] }));
     saveQueue.flush(0);
@@ -209,7 +209,7 @@ describe('SaveQueue', () => {
     expect(saved.map(({ afterSave }) => afterSave)).toEqual([[], [ack(1, 1)]]);
   });
 
-  it('counts state as durable only when a synced batch has covered it', async () => {
+  it('counts applied state as durable only after an fsync that covers it', async () => {
     const { saveQueue, store } = build();
     saveQueue.addWrites([write(1)]);
     saveQueue.addApplied(appliedAt(3, 1));
@@ -225,7 +225,7 @@ describe('SaveQueue', () => {
     expect([saveQueue.writtenPoint.index, saveQueue.durablePoint.index]).toEqual([3, 3]);
   });
 
-  it('rejects a log trim beyond the durable applied index', async () => {
+  it('refuses to trim log entries whose applied state is not yet durable', async () => {
     const { saveQueue, store } = build();
     saveQueue.addWrites([write(1)]);
     saveQueue.addApplied(appliedAt(3, 1));
@@ -252,7 +252,7 @@ describe('SaveQueue', () => {
     expect(saveQueue.pendingWrites).toBe(0);
   });
 
-  it('defers state and commit index writes until the next required write or a timeout', async () => {
+  it('defers writing applied state and the commit index until log entries must be written or a timeout passes', async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { hardState: hard(1, 0) }));
     saveQueue.addApplied(appliedAt(1, 1));
@@ -274,7 +274,7 @@ describe('SaveQueue', () => {
     expect(saveQueue.isSyncing).toBe(false);
   });
 
-  it('reports the numbers of the last queued and the last written batch', async () => {
+  it('reports the sequence numbers of the last queued batch and the last written batch', async () => {
     const { saveQueue, store } = build();
     expect([saveQueue.lastBatch, saveQueue.writtenBatch]).toEqual([0, 0]);
     saveQueue.addMaintenance([write(1)]);
@@ -310,7 +310,7 @@ describe('SaveQueue', () => {
     }
   });
 
-  it('reports a failed write once, stops writing, and can still be drained', async () => {
+  it('reports a failed write once and stops writing, without blocking callers that wait for it to drain', async () => {
     const { saveQueue, store, saved, failures } = build();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)], afterSave: [ack(1, 1)] }));
     saveQueue.flush(0);
@@ -344,7 +344,7 @@ describe('SaveQueue', () => {
     expect(saved).toEqual([]);
   });
 
-  it('is drained at once when idle, and after the batch in flight otherwise', async () => {
+  it('resolves drained() at once when idle, and otherwise when the current batch is written', async () => {
     const { saveQueue, store } = build();
     await saveQueue.drained();
     saveQueue.addReady(ready(1, { entries: [entry(1, 1)] }));

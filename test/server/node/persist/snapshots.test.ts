@@ -98,7 +98,7 @@ describe('receiving a snapshot', () => {
     await expectEqualStates();
   });
 
-  it('succeeds when a second transfer starts at any point of the first', async () => {
+  it('succeeds for at least one of two overlapping transfers, whenever the second starts', async () => {
     const seen = new Set<string>();
     for (let at = 0; ; at += 1) {
       // More data than may be pending in the engine at once.

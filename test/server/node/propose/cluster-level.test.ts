@@ -51,7 +51,7 @@ const levels = (cluster: NodeCluster): readonly number[] => cluster.running.map(
 
 describe('a command that only a newer release supports', () => {
   it.each(['the leader', 'a follower'])(
-    "raises the cluster's feature level when %s first receives it",
+    'raises the cluster version (feature level) on first use, when sent to %s',
     async (which) => {
       const { cluster } = await mixed([]);
       await lead(cluster, 1n);
@@ -110,7 +110,7 @@ describe('a downgraded member', () => {
     expect(both.cluster.fatals).toEqual([]);
   });
 
-  it('refuses to open its data directory after the feature level was raised', async () => {
+  it('refuses to open its data directory once the cluster has used a feature of the newer release', async () => {
     const both = await mixed([]);
     await use(both.cluster, 1n);
     await both.cluster.quiet();
@@ -125,30 +125,33 @@ describe('a downgraded member', () => {
   it.each([
     ['the log', 'the cluster uses feature level 1, this release knows 0'],
     ['a snapshot', "the cluster's state has feature level 1, this release supports up to 0"],
-  ])('stops when it receives a newer feature level through %s, and recovers after an upgrade', async (way, reason) => {
-    const both = await mixed([]);
-    const { cluster, releases } = both;
-    await lead(cluster, 1n);
-    // The member is connected, but the entry is lost on its way there.
-    cluster.network = ({ to, message }) =>
-      to === 3n && message.kind === 'raft' && message.message.type === 'appendRequest' ? [] : [1];
-    expect(await use(cluster, 1n)).toBe('done');
-    cluster.crash(3n);
-    cluster.network = () => [1];
-    if (way === 'a snapshot') {
-      // The leader keeps its log for a recently active member.
-      await cluster.clock.advance(5000);
-      for (let i = 0; i < 30; i += 1) await use(cluster, 1n);
-    }
-    releases.set(3n, OLD);
-    await cluster.start(3n);
-    await cluster.until(() => cluster.fatals.length > 0);
-    expect(cluster.fatals).toMatchObject([{ id: 3n, cause: 'newerRelease' }]);
-    expect(String(cluster.fatals[0]?.error)).toContain(`${reason}: start this member with the newest release`);
-    cluster.crash(3n);
-    releases.set(3n, NEXT);
-    await cluster.start(3n);
-    await cluster.quiet();
-    expect(levels(cluster)).toEqual([1, 1, 1]);
-  });
+  ])(
+    'stops when %s shows that the cluster uses a newer feature, and runs again after an upgrade',
+    async (way, reason) => {
+      const both = await mixed([]);
+      const { cluster, releases } = both;
+      await lead(cluster, 1n);
+      // The member is connected, but the entry is lost on its way there.
+      cluster.network = ({ to, message }) =>
+        to === 3n && message.kind === 'raft' && message.message.type === 'appendRequest' ? [] : [1];
+      expect(await use(cluster, 1n)).toBe('done');
+      cluster.crash(3n);
+      cluster.network = () => [1];
+      if (way === 'a snapshot') {
+        // The leader keeps its log for a recently active member.
+        await cluster.clock.advance(5000);
+        for (let i = 0; i < 30; i += 1) await use(cluster, 1n);
+      }
+      releases.set(3n, OLD);
+      await cluster.start(3n);
+      await cluster.until(() => cluster.fatals.length > 0);
+      expect(cluster.fatals).toMatchObject([{ id: 3n, cause: 'newerRelease' }]);
+      expect(String(cluster.fatals[0]?.error)).toContain(`${reason}: start this member with the newest release`);
+      cluster.crash(3n);
+      releases.set(3n, NEXT);
+      await cluster.start(3n);
+      await cluster.quiet();
+      expect(levels(cluster)).toEqual([1, 1, 1]);
+    },
+  );
 });

@@ -6,7 +6,7 @@ const STARTUP_TERM = 3;
 const key = (parts: Partial<ForwardKey> = {}): ForwardKey => ({ term: 5, from: 2n, boot: 1, attempt: 1, ...parts });
 
 describe('deduplication of forwarded proposals', () => {
-  it('accepts each attempt number once, in any order', () => {
+  it('accepts each numbered forwarding attempt once, in any order', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     for (const attempt of [3, 1, 2]) expect(seen.isNew(key({ attempt }))).toBe(true);
     for (const attempt of [1, 2, 3]) expect(seen.isNew(key({ attempt }))).toBe(false);
@@ -19,7 +19,7 @@ describe('deduplication of forwarded proposals', () => {
     expect(seen.isNew(key({ from: 3n }))).toBe(true);
   });
 
-  it('resets when the sender restarts, and rejects attempts from before the restart', () => {
+  it("forgets a sender's attempts when the sender restarts, and rejects attempts from before the restart", () => {
     const seen = new SeenForwards(STARTUP_TERM);
     expect(seen.isNew(key({ boot: 1, attempt: 7 }))).toBe(true);
     expect(seen.isNew(key({ boot: 2, attempt: 7 }))).toBe(true);
@@ -27,14 +27,14 @@ describe('deduplication of forwarded proposals', () => {
     expect(seen.isNew(key({ boot: 2, attempt: 7 }))).toBe(false);
   });
 
-  it('resets in a new term', () => {
+  it('forgets the recorded attempts in a new term', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     expect(seen.isNew(key({ term: 5 }))).toBe(true);
     expect(seen.isNew(key({ term: 6 }))).toBe(true);
     expect(seen.isNew(key({ term: 6 }))).toBe(false);
   });
 
-  it('rejects attempt numbers older than its window', () => {
+  it('rejects an attempt that is older than the sliding window of remembered attempts', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     const window = LIMITS.forwardWindow;
     expect(seen.isNew(key({ attempt: 2 * window }))).toBe(true);
@@ -72,7 +72,7 @@ describe('a former leader that receives a forwarded proposal', () => {
     });
   }
 
-  it('never rules out a duplicate for a proposal that it accepted', () => {
+  it('never reports it as safe to retry if it had accepted that proposal as leader', () => {
     const seen = new SeenForwards(STARTUP_TERM);
     const taken: ForwardKey[] = [];
     for (let step = 0; step < 500; step += 1) {

@@ -111,7 +111,7 @@ const EVENTS: readonly (readonly [string, ProposalEvent, Readonly<Record<PlaceKi
 describe('a Raft proposal', () => {
   for (const [name, trigger, outcomes] of EVENTS) {
     for (const kind of ['waiting', 'forwarded', 'placed'] as const) {
-      it(`in state "${kind}" ${outcomes[kind].length === 0 ? 'stays pending' : 'completes once'} when ${name}`, () => {
+      it(`never gets two results: in state "${kind}", it ${outcomes[kind].length === 0 ? 'stays pending' : 'completes once'} when ${name}`, () => {
         const parts = proposed(kind);
         trigger(parts);
         expect(parts.waiter.outcomes).toEqual(outcomes[kind]);
@@ -137,7 +137,7 @@ describe('a Raft proposal', () => {
     expect(other.outcomes).toEqual([{ term: TERM + 1 }]);
   });
 
-  it('fails with PROPOSAL_DROPPED once a later term is applied, even if its index stays unused', () => {
+  it('fails with PROPOSAL_DROPPED once an entry of a later term is applied, even at a different log index', () => {
     const { proposals, waiter } = proposed('placed');
     proposals.entryApplied(TERM + 1, undefined, undefined);
     expect(waiter.outcomes).toEqual(['PROPOSAL_DROPPED']);
@@ -257,7 +257,7 @@ describe('the queue of pending proposals', () => {
   });
 });
 
-describe('Proposals under random operations', () => {
+describe('the queue of pending proposals under random operations', () => {
   const step = fc.oneof(
     fc.record({ op: fc.constant('add' as const), deadline: fc.integer({ min: 0, max: 50 }) }),
     fc.record({ op: fc.constantFrom('place' as const, 'forward' as const) }),

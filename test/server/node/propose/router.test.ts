@@ -99,7 +99,7 @@ function forwarded(attempts: readonly number[], parts: Partial<Forward> = {}): F
   return { kind: 'forward', term: 5, boot: 1, level: 0, proposals, ...parts };
 }
 
-describe('ProposalRouter batching', () => {
+describe('batching of Raft proposals', () => {
   const inEntries = (log: readonly string[]): readonly (readonly string[])[] =>
     log.map((data) => commandsIn(Buffer.from(data)).map((command) => Buffer.from(command).toString()));
 
@@ -141,7 +141,7 @@ describe('ProposalRouter batching', () => {
   });
 });
 
-describe('ProposalRouter with local proposals', () => {
+describe("a member that routes its own clients' proposals", () => {
   it('keeps them queued while there is no leader', () => {
     const { router, proposals, sent, add } = build();
     add('a');
@@ -173,7 +173,7 @@ describe('ProposalRouter with local proposals', () => {
     expect(proposals.size).toBe(0);
   });
 
-  it('forwards them to the current leader with unique attempt numbers', () => {
+  it('forwards them to the current leader, and numbers each attempt for deduplication', () => {
     const { router, raft, sent, add, sentForward } = build(4);
     raft.follow(3, 9n);
     add('a');
@@ -197,7 +197,7 @@ describe('ProposalRouter with local proposals', () => {
   });
 });
 
-describe('a command that needs a feature level', () => {
+describe('a command that needs a newer cluster version (feature level)', () => {
   it('waits until the leader knows whether every member supports the level', () => {
     const { router, raft, levels, add, outcomes } = build();
     raft.lead(5);
@@ -245,8 +245,8 @@ describe('a command that needs a feature level', () => {
   });
 });
 
-describe('ProposalRouter receiving forwarded proposals', () => {
-  it('requests an immediate commit notification for the sender', () => {
+describe('a member that receives forwarded proposals', () => {
+  it('makes Raft notify the forwarding follower as soon as they commit', () => {
     const { router, raft } = build();
     raft.lead(5);
     router.take(2n, forwarded([1, 2]));
@@ -308,7 +308,7 @@ describe('ProposalRouter receiving forwarded proposals', () => {
     expect(sent).toEqual([]);
   });
 
-  it('rejects the duplicate of a rejected attempt again', () => {
+  it('rejects the duplicate of a rejected proposal too, even if it could now append it', () => {
     const { router, raft, lastResult } = build();
     raft.lead(5);
     raft.refusal = 'transferring';
@@ -330,13 +330,13 @@ describe('ProposalRouter receiving forwarded proposals', () => {
   });
 });
 
-describe('ProposalRouter after forwarding a proposal', () => {
+describe('a follower that has forwarded a proposal', () => {
   const result = (parts: Partial<ForwardResult>): ForwardResult => {
     return { kind: 'forwardResult', term: 3, boot: 4, accepted: [], refused: [], ...parts };
   };
   const refused = (reason: 'retry' | 'tooManyRequests') => [{ attempt: 1, reason }];
 
-  it('ignores a response addressed to another incarnation of this member', () => {
+  it('ignores a response addressed to a different run (boot) of the same member', () => {
     const { router, proposals, raft, add, outcomes } = build(4);
     raft.follow(3, 9n);
     add('a');

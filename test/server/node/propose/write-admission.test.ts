@@ -45,8 +45,8 @@ async function repeatUntilRefused(request: (n: number) => Promise<unknown>): Pro
   throw new Error('no request was refused');
 }
 
-describe('WriteAdmission (heap limits)', () => {
-  it('refuses the part of a burst that does not fit into the smallest heap, through any member', async () => {
+describe('admission of writes by free heap memory', () => {
+  it('rejects those puts of a burst that would not fit on the member with the least memory', async () => {
     const { small } = await start();
     const puts = Array.from({ length: 900 }, (_, n) =>
       cluster.member(BigInt(1 + (n % 3))).kv.put(put(`key ${n}`, VALUE)),
@@ -59,7 +59,7 @@ describe('WriteAdmission (heap limits)', () => {
     expect(cluster.running.map(({ node }) => node.machine.liveKeyCount)).toEqual([stored, stored, stored]);
   });
 
-  it('delays a burst of overwrites that would not fit if they were new keys, and refuses none', async () => {
+  it('accepts a whole burst of overwrites of one key, although as many new keys would not fit', async () => {
     await start();
     const puts = Array.from({ length: 900 }, (_, n) => cluster.member(BigInt(1 + (n % 3))).kv.put(put('key', VALUE)));
     expect(new Set(await cluster.run(Promise.all(puts.map(codeOf))))).toEqual(new Set(['ok']));
@@ -67,7 +67,7 @@ describe('WriteAdmission (heap limits)', () => {
     expect(cluster.member(3n).node.machine.revision).toBe(901);
   });
 
-  it('rejects puts first, then locks and leases, then sessions, but never deletes or unlocks', async () => {
+  it('as memory fills, rejects puts, then locks and leases, then new sessions, but never deletes or unlocks', async () => {
     const { leader, small } = await start();
     const { kv, leases, grants, sessions } = cluster.member(2n);
     await cluster.run(leases.grant({ id: 7n, ttl: 600n }));
@@ -91,14 +91,14 @@ describe('WriteAdmission (heap limits)', () => {
     expect(await cluster.run(codeOf(kv.put(put('k', VALUE))))).toBe('ok');
   });
 
-  it('counts memory that a follower retains for its clients', async () => {
+  it("rejects puts sooner if a follower's memory is in use for its own clients", async () => {
     const { leader, small } = await start();
     expect(small.tryRetain(0.55 * SMALL)).toBe(true);
     await cluster.clock.advance(2_000);
     expect((await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)))).count).toBeLessThan(10);
   });
 
-  it('enforces the smallest heap of the cluster immediately after a leader change', async () => {
+  it('enforces the lowest heap limit of all members immediately after a leader change', async () => {
     const { leader } = await start();
     await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)));
     const next = cluster.member(2n);
@@ -108,7 +108,7 @@ describe('WriteAdmission (heap limits)', () => {
     expect(await cluster.run(codeOf(next.kv.put(put('one more', VALUE))))).toBe('NO_SPACE');
   });
 
-  it('admits the move of a value that is larger than the room left', async () => {
+  it('accepts a transaction that moves a large value to another key, although a copy would not fit', async () => {
     const { leader } = await start();
     const large = 'x'.repeat(SMALL / 3);
     await cluster.run(leader.kv.put(put('from', large)));
@@ -116,7 +116,7 @@ describe('WriteAdmission (heap limits)', () => {
     expect(await cluster.run(codeOf(leader.kv.txn(txn([del('from'), put('to', large)]))))).toBe('ok');
   });
 
-  describe('with an overfull heap', () => {
+  describe('when the heap is over its limit', () => {
     const claim = { kind: 'claim', key: 'q/', consumer: 'c', slot: 0, lease: 0n, isDone: true, id: 'a' } as const;
     async function overfill(): Promise<RunningMember> {
       const { leader, small } = await start();
@@ -145,7 +145,7 @@ describe('WriteAdmission (heap limits)', () => {
       ['NO_SPACE', 'deletes a missing key', txn([del('out/0'), put('new', 'x')])],
       ['NO_SPACE', 'keeps a value', txn([put('out/1', '', { ignoreValue: true }), put('new', 'x')])],
       ['NO_SPACE', 'deletes in its other branch', txn([put('new', 'x')], [del('out/', 'out0')])],
-    ])('returns %s for a transaction that %s', async (code, _, command) => {
+    ])('accepts only transactions that free at least what they add: %s for one that %s', async (code, _, command) => {
       const { kv } = await overfill();
       expect(await cluster.run(codeOf(kv.txn(command)))).toBe(code);
     });
@@ -157,7 +157,7 @@ describe('WriteAdmission (heap limits)', () => {
     });
   });
 
-  it('is not limited by a member that is down', async () => {
+  it('ignores the heap limit of a member that is down', async () => {
     const { leader } = await start();
     await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)));
     cluster.crash(3n);
@@ -169,7 +169,7 @@ describe('WriteAdmission (heap limits)', () => {
     { kind: 'append', key: 'a', value: '', lease: 0n },
     { kind: 'enqueue', key: 'a', value: '', place: '', id: 'a', maxDepth: 1 },
     put('a'),
-  ])('can bound the heap growth of a minimal $kind by its encoded size', (op) => {
+  ])('estimates at most a fixed multiple of the encoded size, even for the smallest $kind operations', (op) => {
     const command = txn(Array.from({ length: 1_000 }, () => op));
     const { length } = encodeCommand({ member: 1n, boot: 1, seq: 1 }, command);
     expect(growthOf(command, StateMachine.create({ members: [] }))?.bytes).toBeLessThan(length * GROWTH_PER_BYTE_MAX);

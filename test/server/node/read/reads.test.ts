@@ -72,7 +72,7 @@ describe('reads with a minimum revision', () => {
     expect(reads.size).toBe(0);
   });
 
-  it("still fail with STOPPED after another read's callback has thrown", () => {
+  it("fail with STOPPED at shutdown, even if another read's callback threw earlier", () => {
     const { reads, add } = build();
     const ready = (): never => expect.unreachable('a bug');
     const bug = { deadline: 10_000, ready, failed: () => undefined };
@@ -85,7 +85,7 @@ describe('reads with a minimum revision', () => {
   });
 });
 
-describe('Reads.freshAt (the staleness bound)', () => {
+describe('the time at which a member was last known to be up to date', () => {
   it('is the start time of the last confirmed and applied ReadIndex round', () => {
     const { reads, add } = build();
     expect(reads.freshAt).toBe(-Infinity);
@@ -164,7 +164,7 @@ describe('linearizable reads', () => {
     expect(late.outcomes).toEqual(['ready']);
   });
 
-  it('retry ReadIndex with a new token after a timeout, and ignore the old response', () => {
+  it('retry ReadIndex with a new request ID after a timeout, and ignore the old response', () => {
     const { points, reads, add } = build();
     const waiter = add();
     reads.startRound(0);
