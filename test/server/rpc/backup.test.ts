@@ -30,7 +30,7 @@ function backUp(): Promise<readonly SnapshotResponse[]> {
   });
 }
 
-it('Maintenance.Snapshot streams chunks with the remaining size, for at most four clients at once', async () => {
+it('Maintenance.Snapshot reports the remaining bytes in each chunk, and rejects a fifth concurrent call', async () => {
   let closed = 0;
   let start = (): void => undefined;
   const isStarted = new Promise<void>((resolve) => {

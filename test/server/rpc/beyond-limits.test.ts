@@ -61,7 +61,7 @@ afterEach(async () => {
 
 describe('extreme gRPC headers', () => {
   it.each(['720H', '99999999H', '2147484S', '99999999S'])(
-    'a grpc-timeout of %s does not overflow and expire the call',
+    'a very long grpc-timeout (%s) does not make the call expire early through a timer overflow',
     async (timeout) => {
       const headers = { 'grpc-timeout': timeout };
       expect(await call(rangePath, range, headers)).toMatchObject({ code: 0 });

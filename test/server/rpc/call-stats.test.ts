@@ -128,7 +128,7 @@ it('call metrics count rejected streams and rejected watch creations by error co
   await guarded.close();
 });
 
-it('call metrics count a session stream, its messages and each request in it', async () => {
+it('call metrics count an SDK session stream, its messages, and each request that the stream carries', async () => {
   const exchange = stats.method('/quorate.v1.Session/Exchange', 'bidi_stream');
   const client = new GrpcClient(fixture.client);
   client.open();

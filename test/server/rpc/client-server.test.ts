@@ -101,7 +101,7 @@ describe('the Cluster and Maintenance services', () => {
     expect(etcdApiVersion).toMatch(/^\d+\.\d+\.\d+$/);
   });
 
-  it('Status lists a missing leader in its errors', async () => {
+  it('Status lists "no leader" in its errors if the member has no leader', async () => {
     fixture.member.onStatus = { ...fixture.member.onStatus, leader: 0n };
     expect(await fixture.call(MaintenanceDefinition, status, {})).toMatchObject({
       leader: 0n,
@@ -136,7 +136,7 @@ describe('the Cluster and Maintenance services', () => {
   it.each([
     [AlarmType.NONE, [AlarmType.NOSPACE, AlarmType.CORRUPT]],
     [AlarmType.CORRUPT, [AlarmType.CORRUPT]],
-  ])('Alarm GET filters by alarm type %i', async (type, listed) => {
+  ])('Alarm GET lists the alarms of the requested type, or all alarms for NONE (type %i)', async (type, listed) => {
     fixture.member.onAlarms = ALARMS;
     const request = { action: AlarmAction.GET, memberID: 99n, alarm: type } as const;
     const { header, alarms } = await fixture.call(MaintenanceDefinition, alarm, request);
@@ -146,7 +146,7 @@ describe('the Cluster and Maintenance services', () => {
   it.each([
     ['ACTIVATE', 'raise'],
     ['DEACTIVATE', 'clear'],
-  ] as const)('Alarm %s changes the alarm and returns it', async (action, change) => {
+  ] as const)('Alarm raises or clears the given alarm and returns it (action %s)', async (action, change) => {
     fixture.member.onAlarms = ALARMS.slice(0, 1);
     const request = { action: AlarmAction[action], memberID: 7n, alarm: AlarmType.NOSPACE } as const;
     expect(await fixture.call(MaintenanceDefinition, alarm, request)).toEqual({
@@ -167,7 +167,7 @@ describe('the Cluster and Maintenance services', () => {
   it.each([
     [{ action: 9, alarm: 1 }, 'action 9'],
     [{ action: 1, alarm: 9 }, 'alarm 9'],
-  ])('Alarm rejects %j with UNIMPLEMENTED, and names the unknown value', async (unknown, named) => {
+  ])('Alarm rejects an unknown action or type with UNIMPLEMENTED, and names the value: %j', async (unknown, named) => {
     const request = { memberID: 1n, ...unknown } as never;
     expect(await refusalOf(fixture.call(MaintenanceDefinition, alarm, request))).toMatchObject({
       code: 12,
@@ -230,7 +230,7 @@ describe('the gRPC health service', () => {
     of.raw('/grpc.health.v1.Health/Check', named(service));
 
   it.each(['', 'etcdserverpb.KV', 'etcdserverpb.Lease', 'etcdserverpb.Cluster', 'etcdserverpb.Maintenance'])(
-    'Check of "%s" reflects the member\'s readiness',
+    'Check reports whether the member is ready (service name "%s")',
     async (service) => {
       const other = await openServer();
       expect(await check(other, service)).toEqual(serving);
@@ -455,7 +455,7 @@ describe('the gRPC server with a misbehaving client', () => {
   });
 });
 
-it('the server responds to 600 concurrent requests while its TestClock is frozen', async () => {
+it('the server responds to 600 concurrent requests during a Raft backlog, even on a frozen test clock', async () => {
   const busy = await openServer({ clock: new TestClock(), backlog: () => 1_000 });
   const session = connectHttp2(`http://127.0.0.1:${busy.server.addresses[0]?.port}`);
   await once(session, 'connect');

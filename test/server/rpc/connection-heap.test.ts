@@ -39,7 +39,7 @@ async function get(path: string, times = 1): Promise<Socket> {
   return socket;
 }
 
-it('when connections exhaust the heap budget, the oldest and newest stay open and requests succeed', async () => {
+it('when connections exhaust the heap budget, the server closes some, but not the oldest or the newest', async () => {
   for (let count = 0; count < 250; count += 1) await get('/');
   await vi.waitFor(() => expect(clients[150]?.destroyed).toBe(true), WAIT_MS);
   expect([...clients.slice(0, 100), ...clients.slice(-64)].some(({ destroyed }) => destroyed)).toBe(false);
@@ -48,7 +48,7 @@ it('when connections exhaust the heap budget, the oldest and newest stay open an
   expect(JSON.parse(renewal.body)).toHaveProperty('result');
 });
 
-it('the internal relay connection of a plain HTTP/2 request counts against the heap budget', async () => {
+it('the internal connection that relays non-gRPC HTTP/2 requests counts against the heap budget', async () => {
   const session = tracked(connectHttp2(member.url));
   await once(session, 'remoteSettings');
   const { retainedBytes } = heap;
@@ -57,7 +57,7 @@ it('the internal relay connection of a plain HTTP/2 request counts against the h
 });
 
 it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
-  'idle %s calls beyond the heap budget fail with TOO_MANY_REQUESTS',
+  'calls to %s that send no request fail with TOO_MANY_REQUESTS once they exhaust the heap budget',
   async (path) => {
     const session = tracked(connectHttp2(member.url));
     const codes = new Set<unknown>();

@@ -40,7 +40,7 @@ const { status } = MaintenanceDefinition.methods;
 
 describe('a learner', () => {
   it.each(methods.filter(({ path }) => !path.endsWith('/Status')))(
-    'refuses $path',
+    'rejects the RPC $path as not supported on a learner',
     async ({ path, requestStream, responseStream }) => {
       const metadata = new Metadata();
       // The learner has no leader either, but the learner error takes precedence.
@@ -61,7 +61,7 @@ describe('a learner', () => {
     expect(old.header?.memberId).toBe(1n);
   });
 
-  it('reports a malformed request as INTERNAL instead of as unsupported', async () => {
+  it('fails a malformed request with INTERNAL, not with the "not supported for learner" error', async () => {
     const call = OpenStream.ofKind({}, client, '/etcdserverpb.KV/Put', Buffer.from([0xff]));
     expect(await call.ended).toMatchObject({ code: 13 });
   });

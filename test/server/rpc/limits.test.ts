@@ -87,7 +87,7 @@ it('the client port closes a connection that sends nothing within the handshake 
   await once(socket, 'close');
 });
 
-it('the client port closes an HTTP/2 connection that never sent a request, but keeps an idle used one', async () => {
+it('the client port closes an idle HTTP/2 connection only if the connection never sent a request', async () => {
   const fixture = await open(unusedMs, unusedGraceMs);
   await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
   const used = sessionTo(fixture);

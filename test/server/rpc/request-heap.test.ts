@@ -53,8 +53,8 @@ function occupy(isAll = false): RequestMemory {
 
 const times = <T>(length: number, item: T): T[] => Array.from({ length }, () => item);
 
-describe('the heap budget for ranges', () => {
-  it('rejects an oversized historical range, but allows it with keys_only or a limit', async () => {
+describe('the heap budget for Range results', () => {
+  it('rejects an oversized read of an old revision, but allows it with keys_only or a limit', async () => {
     const revision = await fill(40, 'v'.repeat(100_000));
     await fill(40, '');
     expect(await post('kv/range', { ...ALL, revision })).toBe('RESPONSE_TOO_LARGE');
@@ -62,7 +62,7 @@ describe('the heap budget for ranges', () => {
     expect(await post('kv/range', { ...ALL, revision, limit: 5 })).toHaveProperty('kvs.length', 5);
   });
 
-  it.each([1_000, 5_000])('counts all ranges of a transaction together, with %i keys each', async (keys) => {
+  it.each([1_000, 5_000])('applies to the sum of all ranges in a transaction (%i keys per range)', async (keys) => {
     await fill(keys, '');
     const op = { request_range: { ...ALL, keys_only: true } };
     expect(await post('kv/txn', { success: times(2, op) })).toHaveProperty('responses.length', 2);
@@ -70,7 +70,7 @@ describe('the heap budget for ranges', () => {
     await vi.waitFor(() => expect(member.kv.openReads).toBe(0), 10_000);
   });
 
-  it('reports an applied write whose ranges do not fit as OUTCOME_UNKNOWN', async () => {
+  it('fails a Txn with OUTCOME_UNKNOWN if its write was applied but its range results do not fit', async () => {
     await fill(1_000, '');
     const success = [
       { request_put: { key: btoa('a') } },
@@ -80,14 +80,14 @@ describe('the heap budget for ranges', () => {
     expect(await post('kv/range', { key: btoa('a') })).toHaveProperty('count', '1');
   });
 
-  it('returns the previous values of a delete, whatever their size', async () => {
+  it('does not limit the previous values that a delete with prev_kv returns', async () => {
     await fill(40, 'v'.repeat(100_000));
     expect(await post('kv/deleterange', { ...ALL, prev_kv: true })).toHaveProperty('prev_kvs.length', 40);
   });
 });
 
 describe('the heap budget for requests', () => {
-  it('refuses a short transaction whose operations do not fit once decoded', async () => {
+  it('rejects a transaction that is small on the wire but exceeds the budget once decoded', async () => {
     const range = { request: { $case: 'requestRange', value: { key: Buffer.from('k') } } } as const;
     const inner = { request: { $case: 'requestTxn', value: { success: times(60, range) } } } as const;
     const txnOf = (lists: number) => TxnRequest.encode(TxnRequest.fromPartial({ success: times(lists, inner) }));
@@ -108,7 +108,7 @@ describe('the heap budget for requests', () => {
     expect(await put('v'.repeat(500_000))).toMatchObject({ status: 204 });
   });
 
-  it('refuses a request over HTTP/2 when not even small requests fit', async () => {
+  it('rejects even a small HTTP/2 request with status 429 once it is completely used up', async () => {
     const others = occupy(true);
     const session = connect(member.url);
     const headers = await new Promise((resolve) => session.request({ ':path': '/kv/a' }).on('response', resolve));
@@ -117,7 +117,7 @@ describe('the heap budget for requests', () => {
     others.close();
   });
 
-  it('refuses a stream when the heap is full, and frees the heap of a closed one', async () => {
+  it('rejects new streams once it is used up, and regains the memory of closed streams', async () => {
     const { retainedBytes } = heap;
     const codes: (string | undefined)[] = [];
     const handler = {
@@ -134,7 +134,7 @@ describe('the heap budget for requests', () => {
 });
 
 describe('list requests on a member with a small heap', () => {
-  it('reserve heap for the keys of a lease and for the list of leases', async () => {
+  it("fail to list leases or a lease's keys with TOO_MANY_REQUESTS until enough heap is free", async () => {
     await Promise.all(times(400, 0).map((_, id) => member.leases.grant({ id: BigInt(id + 1), ttl: 600n })));
     await fill(5_000, '', 1n);
     const lists = () => Promise.all([post('lease/timetolive', { ID: 1, keys: true }), post('lease/leases', {})]);
@@ -144,12 +144,12 @@ describe('list requests on a member with a small heap', () => {
     expect(await lists()).toMatchObject([{ keys: { length: 5_000 } }, { leases: { length: 400 } }]);
   });
 
-  it('return a value whose bytes look like many protobuf fields', async () => {
+  it('do not overestimate, and so reject, a value whose bytes look like many protobuf fields', async () => {
     await fill(1, '\n\0'.repeat(50_000));
     expect([(await member.http('/kv/k0')).status, (await member.http('/kv/?list')).status]).toEqual([200, 200]);
   });
 
-  it('escape a long value correctly if a multi-byte character spans two chunks', async () => {
+  it('JSON-escape a long value correctly if a multi-byte character spans two chunks', async () => {
     const value = `\u0001${'😀'.repeat(40_000)}"`;
     await member.http('/kv/a', { method: 'PUT', body: value });
     expect(JSON.parse((await member.http('/kv/?list')).body)).toMatchObject({
@@ -158,7 +158,7 @@ describe('list requests on a member with a small heap', () => {
   });
 });
 
-describe('the heap budget for session streams', () => {
+describe('the heap budget for SDK session streams', () => {
   async function exchange(frame: Buffer, isDone: (client: MemoryClient) => boolean): Promise<MemoryClient> {
     const client = new MemoryClient(member.server.sessions);
     client.exchange.receive(openFrame());
@@ -185,7 +185,7 @@ describe('the heap budget for session streams', () => {
     expect(received.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
   });
 
-  it('releases the heap of a batch while one of its requests waits for a lock', async () => {
+  it('releases the memory of a batch even though one of its requests is still long-polling a lock', async () => {
     const name = Buffer.from('n');
     await member.leases.grant({ id: 1n, ttl: 600n });
     const acquire = GrantAcquireRequest.fromPartial({ attempt: 'a', lease: 1n, names: [name] });
@@ -198,7 +198,7 @@ describe('the heap budget for session streams', () => {
     expect([received.replies[0]?.number, received.failureOf(2)]).toEqual([2n, undefined]);
   });
 
-  it('applies the write that follows a transaction rejected with TOO_MANY_OPS', async () => {
+  it('does not block the next write after a transaction is rejected with TOO_MANY_OPS', async () => {
     vi.spyOn(member.node.machine, 'rangedKeys').mockReturnValue(Infinity);
     const value = TxnRequest.fromPartial({
       success: [{ request: { $case: 'requestPut', value: { key: Buffer.from('a') } } }],

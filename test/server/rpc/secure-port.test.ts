@@ -90,12 +90,15 @@ describe('TLS failures on the client port', () => {
     ['certificate is from another CA', () => new Authority('x').issue('x'), 'is signed by an untrusted CA'],
     ['certificate has expired', () => authority.issue('old', { fromDays: -9, toDays: -1 }), 'has expired'],
     ['certificate is not yet valid', () => authority.issue('early', { fromDays: 1 }), 'is not valid yet'],
-  ])('the error and the log explain that the client %s', async (_, clientCert, reason) => {
-    const { port, logged } = await serve({ 'trusted-ca-file': authority.certFile });
-    expect(await callRange(port, authority.cert, clientCert())).toContain(reason);
-    expect(logged.filter((line) => line.includes(reason))).toHaveLength(1);
-    expect(logged.join()).toMatch(/caller refused: 127\.0\.0\.1:\d+ /);
-  });
+  ])(
+    'a client certificate problem is explained in both the error and the log: the client %s',
+    async (_, clientCert, reason) => {
+      const { port, logged } = await serve({ 'trusted-ca-file': authority.certFile });
+      expect(await callRange(port, authority.cert, clientCert())).toContain(reason);
+      expect(logged.filter((line) => line.includes(reason))).toHaveLength(1);
+      expect(logged.join()).toMatch(/caller refused: 127\.0\.0\.1:\d+ /);
+    },
+  );
 
   it('a plaintext HTTP/2 or HTTP/1.1 client is rejected, and logged with the advice to use https://', async () => {
     const { port, logged } = await serve();

@@ -35,7 +35,7 @@ it.concurrent.for([
   { name: 'gRPC', open: overGrpc, error: 'NGHTTP2_INTERNAL_ERROR' },
   { name: 'gateway', open: overGateway, error: 'aborted' },
 ])(
-  'a stalled $name watch is reset when another watch needs its memory',
+  'a $name watch whose client has stopped reading is reset when another watch needs the memory',
   { timeout: 60_000 },
   async ({ open, error }, { expect, onTestFinished }) => {
     const member = await serveMember({ heap: new HeapAccount(HEAP_BYTES) }, onTestFinished);

@@ -45,7 +45,7 @@ describe('member shutdown', () => {
   it.each([
     ['a lock', lock],
     ['an election', campaign],
-  ])('fails a call that waits for %s, and deletes its key', async (_, enter) => {
+  ])('fails a call that waits for %s, and deletes the key that queued the caller', async (_, enter) => {
     await enter(1n);
     const waiter = refusalOf(enter(2n));
     await expect.poll(keys).toEqual(['n/1', 'n/2']);
@@ -89,7 +89,7 @@ describe('member shutdown', () => {
         return OpenStream.bidi(client, '/etcdserverpb.Watch/Watch', [encodeMessage(WatchRequest, request)]);
       },
     ],
-  ])('ends the stream of a client that %s with STOPPED', async (_, open) => {
+  ])('ends a long-lived stream with the error STOPPED, for a client that %s', async (_, open) => {
     await campaign(1n);
     const stream = open();
     await expect.poll(() => stream.told).toBe(1);

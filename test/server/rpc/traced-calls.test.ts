@@ -46,7 +46,7 @@ it.each([
   for (const other of audited.slice(1)) expect(Object.keys(other ?? {})).not.toContain('trace_id');
 });
 
-it('slow-call listeners receive the traceparent of each unary call and each session request', async () => {
+it('the hook that reports slow calls receives the traceparent of each unary call and SDK session request', async () => {
   const range = RangeRequest.fromPartial({ key: Buffer.from('k') });
   await fixture.call(KVDefinition, KVDefinition.methods.range, range, { metadata: { traceparent } });
   const client = new GrpcClient(fixture.client);
@@ -66,10 +66,10 @@ it('slow-call listeners receive the traceparent of each unary call and each sess
 });
 
 it.each([undefined, '', 'x', `ff-${TRACE}-${SPAN}-01`, `00-${'0'.repeat(32)}-${SPAN}-01`, `${traceparent}0`])(
-  'traceFields ignores the invalid traceparent %j',
+  'the traceparent header parser returns no trace ID for the invalid value %j',
   (text) => expect(traceFields(text)).toBeUndefined(),
 );
 
-it('traceFields accepts extra fields in a later traceparent version', () => {
+it('the traceparent header parser accepts extra fields in a future version of the format', () => {
   expect(traceFields(`01-${TRACE}-${SPAN}-01-more`)).toEqual(fields);
 });

@@ -28,7 +28,7 @@ describe('password hashing', () => {
   );
 });
 
-it('a token signature is valid only for its own key and text', () => {
+it('an auth token signature verifies only with the signing key and the unchanged text', () => {
   const key = nodeSecrets.newKey();
   const signature = nodeSecrets.sign(key, 'text');
   expect(nodeSecrets.isSigned(key, 'text', signature)).toBe(true);

@@ -50,19 +50,22 @@ describe('the Txn operation add (atomic counter)', () => {
     ['1', add('', 1), 'EMPTY_KEY'],
     ['1', add('other', 1), 'DUPLICATE_KEY'],
     ['1', add('new', 1, { lease: 9n }), 'LEASE_NOT_FOUND'],
-  ] as const)('fails the whole transaction for an invalid addition to %j (case %#)', (value, op, code) => {
-    const store = storeWith(put('n', value));
-    expect(store.apply(txn([put('other'), op])).outcome).toMatchObject({ ok: false, code });
-    expect(contents(store)).toEqual([`n=${value}`]);
-  });
+  ] as const)(
+    'fails the whole transaction on a non-integer, overflow or other error (stored value %j, case %#)',
+    (value, op, code) => {
+      const store = storeWith(put('n', value));
+      expect(store.apply(txn([put('other'), op])).outcome).toMatchObject({ ok: false, code });
+      expect(contents(store)).toEqual([`n=${value}`]);
+    },
+  );
 
-  it('with reportBounds skips an addition beyond the maximum and creates no revision', () => {
+  it('with the reportBounds option skips an addition beyond the maximum instead of failing', () => {
     const op = add('n', 1, { max: 1, reportBounds: true });
     const applied = storeWith(txn([op])).apply(txn([op]));
     expect(applied).toMatchObject({ revision: 2, outcome: { result: { results: [{ value: 1, applied: false }] } } });
   });
 
-  it('attaches its lease only to a new key', () => {
+  it('attaches the given lease only if it creates the key', () => {
     const store = storeWith(
       grant(1n),
       put('old', '0'),
@@ -72,13 +75,13 @@ describe('the Txn operation add (atomic counter)', () => {
     expect([store.machine.leases.keysOf(1n), contents(store)]).toEqual([['new'], ['new=2', 'old=1']]);
   });
 
-  it('starts from 0 after an open-ended delete of its transaction', () => {
+  it('starts from 0 if an open-ended range delete earlier in the transaction removed the key', () => {
     expect(contents(storeWith(put('n', 'text'), txn([del('a', '\0'), add('n', 1)])))).toEqual(['n=1']);
   });
 });
 
 describe('the Txn operation append (sequential keys)', () => {
-  it('numbers keys by revision and position', () => {
+  it('names each new key after the revision and its position in the transaction', () => {
     const store = storeWith(txn([append('p/', 'a'), append('p/', 'b')]), txn([append('p/', 'c')]));
     expect(contents(store)).toEqual([
       'p/0000000000000002-000000=a',
@@ -87,7 +90,7 @@ describe('the Txn operation append (sequential keys)', () => {
     ]);
   });
 
-  it('never writes a key that exists, or that its transaction writes', () => {
+  it('fails with DUPLICATE_KEY if the generated key exists or the transaction also writes it', () => {
     const taken = 'p/0000000000000003-000000';
     expect(storeWith(put(taken)).apply(txn([append('p/')])).outcome).toMatchObject({ code: 'DUPLICATE_KEY' });
     expect(storeWith(put('k')).apply(txn([append('p/', 'text'), add(taken, 1)])).outcome).toMatchObject({
@@ -95,13 +98,13 @@ describe('the Txn operation append (sequential keys)', () => {
     });
   });
 
-  it('covers all keys of a prefix that ends in 0xff', () => {
+  it('computes the correct range end for a prefix that ends in 0xff', () => {
     expect([prefixKeyRange('a\xff').rangeEnd, prefixKeyRange('\xff').rangeEnd]).toEqual(['b', '\0']);
   });
 });
 
 describe('a Txn compare on the key count', () => {
-  it('counts the keys that exist', () => {
+  it('compares its operand with the number of keys in the range, excluding deleted keys', () => {
     const store = storeWith(put('p/1'), put('p/2'), put('p/3'), del('p/1'), put('q'));
     const holds = (compare: Compare): unknown => store.machine.readTxn(txn([], [], [compare])).outcome;
     for (const operand of [0, 1, 2, 3]) {
@@ -115,23 +118,23 @@ describe('a Txn compare on the key count', () => {
   });
 });
 
-describe('Txn add, append and count compares', () => {
+describe('the Txn extensions (atomic add, sequential append, key count compare)', () => {
   const all = txn(
     [add('n', -MAX, { min: -MAX, max: 0 }), txn([append('p/', '\xff')])],
     [add('m', 0, { lease: -1n })],
     [count('less', 3)],
   );
 
-  it('round-trip through the log codec', () => {
+  it('round-trip through the Raft log encoding', () => {
     expect(decodeCommand(encodeCommand({ member: 1n, boot: 1, seq: 1 }, all)).command).toEqual(all);
   });
 
-  it('need feature level 5 in any branch and at any depth', () => {
+  it('require data format version 5, in any branch and at any nesting depth', () => {
     const nested = [txn([], [add('n', 1)]), txn([append('p/')]), txn([], [], [count('less', 1)]), txn([put('k')])];
     expect(nested.map((inner) => levelOf(txn([put('x')], [inner])))).toEqual([5, 5, 5, 0]);
   });
 
-  it('return the stored reply to a retry after a restart', () => {
+  it('are not applied twice if retried after a restart: the retry gets the cached reply', () => {
     const store = storeWith(sessionOpen());
     const stamp = { session: 1, sequence: 1, settled: 0 };
     const { outcome } = store.apply(all, 0, stamp);
@@ -140,7 +143,7 @@ describe('Txn add, append and count compares', () => {
     expect(store.apply(all, 0, stamp)).toMatchObject({ outcome, isReplay: true, events: [] });
   });
 
-  it.each([add('n', 1), append('p/')])('are blocked by NOSPACE: $kind', (op) => {
+  it.each([add('n', 1), append('p/')])('cannot write during a NOSPACE alarm: $kind', (op) => {
     const store = storeWith({
       kind: 'changeAlarm',
       change: 'raise',
@@ -149,7 +152,7 @@ describe('Txn add, append and count compares', () => {
     expect(store.apply(txn([op])).outcome).toMatchObject({ code: 'NO_SPACE' });
   });
 
-  it('are batched into one log entry only as single additions, and never with plain puts', () => {
+  it('share a Raft log entry only among Txns that consist of one add, and never with plain puts', () => {
     const commands = [txn([add('n', 1)]), txn([add('n', 1)]), put('k'), put('k'), all, all];
     const batched = commands.map((command) => ({
       data: Buffer.alloc(1),

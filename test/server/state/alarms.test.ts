@@ -39,7 +39,7 @@ describe('a NOSPACE alarm', () => {
     ['a new session', sessionOpen(), 'ok'],
     ['a lock', acquire('a', 7n), 'ok'],
     ['a new user', { kind: 'changeAuth', change: { kind: 'addUser', name: 'u', password: '' } }, 'ok'],
-  ])('gives the result $2 for %s', (_, command, code) => {
+  ])('blocks puts but allows other commands (result $2 for %s)', (_, command, code) => {
     expect(codeOf(machineWith(FULL).apply(command))).toBe(code);
   });
 
@@ -47,12 +47,12 @@ describe('a NOSPACE alarm', () => {
     expect(codeOf(machineWith(FULL).apply(expire(3, 7n), 3))).toBe('ok');
   });
 
-  it('names the full member in the error', () => {
+  it('fails a put with an error that names the member that is out of space', () => {
     const { outcome } = machineWith(FULL).apply(put('b'));
     expect(outcome).toMatchObject({ detail: 'member 1 has no space: delete keys and compact' });
   });
 
-  it('still fails the retry of a rejected session write after it is cleared', () => {
+  it('that rejected a write also fails its deduplicated retry, even after the alarm is cleared', () => {
     const machine = machineWith(FULL);
     const write = (sequence: number, command: Command): string =>
       codeOf(machine.apply(command, 0, 0, { session: 1, sequence, settled: 0 }));
@@ -72,7 +72,7 @@ describe('a CORRUPT alarm', () => {
     ['a new lease', grant(9n), 'CORRUPT'],
     ['a lease revocation', revoke(7n), 'CORRUPT'],
     ['a session', sessionOpen(), 'ok'],
-  ])('gives the result $2 for %s', (_, command, code) => {
+  ])('blocks changes to keys and leases, but not reads or new sessions (result $2 for %s)', (_, command, code) => {
     expect(codeOf(machineWith(FULL, CORRUPT).apply(command))).toBe(code);
   });
 });
@@ -81,7 +81,7 @@ describe('alarms', () => {
   const listed = (machine: StateMachine): string[] =>
     machine.alarms.all().map(({ member, type, isOwn }) => `${member} ${type}${isOwn ? ' own' : ''}`);
 
-  it('are returned only by the command that raises or clears them', () => {
+  it('appear in the result of a raise or clear command, unless the alarm to clear was not active', () => {
     const machine = machineWith(FULL);
     const outcomeOf = (command: Command): unknown => machine.apply(command).outcome;
     const answer = (...alarms: readonly Alarm[]): unknown => ({ ok: true, result: { kind: 'changeAlarm', alarms } });
@@ -101,7 +101,7 @@ describe('alarms', () => {
     expect(listed(machine)).toEqual([]);
   });
 
-  it('are removed with their member', () => {
+  it('of a member are cleared when that member is removed from the cluster', () => {
     const machine = machineWith(CORRUPT, FULL, { ...FULL, type: 'corrupt' });
     expect(listed(machine)).toEqual(['1 noSpace own', '1 corrupt own', '2 corrupt']);
     machine.apply({ kind: 'changeMember', change: 'remove', id: 1n, peerUrls: [] });
@@ -118,7 +118,7 @@ describe('alarms', () => {
     expect(codeOf(disk.apply(put('a')))).toBe('NO_SPACE');
   });
 
-  it('fail with TOO_MANY_ALARMS beyond 1,000', () => {
+  it('are limited to 1,000, and raising another one fails with TOO_MANY_ALARMS', () => {
     const machine = machineWith();
     for (let member = 0n; member < ALARMS_MAX; member += 1n) machine.apply(raise({ ...CORRUPT, member }));
     const { outcome } = machine.apply(raise(FULL));

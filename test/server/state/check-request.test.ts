@@ -47,7 +47,7 @@ describe('KV request validation', () => {
     ],
     ['compact at revision Infinity', checkCompact(compact(Number.POSITIVE_INFINITY)), 'INVALID_REVISION'],
     ['compact', checkCompact(compact(-3)), undefined],
-  ])('%s gives error code $2', (_, refusal, code) => {
+  ])('returns an error code only for an invalid request (%s: $2)', (_, refusal, code) => {
     expect(refusal?.code).toBe(code);
   });
 });
@@ -109,7 +109,7 @@ describe('Txn validation', () => {
     ['the maximum nesting depth', txn([nested(TXN_DEPTH_MAX - 1, range('a'))]), undefined],
     ['one level too deep', txn([nested(TXN_DEPTH_MAX, range('a'))]), 'TXN_TOO_DEEP'],
     ['5,000 levels', txn([nested(5_000, range('a'))]), 'TXN_TOO_DEEP'],
-  ])('%s gives error code $2', (_, command, code) => {
+  ])('returns an error code only for an invalid transaction (%s: $2)', (_, command, code) => {
     expect(checkTxn(command, OPS_MAX)?.code).toBe(code);
   });
 
@@ -151,7 +151,7 @@ describe('the duplicate key check of Txn', () => {
     ['a nested delete in the other branch, then a nested put', [txn([], [del('a', 'c')]), txn([put('b')])], true],
     ['deeply nested puts of one key', [nested(8, put('a')), nested(3, put('a'))], true],
     ['deeply nested puts of different keys', [nested(8, put('a')), nested(3, put('b'))], false],
-  ])('rejects %s: $2', (_, ops, isDuplicate) => {
+  ])('detects conflicting writes to one key (%s, rejected: $2)', (_, ops, isDuplicate) => {
     const code = isDuplicate ? 'DUPLICATE_KEY' : undefined;
     expect(checkTxn(txn(ops))?.code).toBe(code);
     expect(checkTxn(txn([], ops))?.code).toBe(code);

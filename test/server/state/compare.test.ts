@@ -162,9 +162,9 @@ describe('Txn compares', () => {
   for (const command of HISTORY) machine.apply(command);
 
   const cases = ROWS.flatMap((row) => RESULTS.map(([letter, result]) => ({ row, letter, result })));
-  it('are tested with at least 300 cases', () => expect(cases.length).toBeGreaterThanOrEqual(300));
+  it('are covered by a truth table of at least 300 test cases', () => expect(cases.length).toBeGreaterThanOrEqual(300));
 
-  it.each(cases)('evaluate $result as listed in $row', ({ row, letter, result }) => {
+  it.each(cases)('match the truth table for the operator $result (row $row)', ({ row, letter, result }) => {
     expect(holds(machine, compareOf(row, result))).toBe(row[4].includes(letter));
   });
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { LeaseTable } from '../../../server/state/lease/lease-table.js';
 
-it('LeaseTable.everyKey rechecks only keys attached since the last call, once each', () => {
+it("a repeated permission check of a lease's keys visits only the keys attached since the last check, once each", () => {
   const table = new LeaseTable();
   table.set({ id: 1n, ttlMs: 5_000, remainingMs: 0, grantedIndex: 1 });
   for (const key of ['a', 'b']) table.move(key, 0n, 1n);

@@ -52,7 +52,7 @@ describe('a lease', () => {
     ['a negative TTL', grant(2n, -1), 'INVALID_LEASE'],
     ['TTL NaN', grant(2n, Number.NaN), 'INVALID_LEASE'],
     ['a negative id', grant(-(2n ** 63n)), 'ok'],
-  ])('granted with %s returns $2', (_, command, code) => {
+  ])('is granted only with a valid, unused ID and a valid TTL (%s: $2)', (_, command, code) => {
     expect(codeOf(machineWith(1n).apply(command, TERM))).toBe(code);
   });
 
@@ -79,17 +79,20 @@ describe('a lease', () => {
 });
 
 describe('lease expiry and checkpoint commands', () => {
-  it.each([TERM - 1, TERM + 1, 0])('are ignored in a log entry of a different term (%i)', (entryTerm) => {
-    const machine = machineWith(1n);
-    machine.apply(put('a', '', { lease: 1n }), TERM);
-    expect(machine.apply(expire(TERM, 1n), entryTerm)).toMatchObject({
-      outcome: { ok: true, result: { expired: [] } },
-      revision: 2,
-      writes: [],
-    });
-    expect(machine.apply(checkpoint(TERM, { id: 1n, remainingMs: 7 }), entryTerm).writes).toEqual([]);
-    expect(machine.leases.get(1n)).toEqual({ id: 1n, ttlMs: 5000, remainingMs: 0, grantedIndex: 0 });
-  });
+  it.each([TERM - 1, TERM + 1, 0])(
+    'are ignored if their log entry is from another term (%i) than the one they were issued in',
+    (entryTerm) => {
+      const machine = machineWith(1n);
+      machine.apply(put('a', '', { lease: 1n }), TERM);
+      expect(machine.apply(expire(TERM, 1n), entryTerm)).toMatchObject({
+        outcome: { ok: true, result: { expired: [] } },
+        revision: 2,
+        writes: [],
+      });
+      expect(machine.apply(checkpoint(TERM, { id: 1n, remainingMs: 7 }), entryTerm).writes).toEqual([]);
+      expect(machine.leases.get(1n)).toEqual({ id: 1n, ttlMs: 5000, remainingMs: 0, grantedIndex: 0 });
+    },
+  );
 
   it('do not affect a newer lease that reuses the ID', () => {
     const machine = StateMachine.create({ members: [] });
@@ -127,7 +130,7 @@ describe('lease expiry and checkpoint commands', () => {
     expect(deletedKeys(applied)).toEqual(['c@5.0 leaseExpired', 'a@6.0 leaseExpired', 'b@6.1 leaseExpired']);
   });
 
-  it('defer leases beyond the key budget, but always expire the first', () => {
+  it('postpone further leases at the limit of deleted keys per command, but expire at least one lease', () => {
     const machine = machineWith(1n, 2n, 3n);
     for (let i = 0; i <= EXPIRE_KEYS_TARGET; i += 1) machine.apply(put(`k${i}`, '', { lease: 1n }), TERM);
     machine.apply(put('z', '', { lease: 2n }), TERM);
@@ -143,13 +146,18 @@ describe('lease expiry and checkpoint commands', () => {
     [9000, 0],
     [0, 0],
     [-5, 0],
-  ])('store a remaining TTL of %i ms out of 5000 as %i', (remainingMs, noted) => {
-    const machine = machineWith(1n);
-    machine.apply(checkpoint(TERM, { id: 1n, remainingMs: 3000 }), TERM);
-    const { writes } = machine.apply(checkpoint(TERM, { id: 1n, remainingMs }, { id: 2n, remainingMs: 1 }), TERM);
-    expect(writes).toEqual([{ kind: 'putLease', lease: { id: 1n, ttlMs: 5000, remainingMs: noted, grantedIndex: 0 } }]);
-    expect(machine.apply(checkpoint(TERM, { id: 1n, remainingMs }), TERM).writes).toEqual([]);
-  });
+  ])(
+    'store a remaining TTL only if it is within the 5000 ms TTL, or else 0 (%i ms is stored as %i)',
+    (remainingMs, noted) => {
+      const machine = machineWith(1n);
+      machine.apply(checkpoint(TERM, { id: 1n, remainingMs: 3000 }), TERM);
+      const { writes } = machine.apply(checkpoint(TERM, { id: 1n, remainingMs }, { id: 2n, remainingMs: 1 }), TERM);
+      expect(writes).toEqual([
+        { kind: 'putLease', lease: { id: 1n, ttlMs: 5000, remainingMs: noted, grantedIndex: 0 } },
+      ]);
+      expect(machine.apply(checkpoint(TERM, { id: 1n, remainingMs }), TERM).writes).toEqual([]);
+    },
+  );
 });
 
 describe('the size limit of a lease', () => {
@@ -181,7 +189,7 @@ describe('the size limit of a lease', () => {
   });
 });
 
-it('StateRebuild rejects a key whose lease is not stored', () => {
+it('rebuilding the state from disk fails if a key refers to a lease that is not stored', () => {
   const rebuild = new StateRebuild({ level: 0, revision: 2, compactedRevision: -1, members: [] });
   const kv = { key: 'a', value: '', createRevision: 2, modRevision: 2, version: 1, lease: 7n };
   rebuild.add([{ revision: { main: 2, sub: 0 }, tombstone: false, kv }]);

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { LEASE_KEYS_MAX } from '../../../server/state/lease/lease-table.js';
 import { LeasedKeys } from '../../../server/state/lease/leased-keys.js';
 
-it('LeasedKeys attaches at most LEASE_KEYS_MAX keys to a lease', () => {
+it('a lease accepts no more attached keys than the per-lease maximum', () => {
   const keys = new LeasedKeys();
   let attached = 0;
   for (let number = 0; number < LEASE_KEYS_MAX; number += 1) if (keys.attach(`k${number}`, 5n)) attached += 1;

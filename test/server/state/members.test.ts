@@ -18,7 +18,7 @@ describe('cluster members in the state machine', () => {
     expect(() => new MemberTable([member(1n), member(1n)])).toThrow(/share an id/);
   });
 
-  it('publish their name and client URLs, and keep their peer URLs', () => {
+  it('keep their peer URLs when they publish their name and client URLs', () => {
     const machine = StateMachine.create({ members: [member(1n), member(2n)] });
     const before = machine.members();
     const applied = machine.apply(publish(2n, 'two'));

@@ -37,7 +37,7 @@ describe('the job queue operations enqueue and claim', () => {
     expect(contents(store)).toEqual(['depth=0', 'idle/0000/a=a/0000']);
   });
 
-  it('give every consumer one job before any gets a second, and no delayed job', () => {
+  it('give every consumer one job before any gets a second, and do not assign delayed jobs', () => {
     const slots = [claim('a'), claim('a', { slot: 1 }), claim('b')];
     const store = storeWith(...slots, enqueue('1'), enqueue('2'), enqueue('3', { place: 'delayed/9/' }));
     expect(contents(store)).toEqual([
@@ -49,13 +49,13 @@ describe('the job queue operations enqueue and claim', () => {
     ]);
   });
 
-  it('drop a duplicate ID, also in a full queue', () => {
+  it('skip a job with a duplicate ID without an error, even if the queue is full', () => {
     const store = storeWith(enqueue('1', { id: 'x' }));
     const { outcome } = store.apply(txn([enqueue('2', { id: 'x', maxDepth: 1 })]));
     expect(outcome).toMatchObject({ result: { results: [{ applied: false, value: 1 }] } });
   });
 
-  it('do not acknowledge the next job when a transaction repeats an acknowledgement or opens a used slot', () => {
+  it("keep a consumer's next job active if a Txn repeats the previous job's acknowledgment or the claim", () => {
     const store = storeWith(enqueue('1'), enqueue('2'), enqueue('3'), claim('a'));
     store.apply(txn([ack(store, 'a'), ack(store, 'a'), claim('a')]));
     expect(contents(store)).toEqual(['active/a/0000=2', 'depth=2', 'ready/#=3']);
@@ -73,7 +73,7 @@ describe('the job queue operations enqueue and claim', () => {
     ['INVALID_QUEUE', [claim('b', { slot: 10_000 })]],
     ['INVALID_QUEUE', [claim('b', { token: 2 ** 53 })]],
     ['DUPLICATE_KEY', [claim('b'), { ...add, key: 'q/active/b/0000' }]],
-  ])('fail the whole transaction with %s, case %#', (code, ops) => {
+  ])('fail the whole transaction and leave the queue unchanged on the error %s (case %#)', (code, ops) => {
     const store = storeWith(enqueue('1'), claim('a'));
     expect(store.apply(txn([put('other'), ...ops])).outcome).toMatchObject({ ok: false, code });
     expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1']);
@@ -89,12 +89,12 @@ describe('the job queue operations enqueue and claim', () => {
     expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1', 'idle/!=a/0000', 'ready/!=xxxxxxxxxx', 'ready/#=2']);
   });
 
-  it('do not overwrite a job that was copied from a cluster with a higher revision', () => {
+  it("fail with DUPLICATE_KEY if a new job's generated key belongs to a job copied from another cluster", () => {
     const store = storeWith(put('q/ready/0000000000000003-000001', 'copied'));
     expect(store.apply(txn([enqueue('new')])).outcome).toMatchObject({ ok: false, code: 'DUPLICATE_KEY' });
   });
 
-  it('keep the order of jobs among thousands of deleted keys, and find a key that is written again', () => {
+  it('deliver jobs in order among thousands of deleted keys, and find a job put back among those keys', () => {
     const random = seededRandom(1);
     const store = storeWith(claim('a'), enqueue('0'));
     const tokenOf = () => store.range(range('q/active/a/0000'), 1).kvs[0];
@@ -111,7 +111,7 @@ describe('the job queue operations enqueue and claim', () => {
     expect(tokenOf()?.value).toBe('again');
   });
 
-  it('need feature level 5, and round-trip through the log codec', () => {
+  it('require data format version 5, and round-trip through the Raft log encoding', () => {
     const commands: Command[] = [
       txn([enqueue('\xff', { id: 'x' }), del('a')]),
       txn([claim('a', { slot: 7, token: 9, isDone: true, id: 'x' })]),

@@ -13,7 +13,10 @@ it.each([
   ['a put', txn([local, put('a')]), false, false],
   ['a delete in the other branch', txn([], [del('a')]), false, false],
   ['a nested txn, even if it only reads', txn([txn([local])]), false, false],
-])('a Txn with %s is read-only: $2, serializable: $3', (_, command, isReadOnly, isSerializable) => {
-  expect(isReadOnlyTxn(command)).toBe(isReadOnly);
-  expect(isSerializableTxn(command)).toBe(isSerializable);
-});
+])(
+  'a Txn is classified by the operations in both branches (with %s, read-only: $2, serializable: $3)',
+  (_, command, isReadOnly, isSerializable) => {
+    expect(isReadOnlyTxn(command)).toBe(isReadOnly);
+    expect(isSerializableTxn(command)).toBe(isSerializable);
+  },
+);

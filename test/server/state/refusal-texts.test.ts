@@ -8,7 +8,7 @@ import { expect, it } from 'vitest';
 
 const STATE = join(import.meta.dirname, '../../../server/state');
 
-it('the state machine keeps the error texts that sessions cache', async () => {
+it("the state machine's error texts match a golden file, because they are stored in cached replies", async () => {
   const texts = readdirSync(STATE, { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.ts'))
     .flatMap((file) => [...readFileSync(join(STATE, file), 'utf8').matchAll(/refuse\(\s*'(\w+)',\s*(['`])(.*?)\2/g)])

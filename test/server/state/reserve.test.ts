@@ -29,7 +29,7 @@ function acceptedBytes(store: MachineOnDisk, reserve: ReserveUse, keyOf: (n: num
 }
 
 describe('the space reserved for writes during a NOSPACE alarm', () => {
-  it('is half available to user data, fully available to bookkeeping records, and freed by deletes', () => {
+  it('lets user data fill only half, lets bookkeeping records fill the rest, and is freed by deletes', () => {
     const store = fullStore();
     expect(acceptedBytes(store, 'data', (n) => `data ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
     expect(acceptedBytes(store, 'records', (n) => `record ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
@@ -37,7 +37,7 @@ describe('the space reserved for writes during a NOSPACE alarm', () => {
     expect(acceptedBytes(store, 'records', (n) => `later ${n}`)).toBe(4 * VALUE.length);
   });
 
-  it('bounds the history of overwrites until the next compaction', () => {
+  it('limits the bytes written by overwriting one key, until a compaction resets the count', () => {
     const store = fullStore();
     expect(acceptedBytes(store, 'data', () => 'job')).toBe(RESERVE_WRITTEN_BYTES / 2);
     store.apply(compact(store.machine.revision));
@@ -57,7 +57,7 @@ describe('the space reserved for writes during a NOSPACE alarm', () => {
     ['is cleared', alarm('clear')],
     ['is raised again by an operator', alarm('raise', 1n, false)],
     ['is removed with its member', { kind: 'changeMember', change: 'remove', id: 1n, peerUrls: [] }],
-  ])('stays used when one of two alarms %s', (_, command) => {
+  ])('is not replenished when one of two active alarms %s', (_, command) => {
     const store = fullStore();
     acceptedBytes(store, 'records', (n) => `first ${n}`);
     store.apply(alarm('raise', 2n));

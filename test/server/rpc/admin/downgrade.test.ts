@@ -28,12 +28,15 @@ it.each([
   ['0.1.0+febb792a', 4],
   ['0.2', 5],
   ['v0.2.0', 5],
-])('Maintenance.Downgrade accepts the target %s only up to data format (feature) level %i', async (release, level) => {
-  useLevel(level);
-  expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
-  useLevel(level + 1);
-  expect(await downgrade(release)).toBe('etcdserver: invalid downgrade target version');
-});
+])(
+  'Maintenance.Downgrade accepts target release %s only while the data format version is at most %i',
+  async (release, level) => {
+    useLevel(level);
+    expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
+    useLevel(level + 1);
+    expect(await downgrade(release)).toBe('etcdserver: invalid downgrade target version');
+  },
+);
 
 it('Maintenance.Downgrade lists the possible targets when it rejects an ambiguous version', () => {
   expect(() => checkDowngrade({ action: Action.VALIDATE, version: '0.1' }, 4)).toThrow(
@@ -48,7 +51,7 @@ it.each([
   ['0.1-rc', Action.ENABLE, 'etcdserver: wrong downgrade target version format'],
   ['', Action.CANCEL, 'etcdserver: no inflight downgrade job'],
 ])(
-  "Maintenance.Downgrade rejects version %j with action %i, using etcd's error message",
+  "Maintenance.Downgrade rejects an invalid request with etcd's error message (version %j, action %i)",
   async (version, action, text) => {
     useLevel(0);
     expect(await downgrade(version, action)).toBe(text);

@@ -117,7 +117,7 @@ describe('the mapping of errors to gRPC statuses', () => {
   });
 
   it.each(Object.keys(releasedStatuses).filter(isErrorCode))(
-    'keeps the released status code and message of %s',
+    'gives error %s the same status code and message as in earlier releases',
     (code) => {
       const [number, text] = releasedStatuses[code];
       const wire = wireStatusOf(new QuorateError(code));
@@ -139,20 +139,23 @@ describe('the mapping of errors to gRPC statuses', () => {
     ['LEASE_EXISTS', 'lease -1', 'lease ffffffffffffffff'],
     ['TOO_MANY_GRANTS', '1000 on lease 26 already', '1000 on lease 000000000000001a already'],
     ['INVALID_GRANT', 'a name "lease 26"', 'a name "lease 26"'],
-  ])('formats lease IDs in a %s detail in hex, like etcdctl, but not inside quoted names', (code, detail, expected) => {
-    const error = new QuorateError(code, detail);
-    expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(expected);
-    expect(toSessionFailure(error, true).detail).toBe(expected);
-  });
+  ])(
+    'prints lease IDs in hex in the detail of error %s, like etcdctl, but leaves quoted names unchanged',
+    (code, detail, expected) => {
+      const error = new QuorateError(code, detail);
+      expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(expected);
+      expect(toSessionFailure(error, true).detail).toBe(expected);
+    },
+  );
 
-  it('percent-encodes the detail trailer', () => {
+  it('percent-encodes the trailer that carries the error detail', () => {
     const wire = wireStatusOf(new QuorateError('EMPTY_KEY', 'line\nbreak \u00ff % "'));
     expect(decodeURIComponent(String(errorTrailers(wire)[detailTrailer]))).toBe('line\nbreak \u00ff % "');
   });
 });
 
-describe('the gRPC status of other exceptions', () => {
-  it('an InvariantError is rethrown instead of being sent to the client', () => {
+describe('the gRPC status of an unexpected exception in a handler', () => {
+  it('an InvariantError (an internal bug) is rethrown instead of being sent to the client', () => {
     const broken = new InvariantError('applied <= commit', { applied: 2, commit: 1 });
     expect(() => wireStatusOf(broken)).toThrow(broken);
   });
@@ -164,7 +167,7 @@ describe('the gRPC status of other exceptions', () => {
   });
 
   it.each([new TypeError('secret internals'), 'a string', undefined, null])(
-    '%s becomes INTERNAL without exposing details',
+    'an arbitrary thrown value (%s) becomes INTERNAL without exposing details',
     (thrown) => {
       expect(wireStatusOf(thrown)).toMatchObject({
         code: status.INTERNAL,

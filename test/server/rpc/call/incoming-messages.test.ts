@@ -19,7 +19,7 @@ async function textsOf(messages: IncomingMessages): Promise<readonly string[]> {
   return texts;
 }
 
-it('IncomingMessages yields messages in order, including those received before iteration began', async () => {
+it('the iterator over a gRPC request stream yields all messages in order, even those from before iteration', async () => {
   const messages = new IncomingMessages(new FakeStream());
   messages.message(bytes('a'));
   const texts = textsOf(messages);
@@ -30,7 +30,7 @@ it('IncomingMessages yields messages in order, including those received before i
   expect(await texts).toEqual(['a', 'b', 'c']);
 });
 
-it('IncomingMessages pauses the stream at four buffered messages, and resumes when they are consumed', async () => {
+it('the iterator over a gRPC request stream pauses the stream at four buffered messages until they are read', async () => {
   const stream = new FakeStream();
   const messages = new IncomingMessages(stream);
   let sent = 0;
@@ -45,7 +45,7 @@ it('IncomingMessages pauses the stream at four buffered messages, and resumes wh
   expect(stream.isPaused).toBe(false);
 });
 
-it('IncomingMessages throws if the client disconnects without a half-close', async () => {
+it('the iterator over a gRPC request stream throws if the client disconnects without a half-close', async () => {
   const messages = new IncomingMessages(new FakeStream());
   messages.message(bytes('a'));
   const texts = textsOf(messages);

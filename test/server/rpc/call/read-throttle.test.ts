@@ -19,24 +19,24 @@ async function waited(open: (ms: number) => number, backlog: (ms: number) => num
 const many = (): number => MANY;
 const fewAfter = (end: number) => (ms: number) => (ms < end ? MANY : 64);
 
-it('ReadThrottle pauses a connection until at most 64 of its own calls are open', async () => {
+it('during a Raft backlog, ReadThrottle stops reading a connection until it has at most 64 open calls', async () => {
   expect(await waited(fewAfter(40), many)).toBe(40);
   expect(await waited(fewAfter(0), many)).toBe(0);
 });
 
-it('ReadThrottle resumes a connection with many open calls once the Raft backlog is small', async () => {
+it('ReadThrottle resumes reading a connection with many open calls once few Raft proposals are pending', async () => {
   expect(await waited(many, fewAfter(5))).toBe(5);
 });
 
-it('ReadThrottle resumes a connection after 10 ms if the event loop is idle', async () => {
+it('ReadThrottle resumes reading a throttled connection after 10 ms if the event loop is idle', async () => {
   expect(await waited(many, many, true)).toBe(10);
 });
 
-it('ReadThrottle resumes a connection after at most 250 ms if the event loop stays busy', async () => {
+it('ReadThrottle resumes reading a throttled connection within 250 ms even if the event loop stays busy', async () => {
   expect(await waited(many, many)).toBe(250);
 });
 
-it("ReadThrottle uses the event loop's real idle time by default", async () => {
+it('ReadThrottle by default measures real event loop idle time to resume a throttled connection early', async () => {
   let polls = 0;
   // Each poll leaves the event loop idle for up to 5 ms and advances the clock by 1 ms, so the timeout takes 250 polls.
   const setTimer: Clock['setTimer'] = (callback) => {

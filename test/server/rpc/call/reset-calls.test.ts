@@ -55,7 +55,7 @@ async function sendAndReset(port: number, code: number, path: string, body = NOT
 const { NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL } = constants;
 
 describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
-  'an immediate RST_STREAM with code %i',
+  'an RST_STREAM with code %i right after the request',
   (code) => {
     let fixture: TestServer;
     beforeAll(async () => {
@@ -69,13 +69,13 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
       ['a session', '/quorate.v1.Session/Exchange', NOTHING],
       ['a watch', '/etcdserverpb.Watch/Watch', NOTHING],
       ['an unknown method', '/etcdserverpb.KV/Nonsense', NOTHING],
-    ])('on %s leaves the server working', async (_, path, body) => {
+    ])('leaves the server able to serve later calls (request: %s)', async (_, path, body) => {
       await sendAndReset(fixture.server.addresses[0]?.port ?? 0, code, path, body);
       await fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
     });
 
     it.each(['application/grpc', 'text/plain'])(
-      "on a rejected connection's %s request causes no uncaught exception",
+      'causes no uncaught exception on a connection that the server is rejecting (content type %s)',
       async (type) => {
         const server = createServer((socket) => {
           socket.once('data', (bytes) => {
@@ -94,7 +94,7 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
   },
 );
 
-it('a Lock call that is reset immediately does not block the next client', async () => {
+it('a Lock call whose stream is reset immediately does not keep the next client from getting the lock', async () => {
   const member = await serveMember();
   const client = member.connect();
   const { leaseGrant } = LeaseDefinition.methods;

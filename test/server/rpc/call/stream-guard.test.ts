@@ -23,7 +23,7 @@ function start() {
   return { member, longCalls, endCodes, subscribe };
 }
 
-describe('StreamGuard', () => {
+describe('StreamGuard (ends streams that a member cannot serve)', () => {
   it('ends open and new streams with STOPPED at shutdown', () => {
     const { longCalls, endCodes, subscribe } = start();
     subscribe();
@@ -41,7 +41,7 @@ describe('StreamGuard', () => {
     expect(endCodes).toEqual(['NOT_ON_LEARNER']);
   });
 
-  it('does not notify a stream that has unsubscribed', async () => {
+  it('does not end an unsubscribed stream on leader loss or shutdown', async () => {
     const { member, longCalls, endCodes, subscribe } = start();
     subscribe(needsLeader)();
     member.setReady(false);

@@ -98,7 +98,7 @@ describe('memory accounting of a unary call', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('keeps the reservation until the response is built, even if the client disconnects', async () => {
+  it('keeps memory reserved until the response is built, even if the client disconnects', async () => {
     const pending = createDeferred<Buffer>();
     handler = (context) => {
       context.reserve(1_000_000);

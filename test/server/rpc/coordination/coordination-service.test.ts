@@ -60,7 +60,7 @@ describe('Coordination.Acquire', () => {
     expect(await acquireLock('b', 2n)).toMatchObject({ place: 2n, token: 2n });
   });
 
-  it('does not join the queue with noWait', async () => {
+  it('does not queue the caller for a held lock if noWait is set', async () => {
     await acquireLock('a', 1n);
     expect(await acquireLock('b', 2n, { noWait: true })).toMatchObject({ place: 0n, token: 0n });
     expect((await queueOf()).waiting).toEqual([]);
@@ -74,7 +74,7 @@ describe('Coordination.Acquire', () => {
     expect((await queueOf()).waiting).toEqual([]);
   });
 
-  it('fails at once when the lease ends while it waits', async () => {
+  it("fails at once if the caller's lease ends while the caller waits for the lock", async () => {
     await acquireLock('a', 1n);
     const second = refusalOf(call(acquire, acquireRequest('b', 2n)));
     await untilWaiting(1);
@@ -82,7 +82,7 @@ describe('Coordination.Acquire', () => {
     expect(await second).toMatchObject({ code: 5, text: expect.stringContaining('quorate: no such grant') });
   });
 
-  it('assigns semaphore slots by weight, and rejects a different capacity', async () => {
+  it('gives a caller as many semaphore slots as its weight, and rejects a conflicting capacity', async () => {
     const shared = { mode: GrantMode.SHARED, capacity: 3 };
     expect(await acquireLock('a', 1n, { ...shared, weight: 2 })).toMatchObject({ slots: [0, 1] });
     expect(await acquireLock('b', 2n, shared)).toMatchObject({ slots: [2] });
@@ -150,7 +150,7 @@ describe('a lock holder in the Coordination service', () => {
     expect(await others[0]).toMatchObject({ token: 3n });
   });
 
-  it('is evicted by Force only with its current fencing token', async () => {
+  it("is evicted by the Force RPC only if the request has the holder's fencing token", async () => {
     await acquireLock('a', 1n);
     const name = Buffer.from('n');
     expect(await refusalOf(call(force, { name, token: 9n, reason: '' }))).toMatchObject({ code: 5 });
@@ -161,7 +161,7 @@ describe('a lock holder in the Coordination service', () => {
 });
 
 describe('Coordination.Describe', () => {
-  it('refuses a listing above the response size limit, and serves a page of it', async () => {
+  it('rejects a lock listing above the response size limit, but serves it with a page limit', async () => {
     const [metadata, value] = [Buffer.alloc(4_096), Buffer.alloc(4_096)];
     // The listing repeats each holder and waiter, with all its names, for each of its 16 locks.
     const session = new GrpcClient(client);
@@ -182,7 +182,7 @@ describe('Coordination.Describe', () => {
     expect((await call(describeNames, GrantDescribeRequest.fromPartial({ limit: 1 }))).more).toBe(true);
   });
 
-  it('lists locks in name order up to the limit, with waiter-holder pairs', async () => {
+  it('lists locks in name order up to the limit, and reports which waiter waits for which holder', async () => {
     for (const [place, name] of ['x', 'y', 'z'].entries())
       await acquireLock(`${place}`, 1n, { names: [Buffer.from(name)], owner: name });
     void acquireLock('w', 2n, { names: [Buffer.from('y')], owner: 'me' }).catch(() => undefined);
@@ -257,7 +257,7 @@ describe('Coordination.Observe', () => {
   });
 });
 
-describe('lock requests on a session stream', () => {
+describe('lock requests on an SDK session stream', () => {
   it('an acquire returns at once and is idempotent, and a separate request waits for the lock', async () => {
     const session = new GrpcClient(client);
     session.open();
@@ -296,21 +296,24 @@ describe('lock requests on a session stream', () => {
   it.each([
     { role: 'holder', attempt: 'a', untilLost: true },
     { role: 'waiter', attempt: 'b', untilLost: false },
-  ])('shutdown ends the stream of a $role without waiting for its long poll', async ({ attempt, untilLost }) => {
-    const session = new GrpcClient(client);
-    session.open();
-    await session.until(({ welcome }) => welcome !== undefined);
-    const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
-    session.send([
-      request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
-      request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),
-      request(3, { $case: 'grantAwait', value }),
-    ]);
-    await session.until(({ replies }) => replies.length === 2);
-    // A shutdown that waits for the long poll sends a third reply when the poll times out.
-    await member.server.stop(3_600_000);
-    await session.until(({ isEnded }) => isEnded);
-    expect(session.received.replies).toHaveLength(2);
-    expect(session.received.goodbye?.failure?.code).toBe('STOPPED');
-  });
+  ])(
+    'shutdown ends the stream of a lock $role without waiting for its long poll to time out',
+    async ({ attempt, untilLost }) => {
+      const session = new GrpcClient(client);
+      session.open();
+      await session.until(({ welcome }) => welcome !== undefined);
+      const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
+      session.send([
+        request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
+        request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),
+        request(3, { $case: 'grantAwait', value }),
+      ]);
+      await session.until(({ replies }) => replies.length === 2);
+      // A shutdown that waits for the long poll sends a third reply when the poll times out.
+      await member.server.stop(3_600_000);
+      await session.until(({ isEnded }) => isEnded);
+      expect(session.received.replies).toHaveLength(2);
+      expect(session.received.goodbye?.failure?.code).toBe('STOPPED');
+    },
+  );
 });

@@ -43,7 +43,7 @@ describe('the wait-for graph in a Coordination.Describe response', () => {
     expect(waitsOf(queue(2, 3), queue(1, 1))).toEqual({ count: 7, moreWaits: false, first });
   });
 
-  it('is truncated at 10,000 edges, and then sets moreWaits', () => {
+  it('is truncated at 10,000 edges, which the moreWaits flag reports', () => {
     expect(waitsOf(queue(100, 100))).toMatchObject({ count: 10_000, moreWaits: false });
     expect(waitsOf(queue(100, 100), queue(1, 1))).toMatchObject({ count: 10_000, moreWaits: true });
   });

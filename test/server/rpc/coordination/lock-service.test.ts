@@ -146,7 +146,7 @@ describe("etcd's Election service", () => {
     await until(() => Promise.resolve(member.kv.watchers === 0));
   });
 
-  it('Proclaim attaches a new expiring lease if the leader key names none', async () => {
+  it("Proclaim attaches the key to a new lease if the request's LeaderKey has no lease ID", async () => {
     await grant(1n);
     const { leader: proof } = await run(1n, 'a');
     if (proof === undefined) throw new Error('no proof');

@@ -52,7 +52,7 @@ describe('protobuf wire validation of malformed messages', () => {
   ];
   for (const [name, hex, fault] of faults) {
     const bytes = Buffer.from(hex, 'hex');
-    it(`reports ${name}`, () => {
+    it(`returns the expected error for ${name}`, () => {
       expect(wireFault(bytes, FLAT)).toBe(fault);
     });
     it(`detects ${name} after valid fields and in a nested message`, () => {

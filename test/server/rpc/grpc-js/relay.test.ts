@@ -53,7 +53,7 @@ async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-describe('the relay of plain HTTP/2 requests to node:http2', () => {
+describe('the internal relay of non-gRPC HTTP/2 requests to node:http2', () => {
   it('delivers a large response and its trailers to a slow client', async () => {
     let over: Promise<unknown> | undefined;
     onStream = (stream) => {
@@ -156,7 +156,7 @@ describe('a compressed gRPC call', () => {
   });
 });
 
-it('concurrent relayed HTTP/2 requests keep their own bodies while others are reset', async () => {
+it('concurrent HTTP/2 requests relayed to node:http2 do not mix up their bodies when others are reset', async () => {
   onStream = (stream) => {
     stream.respond();
     stream.pipe(stream);
@@ -177,7 +177,7 @@ it('concurrent relayed HTTP/2 requests keep their own bodies while others are re
   );
 });
 
-it("the handler of a relayed HTTP/2 request can read the client's TLS certificate", async () => {
+it("the handler of an HTTP/2 request relayed to node:http2 can read the client's TLS certificate", async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('server');
   const { clientTls } = createConfig({

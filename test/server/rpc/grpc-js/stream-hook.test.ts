@@ -92,7 +92,7 @@ describe('an uncompressed unary gRPC call', () => {
     expect(fixture.member.calls).toHaveLength(1);
   });
 
-  it('may arrive byte by byte', async () => {
+  it('succeeds if its request arrives byte by byte', async () => {
     const bytes = framed(message);
     const pieces = Array.from(bytes, (_, at) => bytes.subarray(at, at + 1));
     expect((await call(pieces)).trailers).toMatchObject({ 'grpc-status': '0' });
@@ -195,7 +195,7 @@ describe('a unary gRPC call with an invalid body', () => {
   });
 });
 
-describe('the fallback to grpc-js on the same connection', () => {
+describe('grpc-js, as the fallback for calls that the fast unary path does not handle', () => {
   it('serves a gzip-compressed call', async () => {
     const result = await call(framed(gzipSync(message), 1), { 'grpc-encoding': 'gzip' });
     expect(result.trailers).toMatchObject({ 'grpc-status': '0' });

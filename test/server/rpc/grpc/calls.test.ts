@@ -174,7 +174,7 @@ describe.each(SERVERS)('a streaming call on the %s gRPC server', (kind) => {
     expect(received).toBe(500);
   });
 
-  it('returns one response to a client stream', async () => {
+  it('returns a single response if the call is client-streaming', async () => {
     const response = new Promise((resolve, reject) => {
       const call = client.makeClientStreamRequest('/a/Echo', pass, pass, (error, value) =>
         error === null ? resolve(value) : reject(error),
@@ -214,7 +214,7 @@ describe.each(SERVERS)('a streaming call on the %s gRPC server', (kind) => {
     session.destroy();
   });
 
-  it('fails with UNIMPLEMENTED if a server stream has no request message', async () => {
+  it('fails with UNIMPLEMENTED if the client of a server-streaming call sends no request', async () => {
     const session = connect(`http://127.0.0.1:${port()}`);
     const headers = { ':method': 'POST', ':path': '/a/Count', 'content-type': 'application/grpc', te: 'trailers' };
     const stream = session.request(headers, { endStream: true });

@@ -120,7 +120,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     await expect.poll(() => [taken, ...caller.ends]).toEqual([400_005]);
   });
 
-  it('signals backpressure, and then drain', async () => {
+  it('returns false from write() while the server is paused, and signals drain after it resumes', async () => {
     let paused: MessageStream | undefined;
     const caller = await connected((stream) => {
       stream.pause();
@@ -206,7 +206,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
   it.each([
     ['after END_STREAM', frame('headers', 1, okHeaders, flag.endHeaders | flag.endStream), 0],
     ['after a message handler has called close()', headersFrame(1, 0, okHeaders), 1],
-  ])('drops a message that arrives %s', async (_when, headers, messages) => {
+  ])('drops a message that arrives once the stream has ended (%s)', async (_when, headers, messages) => {
     const message = Buffer.of(0, 0, 0, 0, 1, 7);
     const server = createTcpServer((socket) => {
       socket.on('error', noop).resume();

@@ -44,7 +44,7 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
   ['gzip gRPC', 1_400, (id) => [requestFrame(id, KEEP_ALIVE, GZIP), renewal(id, GZIP)]],
   ['/watch', 1_400, (id) => [requestFrame(id, 'GET /watch/other', {}, flag.endStream)]],
 ])(
-  '%s: canceling %i streams after their first response does not trigger the stream reset limit',
+  '%s: canceling %i streams after their first response does not trigger the rapid reset protection',
   async (_, count, call) => {
     const client = RawClient.connect(member.port);
     client.send(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));

@@ -64,7 +64,7 @@ describe('HTTP/2 stream limits', () => {
   it.each<[what: string, code: string, sent: readonly Buffer[]]>([
     ['headers that are too large', 'ENHANCE_YOUR_CALM', tooLarge],
     ['too many headers', 'ENHANCE_YOUR_CALM', [headersFrame(1, 0, Buffer.alloc(200, 0x90))]],
-  ])('%s reset only their own stream, with %s', async (_, code, sent) => {
+  ])('a request with %s gets a stream reset with %s, and the connection stays usable', async (_, code, sent) => {
     const client = RawClient.connect(served.port);
     // A window of one byte keeps the two-byte response from completing first.
     client.send(frame('settings', 0, setting(WINDOW, 1)));
@@ -93,7 +93,7 @@ describe('the HTTP/2 server', () => {
   it.each<[what: string, sent: readonly Buffer[]]>([
     ['a GOAWAY from the client', [frame('goAway', 0, Buffer.alloc(8))]],
     ['2,000 empty DATA frames', [open, ...Array(2_000).fill(frame('data', 1))]],
-  ])('tolerates %s', async (_, sent) => {
+  ])('sends neither GOAWAY nor RST_STREAM after receiving %s', async (_, sent) => {
     const client = RawClient.connect(served.port);
     client.send(...sent);
     await client.settled();

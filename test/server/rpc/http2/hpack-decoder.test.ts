@@ -112,7 +112,7 @@ it.each([
   ['3.2: fields keep their order', '00016101310001610132', { a: '1, 2' }],
   ['4.2: two table size updates at the start of a block', '203fe11f82', { ':method': 'GET' }],
   ['4.4: a new entry names the entry that it evicts', '3f0940016101627e0163be', { a: 'b, c, c' }],
-])('the HPACK decoder supports RFC 7541, %s', (_, block, headers) => {
+])('the HPACK decoder decodes an edge case that RFC 7541 permits, section %s', (_, block, headers) => {
   expect(new HeaderDecoder().decode(Buffer.from(block, 'hex'))).toEqual(headers);
 });
 

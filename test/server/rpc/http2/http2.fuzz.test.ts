@@ -36,19 +36,22 @@ const PRIORITY = 2;
 /** The settings, window updates and GOAWAY that an end may send regardless of its input. */
 const OUTPUT_BYTES_BASE = 1_024;
 
-test.each([0, 1, 2])('the HPACK decoder survives mutations of header block %i', (mutated) => {
-  const decode = (input: Buffer): void => {
-    const decoder = new HeaderDecoder();
-    for (const block of HEADER_BLOCKS.with(mutated, input)) {
-      const headers = decoder.decode(block);
-      if (typeof headers === 'number') continue;
-      const text = Object.entries(headers).flat().join('');
-      expect(text.length).toBeLessThanOrEqual(headerBytesMax);
-      expect(text).not.toMatch(/[\0\r\n]/);
-    }
-  };
-  return fuzz(HEADER_BLOCKS[mutated] ?? NOTHING, decode, { rejection: ConnectionError });
-});
+test.each([0, 1, 2])(
+  'the HPACK decoder returns valid headers or rejects the input when sample block %i is fuzzed',
+  (mutated) => {
+    const decode = (input: Buffer): void => {
+      const decoder = new HeaderDecoder();
+      for (const block of HEADER_BLOCKS.with(mutated, input)) {
+        const headers = decoder.decode(block);
+        if (typeof headers === 'number') continue;
+        const text = Object.entries(headers).flat().join('');
+        expect(text.length).toBeLessThanOrEqual(headerBytesMax);
+        expect(text).not.toMatch(/[\0\r\n]/);
+      }
+    };
+    return fuzz(HEADER_BLOCKS[mutated] ?? NOTHING, decode, { rejection: ConnectionError });
+  },
+);
 
 /** Mutates the bytes, the payload of one frame with its length corrected, or the order and number of the frames. */
 function frameMutations(frames: readonly Buffer[]): fc.Arbitrary<Buffer> {

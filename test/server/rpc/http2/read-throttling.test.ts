@@ -25,7 +25,7 @@ it.each([
   ['yields to the event loop', new ReadThrottle(systemClock, () => 0), true],
   ['yields and still finishes while Raft is stalled', stalledThrottle(), true],
   ['does not yield on an unthrottled connection', undefined, false],
-])('reading a burst of CPU-heavy HTTP/2 requests %s', async (_, throttle, isShared) => {
+])('the HTTP/2 server, while reading a burst of CPU-heavy requests, %s', async (_, throttle, isShared) => {
   let isServed = false;
   let turns = 0;
   const otherWork = (): void => {
@@ -50,7 +50,7 @@ it.each([
   await server.close();
 });
 
-it('a connection with many open calls is paused during a Raft backlog, and resumes when it clears', async () => {
+it('the server stops reading a connection with many open calls until the backlog of Raft proposals clears', async () => {
   let backlog = 1_000_000;
   const throttle = stalledThrottle(() => backlog);
   const last = 2 * MANY + 1;
@@ -94,7 +94,7 @@ it('a single large upload is not throttled during a Raft backlog', async () => {
 it.each([
   ['are long-lived streams', 0],
   ['are not waiting for Raft', flag.endStream],
-])('a connection is still read during a Raft backlog if its many open calls %s', async (_, flags) => {
+])('the server keeps reading a connection during a Raft backlog if its many open calls %s', async (_, flags) => {
   const server = await serve(() => IDLE_READER, {
     throttle: new ReadThrottle(systemClock, () => 1_000),
     streamsMax: 2 * MANY,

@@ -324,7 +324,7 @@ it.each<Case>([
   ['8.3.1: OPTIONS *', [request({ ':method': 'OPTIONS', ':path': '*' })]],
   ['8.3.1: no authority, or an empty one', [request({ ':authority': undefined }), request({ ':authority': '' }, 0, 3)]],
   ['8.5: CONNECT', [request(connectFields)]],
-])('the HTTP/2 server accepts RFC 9113, %s', async (_, frames) => {
+])('the HTTP/2 server reports no error for input that RFC 9113 permits, section %s', async (_, frames) => {
   const client = await exchange(...frames);
   expect([...ofType(client, 'goAway'), ...ofType(client, 'reset')]).toEqual([]);
   expect(ofType(client, 'ping')).toHaveLength(1);
@@ -351,7 +351,7 @@ describe('frames that the HTTP/2 server sends (RFC 9113)', () => {
     ]);
   });
 
-  it('4.3.1, 8.3.2 and RFC 7541, 4.2: a response starts with a table size update and has a status', async () => {
+  it('4.3.1, 8.3.2 and RFC 7541, 4.2: response headers start with an HPACK table size update and have :status', async () => {
     const client = await exchange(settings(TABLE_SIZE, 0), request({ ':path': '/echo' }));
     const payload = ofType(client, 'headers')[0]?.payload ?? NOTHING;
     expect(payload[0]).toBe(0x20);
@@ -366,7 +366,7 @@ describe('frames that the HTTP/2 server sends (RFC 9113)', () => {
     expect(lastRequest?.['at']).toBe('99');
   });
 
-  it('5.2.1 and 6.9.1: DATA stops at the connection window', async () => {
+  it("5.2.1 and 6.9.1: DATA frames stop when the connection's flow-control window is used up", async () => {
     const client = await exchange(settings(WINDOW, MAX), request({ ':path': '/large' }));
     await client.settled();
     expect(Buffer.concat(ofType(client, 'data').map(({ payload }) => payload))).toHaveLength(65_535);
@@ -384,7 +384,7 @@ describe('frames that the HTTP/2 server sends (RFC 9113)', () => {
     expect(ofType(client, 'data').map(({ payload }) => payload.length)).toEqual([1]);
   });
 
-  it('6.7: PING is acknowledged with its payload, and an acknowledgment is not', async () => {
+  it('6.7: a PING gets an ack with the same payload, and a PING ack gets no response', async () => {
     const client = await exchange(
       frame('ping', 0, zeros(8), flag.ack),
       frame('ping', 0, Buffer.from('12345678'), 0xfe),
@@ -392,7 +392,7 @@ describe('frames that the HTTP/2 server sends (RFC 9113)', () => {
     expect(ofType(client, 'ping')[0]).toMatchObject({ flags: flag.ack, payload: Buffer.from('12345678') });
   });
 
-  it('6.8 and 8.7: GOAWAY names the last processed stream, and a second GOAWAY names no later one', async () => {
+  it('6.8 and 8.7: GOAWAY has the last processed stream ID, and a second GOAWAY never has a higher ID', async () => {
     const client = await exchange(open);
     served.connections.at(-1)?.drain();
     client.send(headersFrame(3), frame('data', 0));

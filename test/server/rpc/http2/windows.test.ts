@@ -16,7 +16,7 @@ const SILENT: DataReader = {
 let served: Served;
 afterEach(() => served.close());
 
-it('an HTTP/2 stream that writes again keeps its position in the send queue', async () => {
+it('an HTTP/2 stream with queued data keeps its position in the send queue when it writes more', async () => {
   const streams: Http2Stream[] = [];
   served = await serve((stream) => {
     streams.push(stream);
@@ -68,7 +68,7 @@ it('a slow HTTP/2 stream does not block other streams on its connection', async 
   session.destroy();
 });
 
-it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, even a negative one', async () => {
+it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, and nothing while it is negative', async () => {
   served = await serve((stream) => {
     stream.respond(okHeaders);
     stream.write(Buffer.alloc(40_000));

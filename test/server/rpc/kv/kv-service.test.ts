@@ -150,7 +150,7 @@ describe('KV request decoding', () => {
     [0, 'none'],
     [1, 'ascend'],
     [2, 'descend'],
-  ] as const)('maps sort order %i to %s', async (sortOrder, expected) => {
+  ] as const)('maps the protobuf sort order %i to the internal value %s', async (sortOrder, expected) => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortOrder }));
     expect(fixture.member.calls).toMatchObject([{ request: { sortOrder: expected } }]);
   });
@@ -161,12 +161,12 @@ describe('KV request decoding', () => {
     [2, 'create'],
     [3, 'mod'],
     [4, 'value'],
-  ] as const)('maps sort target %i to %s', async (sortTarget, expected) => {
+  ] as const)('maps the protobuf sort target %i to the internal value %s', async (sortTarget, expected) => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortTarget }));
     expect(fixture.member.calls).toMatchObject([{ request: { sortTarget: expected } }]);
   });
 
-  it('converts DeleteRange and Compact', async () => {
+  it('converts DeleteRange and Compact requests to their internal form', async () => {
     await fixture.call(KVDefinition, deleteRange, { key: bytes('a'), rangeEnd: bytes('b'), prevKv: true });
     await fixture.call(KVDefinition, compact, { revision: 9n, physical: true });
     expect(fixture.member.calls).toMatchObject([
@@ -220,7 +220,7 @@ describe('KV request decoding', () => {
   ];
 
   it.each(compares)(
-    'converts a Compare, with a zero operand if the operand does not match the target (%#)',
+    'decodes a Compare, and compares with zero if the value field does not match the target (case %#)',
     async (fields, expected) => {
       await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
       expect(fixture.member.calls).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
@@ -414,12 +414,15 @@ const badRequests: readonly Bad[] = [
 ];
 
 describe('KV request validation', () => {
-  it.each(badRequests)('rejects $name without executing it', async ({ path, bytes: message, refused }) => {
-    expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
-    expect(fixture.member.calls).toEqual([]);
-  });
+  it.each(badRequests)(
+    'rejects an invalid request without executing it: $name',
+    async ({ path, bytes: message, refused }) => {
+      expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
+      expect(fixture.member.calls).toEqual([]);
+    },
+  );
 
-  it('states the actual size and the limit in the error trailer', async () => {
+  it('states the size of an oversized request and the limit in the error trailer', async () => {
     const refused = await refusalOf(
       fixture.call(KVDefinition, put, PutRequest.fromPartial({ key, value: tooLargeValue })),
     );
@@ -498,7 +501,7 @@ const wireKv = {
 };
 
 describe('KV response encoding', () => {
-  it('converts a Range response', async () => {
+  it("converts a Range result to etcd's protobuf response", async () => {
     fixture.member.onRange = { header, kvs: [kv, { ...kv, value: '' }], more: true, count: 5_000_000_000 };
     const response = await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
     expect(response).toEqual({
@@ -565,13 +568,13 @@ describe('KV response encoding', () => {
     ],
   });
 
-  it('gives Txn operations a header with only the revision, and a nested Txn an empty header', async () => {
+  it("puts only the revision in the header of each Txn operation, and leaves a nested Txn's header empty", async () => {
     fixture.member.onTxn = txnReply([kv]);
     const response = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
     expect(response).toEqual(wireTxnReply([wireKv]));
   });
 
-  it('encodes large responses incrementally, with the same result', async () => {
+  it('encodes a large response incrementally, with the same result as encoding it at once', async () => {
     const large: KeyValue = { ...kv, value: '\xab'.repeat(1000) };
     const kvs = Array.from({ length: 2000 }, (_, n) => ({ ...large, version: n }));
     const wireKvs = kvs.map(({ version }) => ({
@@ -661,7 +664,7 @@ describe('errors in a KV handler', () => {
     await other.close();
   });
 
-  it('an InvariantError is left unhandled, so that it ends the process', async () => {
+  it('an InvariantError (an internal bug) is left unhandled, so that it ends the process', async () => {
     const broken = new InvariantError('applied <= commit');
     const escaped = new Promise((resolve) => {
       const others = process.listeners('unhandledRejection');

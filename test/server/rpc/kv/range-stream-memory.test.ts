@@ -55,8 +55,8 @@ async function readTogether(limiter: RequestLimiter): Promise<{ names: string[];
   return { names, encodedIn };
 }
 
-describe('RangeStream calls whose reads resolve together', () => {
-  it('encode one chunk per event loop turn', async () => {
+describe('concurrent RangeStream calls whose data is ready at the same time', () => {
+  it('encode only one chunk in total per event loop iteration', async () => {
     const { encodedIn } = await readTogether(new RequestLimiter());
     expect(new Set(encodedIn).size).toBe(STREAMS);
   });

@@ -35,7 +35,7 @@ async function rest(stream: AsyncIterable<RangeStreamResponse>): Promise<RangeRe
   return chunks;
 }
 
-describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', async (grpcServer) => {
+describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s gRPC server', async (grpcServer) => {
   const member = await serveMember({ grpcServer }, afterAll);
   let filledAt: bigint;
 
@@ -73,7 +73,7 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', a
     ['count_only', () => ({ countOnly: true })],
     ['one key', () => ({ key: Buffer.from(keyOf('small', 1)), rangeEnd: Buffer.alloc(0) })],
     ['an empty range', () => under('none')],
-  ])('returns the result of Range for %s', async (_, fields) => {
+  ])('returns chunks that add up to the response of a unary Range, for %s', async (_, fields) => {
     const request = encoded({ ...under('small'), ...fields() });
     const chunks = await rest(open(member, request));
     const whole = await range(request);
@@ -92,14 +92,14 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', a
     [{ maxCreateRevision: 1n }, 12, 'RangeStream does not support revision filters'],
     [{ key: Buffer.alloc(0) }, 3, 'etcdserver: key is not provided'],
     [{ revision: 1_000_000n }, 11, 'etcdserver: mvcc: required revision is a future revision'],
-  ])('rejects %o', async (fields, code, text) => {
+  ])('rejects an unsupported or invalid request: %o', async (fields, code, text) => {
     expect(await refusalOf(rest(open(member, encoded({ ...under('small'), ...fields }))))).toMatchObject({
       code,
       text,
     });
   });
 
-  it('keeps its revision and its chunk size while the keys are overwritten', async () => {
+  it('keeps reading at its initial revision, in chunks of the same size, while keys are overwritten', async () => {
     const revision = BigInt(member.node.machine.revision);
     const stream = open(member, encoded(under('large')));
     await stream.next();
@@ -111,7 +111,7 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', a
     expect(chunks.at(-1)).toMatchObject({ header: { revision }, count: BigInt(LARGE_KEYS) });
   });
 
-  it('does not delay a compaction while the client is paused, and then fails', async () => {
+  it('does not delay a compaction for a paused client, whose stream then fails with COMPACTED', async () => {
     const stream = open(member, encoded(under('large')));
     await stream.next();
     const { header } = await member.kv.put(put('other', 'v'));

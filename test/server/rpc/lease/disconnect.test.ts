@@ -37,7 +37,7 @@ const CASES: readonly (readonly [string, boolean, (ends: Ends) => unknown])[] = 
 describe.each(['builtin', 'grpc-js'] as const)(
   'disconnect detection for lease keepalive streams on the %s server',
   (grpcServer) => {
-    it('makes the client re-register its leases after a leader change, and ignores an SDK cancellation', async () => {
+    it('prompts the client to resend its leases after a leader change, and treats an SDK cancel as no disconnect', async () => {
       const fixture = await TestServer.open({ grpcServer });
       const connection = new GrpcTransport().connect(`127.0.0.1:${fixture.server.addresses[0]?.port}`);
       onTestFinished(async () => {
@@ -55,29 +55,32 @@ describe.each(['builtin', 'grpc-js'] as const)(
       await expect.poll(() => fixture.leases.calls[1]).toEqual(['close', { isDisconnect: false }]);
     });
 
-    it.each(CASES)('counts %s as a disconnect: %s', async (_, isDisconnect, end) => {
-      const fixture = await TestServer.open({ grpcServer });
-      let member: Socket | undefined;
-      const onAccepted = (event: unknown): void => {
-        member = (event as { socket: Socket }).socket;
-      };
-      subscribe('net.server.socket', onAccepted);
-      const client = createConnection(fixture.server.addresses[0]?.port ?? 0, '127.0.0.1');
-      onTestFinished(async () => {
-        unsubscribe('net.server.socket', onAccepted);
-        client.destroy();
-        await fixture.close();
-      });
-      const session = connect('http://127.0.0.1', { createConnection: () => client }).on('error', ignore);
-      const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
-      const stream = session.request({ ...headers, ':path': METHOD }).on('error', ignore);
-      // The pending renewal keeps the stream open after a half-close.
-      fixture.leases.onKeepAlive = () => new Promise(ignore);
-      stream.write(RENEWAL);
-      await expect.poll(() => fixture.leases.calls.length).toBe(1);
-      await end({ fixture, client, member });
-      await expect.poll(() => fixture.leases.calls.length).toBe(2);
-      expect(fixture.leases.calls[1]).toEqual(['close', { isDisconnect }]);
-    });
+    it.each(CASES)(
+      'distinguishes a client disconnect from other stream endings (%s, disconnect: %s)',
+      async (_, isDisconnect, end) => {
+        const fixture = await TestServer.open({ grpcServer });
+        let member: Socket | undefined;
+        const onAccepted = (event: unknown): void => {
+          member = (event as { socket: Socket }).socket;
+        };
+        subscribe('net.server.socket', onAccepted);
+        const client = createConnection(fixture.server.addresses[0]?.port ?? 0, '127.0.0.1');
+        onTestFinished(async () => {
+          unsubscribe('net.server.socket', onAccepted);
+          client.destroy();
+          await fixture.close();
+        });
+        const session = connect('http://127.0.0.1', { createConnection: () => client }).on('error', ignore);
+        const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
+        const stream = session.request({ ...headers, ':path': METHOD }).on('error', ignore);
+        // The pending renewal keeps the stream open after a half-close.
+        fixture.leases.onKeepAlive = () => new Promise(ignore);
+        stream.write(RENEWAL);
+        await expect.poll(() => fixture.leases.calls.length).toBe(1);
+        await end({ fixture, client, member });
+        await expect.poll(() => fixture.leases.calls.length).toBe(2);
+        expect(fixture.leases.calls[1]).toEqual(['close', { isDisconnect }]);
+      },
+    );
   },
 );

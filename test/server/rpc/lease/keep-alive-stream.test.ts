@@ -59,7 +59,7 @@ it('LeaseKeepAlive batches its responses into one write, in request order', asyn
   expect(call.writes).toEqual([[1n, 2n, 3n, 4n, 5n]]);
 });
 
-it('LeaseKeepAlive sends the responses that precede a failed renewal', async () => {
+it('LeaseKeepAlive sends the responses to earlier renewals before it reports a failed renewal', async () => {
   const held = createDeferred<void>();
   const call = start(async (id) => {
     await held.promise;

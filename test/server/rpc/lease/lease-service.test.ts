@@ -42,7 +42,7 @@ describe('unary Lease RPCs', () => {
       { ID: INT64_MAX, TTL: INT64_MAX },
       { ID: INT64_MAX, TTL: INT64_MAX },
     ],
-  ])('LeaseGrant converts the ID and TTL of %o without loss', async (request, response) => {
+  ])('LeaseGrant preserves the full 64-bit range of the ID and TTL: %o', async (request, response) => {
     expect(await fixture.call(LeaseDefinition, leaseGrant, request)).toEqual({
       header: wireHeader,
       ...response,
@@ -75,13 +75,13 @@ describe('unary Lease RPCs', () => {
   it.each([
     ['LEASE_EXISTS', 9, 'etcdserver: lease already exists'],
     ['LEASE_TTL_TOO_LARGE', 11, 'etcdserver: too large lease TTL'],
-  ] as const)("%s maps to status %i and etcd's message", async (code, status, text) => {
+  ] as const)("LeaseGrant reports the error %s with gRPC status %i and etcd's message", async (code, status, text) => {
     fixture.leases.failure = new QuorateError(code);
     const refused = await refusalOf(fixture.call(LeaseDefinition, leaseGrant, { ID: 1n, TTL: 1n }));
     expect(refused).toMatchObject({ code: status, text, quorateCode: code });
   });
 
-  it('fail with UNAVAILABLE with hasleader=true if there is no leader', async () => {
+  it('fail with UNAVAILABLE if the request sets hasleader=true and there is no leader', async () => {
     fixture.member.setReady(false);
     const options = { metadata: { hasleader: 'true' } };
     expect(await refusalOf(fixture.call(LeaseDefinition, leaseRevoke, { ID: 1n }, options))).toMatchObject({
@@ -137,7 +137,7 @@ describe('a LeaseKeepAlive stream', () => {
     ]);
   });
 
-  it('ends with the first error, after the preceding responses', async () => {
+  it('ends with the error of the first failed renewal, after the responses to earlier renewals', async () => {
     fixture.leases.onKeepAlive = async (id) => {
       if (id === 2n) throw new QuorateError('NO_LEADER');
       return 9n;
@@ -172,7 +172,7 @@ describe('a LeaseKeepAlive stream', () => {
     expect(renewals.responses.map(([id]) => id)).toEqual(Array.from({ length: count }, (_, id) => BigInt(id)));
   });
 
-  it('with hasleader=true is rejected without a leader, and ends some time after the leader is lost', async () => {
+  it('with hasleader=true cannot open without a leader, and ends after a grace period if the leader is lost', async () => {
     const noLeader = { code: 14, details: 'etcdserver: no leader' };
     const renewals = new KeepAliveClient({ hasleader: 'true' });
     const other = new KeepAliveClient();

@@ -11,7 +11,7 @@ import { freePort } from '../../../harness/ports.js';
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 
-it('a listener on 0.0.0.0 reports plain IPv4 addresses, and has one connection limit for both IP versions', async () => {
+it('a listener on 0.0.0.0 reports IPv4 clients without ::ffff:, and shares one connection limit with IPv6', async () => {
   const callers: unknown[] = [];
   const listeners = new Listeners({
     clock: systemClock,
@@ -32,7 +32,7 @@ it('a listener on 0.0.0.0 reports plain IPv4 addresses, and has one connection l
   first.destroy();
 });
 
-it('the client and metrics ports log whether 0.0.0.0 listens on IPv6', async () => {
+it('the client and metrics listeners on 0.0.0.0 log whether they also accept IPv6', async () => {
   const logged: string[] = [];
   const logger = { ...silentLogger, info: (message: string) => void logged.push(message) };
   const listeners = new Listeners({ clock: systemClock, logger, onConnection: () => undefined });

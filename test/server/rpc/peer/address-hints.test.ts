@@ -84,7 +84,7 @@ function load(folder: string, podIps = ['127.0.0.1']): Promise<PeerAddresses | u
 const saved = (folder: string) => readFile(join(folder, 'peer-addresses'), 'utf8');
 
 describe.each(['builtin', 'grpc-js'] as const)(
-  'dialing peers by their last source IP when DNS is stale (%s gRPC server)',
+  'dialing a peer at its last seen IP when DNS is stale (%s gRPC server)',
   (grpcServer) => {
     async function start(memberId: bigint, parts: Partial<PeerTransportParts>) {
       const logged: string[] = [];
@@ -121,7 +121,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
     const sendSnapshot = ({ transport }: Member) =>
       transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
 
-    it('a member bypasses a hanging DNS address, for snapshots too', async () => {
+    it('a member connects and sends a snapshot although the address from DNS hangs', async () => {
       const port = await freePort();
       record = OTHER_IP;
       (await proxy(port)).freeze();
@@ -155,7 +155,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       expect(one.problems.join()).toContain('the peer has restarted');
     });
 
-    it('a member uses DNS, and logs no error, if the source address leads to itself', async () => {
+    it('a member falls back to DNS, and logs no error, if it reaches itself at that IP', async () => {
       const port = await freePort();
       const one = await start(1n, { ...dialing(port), listen: [endpointUrl('127.0.0.1', port)] });
       await startTwo(one, port, { listen: [endpointUrl(OTHER_IP, port)] });
@@ -186,13 +186,13 @@ describe.each(['builtin', 'grpc-js'] as const)(
       return { port, first, second, hintsOfTwo, listen: [endpointUrl('127.0.0.1', port)] };
     }
 
-    it('a restarted member dials the addresses that its previous process saw', async () => {
+    it('a restarted member dials the IPs that it stored before the restart', async () => {
       const { port, first, hintsOfTwo, listen } = await stoppedPair();
       await start(2n, { listen, hints: hintsOfTwo });
       await connected(await start(1n, { ...dialing(port), hints: await load(first) }));
     });
 
-    it('a copy of a stopped member at another site does not dial the original peer', async () => {
+    it('a member started from copied data at another site does not dial the original cluster', async () => {
       const { port, first, hintsOfTwo, listen } = await stoppedPair();
       const original = await start(2n, { listen, hints: hintsOfTwo });
       const copy = await start(1n, { ...dialing(port), hints: await load(first, [OTHER_IP]) });
@@ -200,7 +200,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       expect([copy.logged.includes('peer connected'), original.refusals]).toEqual([false, []]);
     });
 
-    it('a copy that takes over the address of a stopped member refuses the original peer', async () => {
+    it("a member started from copied data at the original's address rejects the original's peer", async () => {
       const { port, first, second, listen } = await stoppedPair();
       const copy = await start(2n, { listen, hints: await load(second) });
       await start(1n, { ...dialing(port), hints: await load(first) });
@@ -208,7 +208,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
     });
 
     it.each([0n, 1n])(
-      'another installation with equal IDs, which removed member %s, rejects a connection by stored IP',
+      'an unrelated cluster with the same IDs at that IP rejects the connection (removed member: %s)',
       async (removed) => {
         const { port, first, listen } = await stoppedPair();
         const stranger = await start(2n, { listen });
@@ -219,7 +219,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       },
     );
 
-    it("another installation that takes over a connected peer's IP rejects a snapshot", async () => {
+    it("an unrelated cluster that takes over the peer's IP rejects a snapshot meant for the peer", async () => {
       const port = await freePort();
       const listen = [endpointUrl('127.0.0.1', port)];
       // Without timers, the link keeps its hinted route after the peer stops.
@@ -287,18 +287,18 @@ describe.each(['builtin', 'grpc-js'] as const)(
   },
 );
 
-it('sourceIpOf accepts IPv4, mapped IPv4 and IPv6 addresses', () => {
+it('sourceIpOf extracts the IP from an IPv4, IPv4-mapped or IPv6 socket address', () => {
   const addresses = ['10.0.0.1:5', '::ffff:10.0.0.1:5', 'fd00::1:5', 'fe80::1%eth0:5', ':0'];
   expect(addresses.map(sourceIpOf)).toEqual(['10.0.0.1', '10.0.0.1', 'fd00::1', undefined, undefined]);
 });
 
-it('only a peer handshake to a stored IP uses protocol version 2, which older releases reject', () => {
+it('a peer handshake uses protocol version 2, which older releases reject, only when dialing a cached peer IP', () => {
   const versionOf = (toDirectoryId?: bigint) =>
     hello({ clusterId: 7n, memberId: 1n }, 2n, 'snapshot', toDirectoryId).protocolVersion;
   expect([versionOf(), versionOf(5n)]).toEqual([1, 2]);
 });
 
-it('PeerAddresses keeps addresses across restarts, and skips damaged and truncated lines', async () => {
+it('the cache file of peer IPs keeps addresses across restarts, and its corrupt or truncated lines are skipped', async () => {
   const folder = await dataDir();
   const lines = 'a 10.0.0.1 1\nb 10.0.0.2 2\nc 10.0 3\n8 10.0.0.8 0\n9 10.0.0.9\nd 10.0.0.4 4';
   await writeFile(join(folder, 'peer-addresses'), lines);
@@ -308,7 +308,7 @@ it('PeerAddresses keeps addresses across restarts, and skips damaged and truncat
   await expect.poll(() => saved(folder)).toBe('a 10.0.0.1 1\ne fd00::5 5\n');
 });
 
-it('PeerAddresses loads only DNS-verified IPs from a file of release 0.2.0, and ignores its own old ID', async () => {
+it('a member that loads a 0.2.0 peer IP cache keeps only IPs that DNS confirms, and not its old directory ID', async () => {
   const folder = await dataDir();
   await writeFile(join(folder, 'peer-addresses'), 'self f\na 10.0.0.1 1\nb 10.0.0.2 2\n');
   const addresses = await load(folder, ['10.0.0.2']);
@@ -316,6 +316,6 @@ it('PeerAddresses loads only DNS-verified IPs from a file of release 0.2.0, and 
   expect(addresses?.directoryId).not.toBe(0xfn);
 });
 
-it('a member without --peer-service stores no peer IP addresses', async () => {
+it('a member stores no peer IPs on disk unless --peer-service (the DNS name of all peers) is set', async () => {
   expect(await PeerAddresses.load(createConfig({ 'data-dir': await dataDir() }), silentLogger)).toBeUndefined();
 });

@@ -41,7 +41,7 @@ it("ExitDetector reports a peer's exit once its streams have closed and its port
 });
 
 it.each(['end', 'resetAndDestroy'] as const)(
-  "ExitDetector reports a peer's exit if a proxy accepts the TCP probe and then calls %s()",
+  "ExitDetector reports a peer's exit if a proxy accepts the TCP probe and then closes it with %s()",
   async (close) => {
     const { seen, closeIncoming } = await connected((socket) => socket[close]());
     closeIncoming();
@@ -49,7 +49,7 @@ it.each(['end', 'resetAndDestroy'] as const)(
   },
 );
 
-it('ExitDetector reports no exit if the peer accepts the TCP probe, and closes the probe on timeout', async () => {
+it('ExitDetector treats a peer that accepts the TCP probe as running, and closes the probe on timeout', async () => {
   const { server, seen, closeIncoming } = await connected();
   closeIncoming();
   const [socket] = await once(server, 'connection');
@@ -58,7 +58,7 @@ it('ExitDetector reports no exit if the peer accepts the TCP probe, and closes t
   expect(seen.exits).toBe(0);
 });
 
-it('ExitDetector does not probe a peer while a stream in either direction is open', async () => {
+it('ExitDetector does not probe whether a peer has exited while a stream in either direction is open', async () => {
   const { detector, seen, control, closeIncoming } = await connected();
   detector.incomingClosed(control);
   seen.isOutgoingOpen = true;
@@ -69,7 +69,7 @@ it('ExitDetector does not probe a peer while a stream in either direction is ope
   expect(seen.probes).toHaveLength(1);
 });
 
-it('ExitDetector ignores a half-open stream that a newer stream has replaced', async () => {
+it("ExitDetector probes for a peer's exit despite a half-open stream that a newer stream has replaced", async () => {
   const { detector, seen, control } = await connected();
   const newer = {};
   detector.incomingUsed('bulk', newer);
@@ -78,7 +78,7 @@ it('ExitDetector ignores a half-open stream that a newer stream has replaced', a
 });
 
 it.each(['incoming', 'outgoing'])(
-  "ExitDetector reports no exit if the peer's %s stream reconnects during the probe",
+  'ExitDetector treats a peer as running if its %s stream reconnects during the TCP probe',
   async (direction) => {
     const { server, detector, seen, closeIncoming } = await connected();
     server.close();

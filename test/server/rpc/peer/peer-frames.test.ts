@@ -79,7 +79,7 @@ describe('peer encoding of forwarded proposals', () => {
   });
 });
 
-describe('peer encoding of state hash checks', () => {
+describe('peer encoding of the messages that compare state hashes', () => {
   const check: fc.Arbitrary<PeerMessage> = fc.record({
     kind: fc.constant('stateCheck' as const),
     purpose: fc.constantFrom('ask', 'answer', 'refute'),
@@ -87,7 +87,7 @@ describe('peer encoding of state hash checks', () => {
     sum: fc.record({ origin: safe, sum: fc.nat(2 ** 32 - 1) }),
   });
 
-  it('round-trips, and uses the control channel', () => {
+  it('round-trips, and assigns them to the stream for control messages', () => {
     fc.assert(
       fc.property(check, (sent) => {
         expect(encodeFrames([sent]).flatMap(messagesFrom)).toEqual([sent]);
@@ -108,7 +108,7 @@ describe('peer encoding of state hash checks', () => {
 });
 
 describe('peer encoding of lease messages', () => {
-  it('round-trips in order, and uses the control channel', () => {
+  it('round-trips in order, and assigns them to the stream for control messages', () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(questions, answers), { maxLength: 4 }), (messages) => {
         const arrived = encodeFrames(messages).flatMap(messagesFrom);

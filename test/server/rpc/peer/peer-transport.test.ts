@@ -158,7 +158,7 @@ describe('GrpcPeerTransport', () => {
     expect(turns[1]).toBeLessThan(500);
   });
 
-  it("reports a peer's supported feature level only while it is connected", async () => {
+  it('reports the data format version that a peer supports only while that peer is connected', async () => {
     const [one, two] = await pair([7n, 7n]);
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     expect(one.transport.levelOf(3n)).toBeUndefined();
@@ -296,7 +296,7 @@ describe('GrpcPeerTransport', () => {
     expect(await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined })).toBe(9);
   });
 
-  it('shares one request among concurrent fetches of a diagnostic report, and trims a large report', async () => {
+  it("merges concurrent fetches of a peer's diagnostic report, and drops the oldest events of a large one", async () => {
     const [one, two] = await pair([7n, 7n]);
     const events = Array.from({ length: 400 }, (_, at) =>
       ClusterEvent.fromPartial({ number: BigInt(at + 1), text: 'x'.repeat(2_000) }),

@@ -167,7 +167,7 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
 it.each<[name: string, served: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
   ['a plaintext port with TLS', 'http', 'https', 'the other side speaks plain text, not TLS', 'use http://'],
   ['a TLS port in plaintext', 'https', 'http', 'use https://', 'use https://'],
-])('both peers log the mismatch when one dials %s', async (_, served, dialled, atCaller, atCallee) => {
+])('both peers log a TLS/plaintext mismatch when one dials %s', async (_, served, dialled, atCaller, atCallee) => {
   const options = { ...TRUSTED(), ...withCertificate(good) };
   const called = await member(2n, options, served);
   const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);

@@ -59,14 +59,14 @@ it('the peer RPC FetchState streams all snapshot chunks in order to a slow reade
 it.each([
   ['a non-member', 9n, CLUSTER, 'the sender is not a member'],
   ['a member of another cluster', 2n, 8n, 'cluster id mismatch: 8'],
-])('the peer RPC FetchState rejects %s', async (_, from, clusterId, reason) => {
+])('the peer RPC FetchState (snapshot download) rejects %s', async (_, from, clusterId, reason) => {
   const url = await listen(1);
   const taken: Buffer[] = [];
   await expect(fetch(url, async (chunk) => void taken.push(chunk), from, clusterId)).rejects.toThrow(reason);
   expect(taken).toEqual([]);
 });
 
-it('the peer RPC FetchState fails on a member that is not the leader', async () => {
+it('the peer RPC FetchState (snapshot download) fails on a member that is not the leader', async () => {
   await expect(fetch(await listen(1, 'does not lead'), async () => undefined)).rejects.toThrow('does not lead');
 });
 

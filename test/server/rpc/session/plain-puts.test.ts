@@ -32,7 +32,7 @@ function frameOf(requests: Request[], settled = 0n): Buffer {
   return Buffer.from(ClientFrame.encode({ frame: { $case: 'requests', value: { requests, settled } } }).finish());
 }
 
-test('the fast decoder for session puts reads what the generated encoder writes', () => {
+test('the fast decoder for puts on an SDK session reads what the generated protobuf encoder writes', () => {
   fc.assert(
     fc.property(fc.array(request, { maxLength: 5 }), number, (requests, settled) => {
       const read = readPlainPuts(frameOf(requests, settled));
@@ -49,7 +49,7 @@ test('the fast decoder for session puts reads what the generated encoder writes'
   );
 });
 
-test('the fast decoder for session puts leaves leased puts and other requests to the generated code', () => {
+test('the fast decoder for puts on an SDK session falls back to generated code for leased puts and non-puts', () => {
   const plain = fc.sample(request, 1)[0] as Request;
   const value = {
     key: Buffer.from('k'),
@@ -69,7 +69,7 @@ test('the fast decoder for session puts leaves leased puts and other requests to
   ).toBeUndefined();
 });
 
-test('the fast decoder for session puts declines a truncated frame or trailing bytes', () => {
+test('the fast decoder for puts on an SDK session returns no result for a truncated frame or trailing bytes', () => {
   const whole = frameOf(fc.sample(request, 3), 5n);
   for (let length = 0; length < whole.length; length += 1)
     expect(readPlainPuts(whole.subarray(0, length))).toBeUndefined();

@@ -65,7 +65,7 @@ test('the encoder for a single large session reply matches the generated encoder
   );
 });
 
-test('the fast encoder for session replies leaves ranges with leased keys to the generated code', () => {
+test('the fast encoder for SDK session replies falls back to generated code for ranges with leased keys', () => {
   const answer = { header: { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 }, more: false, count: 1 };
   const free = { key: 'k', value: 'v', createRevision: 1, modRevision: 1, version: 1, lease: 0n };
   expect(isPlainRange({ ...answer, kvs: [free] })).toBe(true);

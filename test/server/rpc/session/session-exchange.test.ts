@@ -87,7 +87,7 @@ function completeRead(read: number, ...kvs: readonly KeyValue[]): void {
   sessions.reads[read]?.answer.resolve({ header, kvs, more: false, count: kvs.length });
 }
 
-describe('opening a session stream', () => {
+describe('opening an SDK session stream', () => {
   it('registers a new session, and returns its limits and the current leader', async () => {
     const { received } = await opened();
     expect(sessions.registered).toEqual(['test']);
@@ -116,7 +116,7 @@ describe('opening a session stream', () => {
     expect(sessions.writes[0]?.stamp).toEqual({ session: 12, sequence: 42, settled: 40 });
   });
 
-  it('defers early requests until the session is registered', async () => {
+  it('holds back requests that arrive during session registration, and then submits them in order', async () => {
     const client = new MemoryClient(source);
     client.open();
     client.send(puts(1, 2));
@@ -163,7 +163,7 @@ describe('opening a session stream', () => {
       },
       'NOT_ON_LEARNER NOT_APPLIED again',
     ],
-  ])('fails with %s', async (_, open, code) => {
+  ])('fails, and the stream executes no request, in the case of %s', async (_, open, code) => {
     const client = new MemoryClient(source);
     const known = sessions.onFind;
     sessions.onFind = async (id) => (Number.isSafeInteger(id) ? known(id) : undefined);
@@ -176,7 +176,7 @@ describe('opening a session stream', () => {
   });
 });
 
-describe('an invalid frame on a session stream', () => {
+describe('an invalid frame on an SDK session stream', () => {
   it.each<[string, () => Buffer]>([
     ['garbage', () => Buffer.from([0xff])],
     ['a second Open frame', () => openFrame()],
@@ -197,7 +197,7 @@ describe('an invalid frame on a session stream', () => {
     expect(client.received.replies).toEqual([]);
   });
 
-  it('ends the stream: a request before the Open frame, or an unknown frame type', async () => {
+  it('ends the stream if it is a request before the opening handshake, or has an unknown type', async () => {
     const early = new MemoryClient(source);
     early.send(puts(1, 1));
     expect(goodbye(early)).toBe('INVALID_FRAME NOT_APPLIED');
@@ -207,7 +207,7 @@ describe('an invalid frame on a session stream', () => {
   });
 });
 
-describe('requests on a session stream', () => {
+describe('requests on an SDK session stream', () => {
   it('are submitted in order if they arrive in one batch, and get one batch of replies', async () => {
     const client = await opened();
     client.send(puts(1, 3), 0n);
@@ -233,7 +233,7 @@ describe('requests on a session stream', () => {
     expect(client.received.replies.map(({ number }) => Number(number))).toEqual([2, 1]);
   });
 
-  it("carry the client's acknowledged sequence number, which never decreases", async () => {
+  it('are submitted with the highest sequence number that the client has acknowledged so far', async () => {
     const client = await opened();
     client.send(puts(10, 1), 9n);
     client.send(puts(11, 1), 4n);
@@ -305,7 +305,7 @@ describe('requests on a session stream', () => {
     ]);
   });
 
-  it('consume their sequence number with a no-op if an older member does not support them', async () => {
+  it('are replaced by a no-op, to avoid a sequence gap, if a member of an older release cannot apply them', async () => {
     const client = await opened();
     client.send([request(1, { $case: 'compact', value: CompactionRequest.fromPartial({ revision: 4n }) }, 1)]);
     sessions.writes[0]?.answer.reject(new QuorateError('UNIMPLEMENTED', 'member 3 runs an older release'));
@@ -327,14 +327,14 @@ describe('requests on a session stream', () => {
     [{ $case: 'serializable', value: {} } as const, { kind: 'serializable' }],
     [{ $case: 'session', value: { seenRevision: 12n } } as const, { kind: 'session', seenRevision: 12 }],
     [{ $case: 'maxStalenessMs', value: 900n } as const, { kind: 'maxStaleness', ms: 900 }],
-  ])('pass on the read consistency %o', async (consistency, expected) => {
+  ])('are executed with the read consistency that the client requested: %o', async (consistency, expected) => {
     const client = await opened();
     client.send([request(1, reading('k', consistency, { revision: 3n }))]);
     expect(sessions.reads[0]).toMatchObject({ consistency: expected, query: { key: 'k', revision: 3 } });
   });
 });
 
-describe('a rejected session request', () => {
+describe('a rejected request on an SDK session', () => {
   const deep = TxnRequest.fromPartial({
     success: [{ request: { $case: 'requestPut', value: { key: Buffer.from('a') } } }],
   });
@@ -350,7 +350,7 @@ describe('a rejected session request', () => {
       0,
       'INVALID_SORT_OPTION NOT_APPLIED',
     ],
-  ])('fails without being executed: %s', async (_, calls, sequence, code) => {
+  ])('is never executed if it is invalid: %s', async (_, calls, sequence, code) => {
     const client = await opened();
     client.send([request(1, calls, sequence)]);
     await settle();
@@ -371,7 +371,7 @@ describe('a rejected session request', () => {
     ],
     ['with an excessive lease TTL', { $case: 'leaseGrant', value: { ID: 1n, TTL: 101n } }, 'LEASE_TTL_TOO_LARGE'],
     ['of an unknown type', undefined, 'UNIMPLEMENTED'],
-  ])('still consumes its sequence number, so that later writes can proceed: a write %s', async (_, calls, code) => {
+  ])('uses up its sequence number, so that later writes are not blocked: a write %s', async (_, calls, code) => {
     const client = await opened();
     client.send([request(1, calls, 1), request(2, putting('k'), 2)]);
     expect(sessions.writes.map(({ command, stamp }) => [command.kind, stamp.sequence])).toEqual([
@@ -383,7 +383,7 @@ describe('a rejected session request', () => {
     expect(client.received.failureOf(1)).toBe(`${code} NOT_APPLIED`);
   });
 
-  it('fails with SEQUENCE_SETTLED if it is retried after a no-op consumed its sequence number', async () => {
+  it('fails on retry with SEQUENCE_SETTLED, because a no-op has already used its sequence number', async () => {
     const client = await opened();
     client.send([request(1, putting('k'), 1)]);
     sessions.writes[0]?.answer.resolve({ kind: 'void' });
@@ -391,7 +391,7 @@ describe('a rejected session request', () => {
     expect(client.received.failureOf(1)).toBe('SEQUENCE_SETTLED NOT_APPLIED');
   });
 
-  it('returns the stored reply if its sequence number was already applied, or else the validation error', async () => {
+  it('gets the cached reply instead of the validation error if its sequence number was already applied', async () => {
     const client = await opened();
     client.send([request(1, putting(''), 1), request(2, putting(''), 2)]);
     sessions.writes[0]?.answer.resolve({ kind: 'put', answer: { header, prevKv: undefined } });
@@ -422,7 +422,7 @@ describe('a rejected session request', () => {
   });
 });
 
-describe('canceling a session request', () => {
+describe('canceling a request on an SDK session', () => {
   it('abandons the request, and sends no reply', async () => {
     const client = await opened();
     client.send(puts(1, 2));
@@ -451,7 +451,7 @@ describe('canceling a session request', () => {
   });
 });
 
-describe('flow control on a session stream', () => {
+describe('flow control on an SDK session stream', () => {
   it(`pauses reading at ${requestsInFlightMax} in-flight requests, and resumes as they complete`, async () => {
     const client = await opened();
     client.send(puts(1, requestsInFlightMax - 1));
@@ -571,7 +571,7 @@ it('a large session reply counts against the memory limit until encoding ends, e
   await expect.poll(() => limiter.bytesHeld).toBe(0);
 });
 
-describe('replies on a session stream', () => {
+describe('replies on an SDK session stream', () => {
   it('are written in frames of bounded size, over several event loop iterations', async () => {
     const client = await opened();
     const count = 200;
@@ -585,7 +585,7 @@ describe('replies on a session stream', () => {
     expect(client.received.replies).toHaveLength(count);
   });
 
-  it('can overtake a large reply, which gets its own frame', async () => {
+  it('can overtake an earlier large reply, which is sent in a separate frame', async () => {
     const client = await opened();
     client.send([request(1, reading('a')), request(2, reading('b')), request(3, putting('k'), 1)]);
     const many = Array.from({ length: 300 }, () => kv(10_000));
@@ -621,7 +621,7 @@ describe('replies on a session stream', () => {
     expect(client.received.times).toEqual([start, start + 5_000]);
   });
 
-  it('fail with RESPONSE_TOO_LARGE if oversized, and still mark a write as applied', async () => {
+  it('become RESPONSE_TOO_LARGE errors if oversized, which for a write report that it was applied', async () => {
     const client = await opened();
     const value = 'x'.repeat(1024 * 1024);
     const huge = Array.from({ length: 130 }, () => ({ ...kv(0), value }));
@@ -634,7 +634,7 @@ describe('replies on a session stream', () => {
   });
 });
 
-describe('leader and membership updates on a session stream', () => {
+describe('leader and membership updates on an SDK session stream', () => {
   it('are sent only when the leader or the member URLs change', async () => {
     const client = await opened();
     const notify = (leadership: typeof LEADERSHIP): void =>
@@ -679,7 +679,7 @@ describe('leader and membership updates on a session stream', () => {
   });
 });
 
-describe('closing a session stream', () => {
+describe('closing an SDK session stream', () => {
   it('shutdown completes in-flight requests, executes no new ones, and ends with STOPPED', async () => {
     const client = await opened();
     client.send(puts(1, 2));
@@ -760,7 +760,7 @@ describe('closing a session stream', () => {
   });
 });
 
-it('an empty batch on a session stream only advances the acknowledged sequence number', async () => {
+it('a client can acknowledge replies on a session stream by sending a batch without requests', async () => {
   const client = await opened();
   client.exchange.receive(
     encodeMessage(ClientFrame, { frame: { $case: 'requests', value: { requests: [], settled: 5n } } }),

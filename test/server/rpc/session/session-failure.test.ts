@@ -11,8 +11,8 @@ function codesOf(outcome: Outcome): string[] {
     .sort();
 }
 
-describe('the error reply to a session request', () => {
-  it('marks only OUTCOME_UNKNOWN as uncertain, and only undeliverable replies as applied', () => {
+describe('the error reply to a request on an SDK session', () => {
+  it('marks a write as maybe applied only for OUTCOME_UNKNOWN, as applied only if its reply is too large or old', () => {
     expect(codesOf(Outcome.UNKNOWN)).toEqual(['OUTCOME_UNKNOWN']);
     expect(codesOf(Outcome.APPLIED)).toEqual(['REPLY_TOO_LARGE', 'REPLY_TOO_OLD', 'RESPONSE_TOO_LARGE']);
     expect(codesOf(Outcome.UNSPECIFIED)).toEqual([]);
@@ -28,7 +28,7 @@ describe('the error reply to a session request', () => {
     ['NO_LEADER', true],
     ['OUTCOME_UNKNOWN', true],
     ['STOPPED', true],
-  ])('marks %s as retryable: %s', (code, retryable) => {
+  ])('is marked retryable only for a transient error (%s, retryable: %s)', (code, retryable) => {
     expect(toSessionFailure(new QuorateError(code), true).retryable).toBe(retryable);
   });
 

@@ -71,7 +71,7 @@ const txn: Asked = {
   }),
 };
 
-describe('a session stream over gRPC', () => {
+describe('an SDK session stream over gRPC', () => {
   it('returns identical replies to writes that are retried after a reconnect, and applies them once', async () => {
     const { session, id } = await opened();
     const writes = [putting('a', '1'), txn, { $case: 'void', value: {} } as const];
@@ -89,7 +89,7 @@ describe('a session stream over gRPC', () => {
     expect(member.node.machine.revision).toBe(3);
   });
 
-  it('can be resumed in-process, where a retried write is deduplicated too', async () => {
+  it('can be resumed over the in-process transport, which also deduplicates a retried write', async () => {
     const { session, id } = await opened();
     session.send([request(1, putting('a', '1'), 1)]);
     await session.until(({ replies }) => replies.length === 1);

@@ -8,7 +8,7 @@ const STEP_MS = 10_000;
 /** Every five minutes the API server compacts what was there five minutes ago. */
 const COMPACTION_MS = 300_000;
 
-it("progress notifications keep an idle watch ahead of Kubernetes' five-minute compactions", async () => {
+it("progress notifications keep an idle watch resumable despite Kubernetes' compaction every five minutes", async () => {
   const clock = new TestClock();
   const server = await startServer({ dataDir: ':memory:' }, { clock });
   const client = await connect(server, { clock });

@@ -219,7 +219,7 @@ describe('watch progress notifications', () => {
     expect(lines.indexOf('progress 0 @2')).toBeGreaterThan(lines.indexOf('0 @2 put a=1@2'));
   });
 
-  it('follow pending events when requested, and are withheld while a watcher starts in the future', async () => {
+  it('are sent on request after pending events, but not while a watcher has a future start revision', async () => {
     const { kv, client } = await start();
     const watch = new WatchClient(client);
     watch.progress();
@@ -249,7 +249,7 @@ describe('a watch stream with hasleader=true', () => {
     expect(await ordinary.told(1)).toEqual(['created 0 @1']);
   });
 
-  it('ends only three election timeouts after the leader is lost', async () => {
+  it('stays open for three election timeouts after the leader is lost, and then fails', async () => {
     const listeners: ((isReady: boolean) => void)[] = [];
     const setReady = (isReady: boolean): void => listeners.forEach((listener) => listener(isReady));
     const member = await serveMember();

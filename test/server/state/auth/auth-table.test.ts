@@ -35,7 +35,7 @@ const withRoot = (): AuthTable => {
   return table;
 };
 
-describe('AuthTable', () => {
+describe('AuthTable (users and roles)', () => {
   it('enables authentication only if the root user exists and has the root role', () => {
     const table = new AuthTable();
     expect(apply(table, enable, addUser('root'), enable, grantRole('root', 'root'), enable, enable)).toEqual([
@@ -130,7 +130,7 @@ describe('AuthTable', () => {
     expect(apply(table, permit('r', '\0', '\0', 'read'))).toEqual([1]);
   });
 
-  it('assigns a new login ID on each password change, and never reuses an ID', () => {
+  it('invalidates the logins of a deleted user, and never reuses a user ID or login ID', () => {
     const table = new AuthTable();
     apply(table, addUser('alice'), addUser('bob'), { kind: 'setPassword', name: 'alice', password: 'other' });
     const first = table.user('alice');

@@ -24,7 +24,7 @@ function names({ key: from, rangeEnd }: KeyRange, one: string): boolean {
   return one >= from && (rangeEnd === '\0' || one < rangeEnd);
 }
 
-it('KeyRights allows exactly the union of the permitted ranges', () => {
+it('the key permission check allows exactly the union of the permitted ranges', () => {
   fc.assert(
     fc.property(fc.array(permission, { maxLength: 5 }), range, (permissions, requested) => {
       const rights = new KeyRights(false, permissions);
@@ -53,7 +53,7 @@ function other(right: 'read' | 'write'): Right {
   return right === 'read' ? 'write' : 'read';
 }
 
-it('KeyRights merges adjacent permission ranges', () => {
+it('the key permission check treats adjacent permitted ranges as one range', () => {
   const rights = new KeyRights(false, [
     { key: 'a', rangeEnd: 'b', right: 'read' },
     { key: 'b', rangeEnd: 'c', right: 'readWrite' },

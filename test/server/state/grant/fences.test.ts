@@ -46,7 +46,7 @@ describe("a Txn compare on a lock's fencing token", () => {
     expect(succeeded(state.apply(txn([], [], [isCurrent(2, { result: 'notEqual' })])))).toBe(true);
   });
 
-  it('fails for an expired holder and for the next waiter during the lock-delay', () => {
+  it('fails for both the expired holder and the next waiter during the delay before the lock is handed over', () => {
     const state = machine();
     state.apply(acquire('a', 1n, { lockDelayMs: 1000 }), TERM);
     state.apply(acquire('b', 2n), TERM);
@@ -59,14 +59,14 @@ describe("a Txn compare on a lock's fencing token", () => {
   });
 
   it.each([{ result: 'less' }, { result: 'greater' }, { rangeEnd: 'o' }] as const)(
-    'rejects %o with INVALID_COMPARE',
+    'rejects an ordering operator or a key range with INVALID_COMPARE: %o',
     (rest) => {
       expect(codeOf(machine().apply(txn([], [], [isCurrent(1, rest)])))).toBe('INVALID_COMPARE');
     },
   );
 });
 
-describe('the Txn operation fence', () => {
+describe('the Txn operation that checks a fencing token against a key', () => {
   it('stores the highest fencing token, accepts an equal one and rejects lower ones', () => {
     const state = machine();
     const codes = [3, 3, 5, 4, 3, 6].map((token) => codeOf(state.apply(txn([fence(token), put('k', `${token}`)]))));
@@ -102,7 +102,7 @@ describe('the Txn operation fence', () => {
     ['token 0', fence(0), 'INVALID_GRANT'],
     ['a fractional token', fence(1.5), 'INVALID_GRANT'],
     ['a negative token', fence(-1), 'INVALID_GRANT'],
-  ])('rejects %s', (_, op, code) => {
+  ])('rejects an invalid argument: %s', (_, op, code) => {
     expect(codeOf(machine().apply(txn([op])))).toBe(code);
   });
 

@@ -17,7 +17,7 @@ const request: AcquireRequest = {
   value: '',
 };
 
-it('GrantQueue lists lock holders in fencing token order, even after an update', () => {
+it("a lock's queue lists its holders in fencing token order, even after a holder's value is updated", () => {
   const queue = new GrantQueue();
   const held = [3, 5, 9].map((token) => ({
     ...request,

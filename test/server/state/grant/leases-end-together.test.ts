@@ -18,7 +18,7 @@ it("a lock skips a waiter whose lease expires in the same log entry as the holde
   expect(state.grants.size).toBe(1);
 });
 
-it("only the holder's lock-delay applies when the holder's and a waiter's leases expire together", () => {
+it("if the leases of a lock's holder and a waiter expire together, only the holder's handover delay applies", () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n, 3n]) state.apply(grant(lease), TERM);
   state.apply(acquire('holder', 1n, { lockDelayMs: 1000 }), TERM);

@@ -6,7 +6,7 @@ import { acquire } from '../grant-commands.js';
 
 const TERM = 3;
 
-it('a lock-delay is not shortened by a clock update proposed before the lock was lost', () => {
+it('the delay before a lost lock is handed over is not shortened by a clock update proposed before the loss', () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n]) state.apply(grant(lease), TERM);
   state.apply(acquire('lost', 1n, { lockDelayMs: 4000 }), TERM);

@@ -53,7 +53,7 @@ function stepsOf(table: GrantTable, waiting: readonly AcquireRequest[]): number 
   return steps;
 }
 
-it('revoking a lease with the maximum number of locks promotes their waiters in linear time', () => {
+it('revoking a lease that holds the maximum number of locks hands them to their waiters in linear time', () => {
   const held = Array.from({ length: ENTRIES_PER_LEASE_MAX }, (_, at) =>
     acquire(`a${at}`, HOLDER, { names: [`n${at}`] }),
   );
@@ -62,7 +62,7 @@ it('revoking a lease with the maximum number of locks promotes their waiters in 
   expect(steps).toBeLessThan(8 * ENTRIES_PER_LEASE_MAX);
 });
 
-it('promoting a waiter for several locks takes at most quadratic time in its number of locks', () => {
+it('handing several locks to one waiter takes at most quadratic time in the number of locks it requested', () => {
   const namesOf = (at: number): string[] =>
     Array.from({ length: NAMES_PER_ENTRY_MAX }, (_, place) => `n${at}-${String(place).padStart(2, '0')}`);
   const count = 100;

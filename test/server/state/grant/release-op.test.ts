@@ -30,7 +30,7 @@ describe('the Txn operation that releases a lock', () => {
     ['by another name of the holder', txn([releaseOp('a', 'o')])],
     ['twice', txn([releaseOp('a'), releaseOp('a')])],
     ['in a nested transaction', txn([txn([releaseOp('a')])])],
-  ])('has the effects of a release command when it runs %s', (_, command) => {
+  ])('has the same effects as a release outside a Txn when it runs %s', (_, command) => {
     const [machine, control] = [contended(), contended()];
     const { writes, revision, grantNames } = control.apply(release('a'));
     expect(machine.apply(command)).toMatchObject({ writes, revision, grantNames, events: [] });
@@ -45,13 +45,13 @@ describe('the Txn operation that releases a lock', () => {
     ['a long name', [releaseOp('a', 'n'.repeat(1_025))], 'INVALID_GRANT'],
     ['a long attempt', [releaseOp('a'.repeat(65))], 'INVALID_GRANT'],
     ['a later operation that fails', [releaseOp('a'), put('l', '', { lease: 9n })], 'LEASE_NOT_FOUND'],
-  ])('fails and changes nothing with %s', (_, ops, code) => {
+  ])('leaves the lock held and writes nothing if the Txn fails because of %s', (_, ops, code) => {
     const machine = contended();
     expect(machine.apply(txn([put('k'), ...ops]))).toMatchObject({ outcome: { code }, writes: [], revision: 1 });
     expect(holders(machine)).toEqual([['a', 1]]);
   });
 
-  it('does not end the lock-delay of a lost lock', () => {
+  it('does not shorten the delay before a lost lock is handed to the next waiter', () => {
     const machine = contended({ kind: 'grantForce', name: 'n', token: 1 });
     expect(machine.apply(txn([releaseOp('a')])).outcome).toMatchObject({ code: 'FENCED' });
     expect(machine.grants.find('b')?.token).toBe(0);
@@ -71,7 +71,7 @@ describe('the Txn operation that releases a lock', () => {
   it.each([
     ['n0', false],
     ['o0', true],
-  ])('needs write permission for all locks of the holder: up to %s', (rangeEnd, ok) => {
+  ])('needs write permission for every lock acquired together (permitted range ends at %s)', (rangeEnd, ok) => {
     const changes: readonly AuthChange[] = [
       { kind: 'addUser', name: 'root', password: '' },
       { kind: 'grantRole', user: 'root', role: 'root' },
@@ -87,7 +87,7 @@ describe('the Txn operation that releases a lock', () => {
     }
   });
 
-  it('round-trips through the log codec and needs feature level 6', () => {
+  it('round-trips through the Raft log encoding, and requires data format version 6', () => {
     const command = txn([], [txn([releaseOp('a', '\xff')])]);
     expect(decodeCommand(encodeCommand({ member: 1n, boot: 1, seq: 1 }, command)).command).toEqual(command);
     expect(levelOf(command)).toBe(6);

@@ -29,7 +29,7 @@ function storeAfter(...commands: (ReturnType<typeof put> | ReturnType<typeof del
 }
 
 describe('MVCC compaction', () => {
-  it('keeps the versions visible at the compacted revision, and all writes from it on', () => {
+  it('keeps the versions visible at the compacted revision, and all writes at or after that revision', () => {
     const real = new MachineOnDisk();
     [put('a'), put('a'), put('b'), del('b'), put('c'), del('c'), put('a')].forEach((command) => real.apply(command));
     real.apply(compact(7));
@@ -101,7 +101,7 @@ describe('MVCC compaction', () => {
     expect([real.machine.hasCompactionWork, real.machine.removedRevision]).toEqual([false, 2]);
   });
 
-  it('runs a second request after the one in progress', () => {
+  it('finishes the compaction in progress, and then runs one that was requested meanwhile', () => {
     const real = new MachineOnDisk();
     for (const key of ['a', 'b', 'c', 'a', 'b', 'c', 'a', 'b', 'c']) real.apply(put(key));
     real.apply(compact(6));
@@ -175,8 +175,8 @@ describe('the MVCC store size', () => {
   });
 });
 
-describe('a pinned revision', () => {
-  it('protects a read between two writes of a Txn from compaction', () => {
+describe('a pin that protects a revision from compaction', () => {
+  it('preserves the value that a Range between two writes of a Txn must return', () => {
     const real = new MachineOnDisk();
     real.apply(put('a', 'old'));
     // The range is positioned before the second write of its own revision.
@@ -191,7 +191,7 @@ describe('a pinned revision', () => {
     expect(onDisk(real)).toEqual(['b@3/0', 'a@3/1']);
   });
 
-  it('blocks compaction until every pin is released', () => {
+  it('blocks physical compaction until all pins are released', () => {
     const real = new MachineOnDisk();
     real.apply(put('a'));
     real.apply(put('a'));

@@ -57,7 +57,7 @@ describe('a range with 21 live keys among 20,000 deleted ones', () => {
     expect(visitsOf(() => operation(machine))).toBeLessThan(300);
   });
 
-  it('is read at a fixed revision while its keys are deleted and created again', () => {
+  it('gives a consistent count while keys are deleted and recreated during the read', () => {
     const machine = usedOutbox();
     let n = 20_000;
     const churn = (): void => {
@@ -68,19 +68,19 @@ describe('a range with 21 live keys among 20,000 deleted ones', () => {
     expect(count(machine, range(...OUTBOX), churn)).toBe(21);
   });
 
-  it('is read completely at a revision before the recent deletions', () => {
+  it('includes keys that were deleted later when it is read at an old revision', () => {
     const machine = usedOutbox();
     // Revision 3 has the first key and the second, which revision 4 deletes.
     expect(count(machine, range(...OUTBOX, { revision: 3 }))).toBe(2);
   });
 
-  it('counts only its live keys in deletableKeys', () => {
+  it('counts only the live keys towards the number of keys that a delete could remove', () => {
     expect(usedOutbox().deletableKeys).toBe(21);
   });
 });
 
 describe('StateMachine.comparedKeys', () => {
-  it('estimates the cost of compares from range size, nesting and value length', () => {
+  it("estimates the cost of a Txn's compares from range size, nesting and value length", () => {
     const machine = usedOutbox();
     const compare = { key: OUTBOX[0], rangeEnd: OUTBOX[1], result: 'equal', target: 'value', operand: '' } as const;
     const inner = txn([], [], [compare, { ...compare, operand: 'x'.repeat(512) }]);

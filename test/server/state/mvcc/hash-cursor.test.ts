@@ -26,18 +26,26 @@ describe('HashKV', () => {
     cursor.close();
   });
 
-  it.each([0n, -1n, -(1n << 63n), (1n << 63n) - 1n, 1n << 40n])('is the CRC-32 of zlib, with lease %d', (lease) => {
-    const int64 = (...values: readonly (number | bigint)[]): Buffer => {
-      const bytes = Buffer.alloc(8 * values.length);
-      values.forEach((value, at) => bytes.writeBigInt64LE(BigInt(value), 8 * at));
-      return bytes;
-    };
-    const [version, createRevision] = [2 ** 32, Number.MAX_SAFE_INTEGER];
-    const kv = { key: 'a', value: '\0\xff\x80', modRevision: 2, version, createRevision, lease };
-    const fields = [int64(2, 0, 1), Buffer.from('a'), int64(version, createRevision, lease, 3), Buffer.of(0, 255, 128)];
-    const record = { revision: { main: 2, sub: 0 }, tombstone: false, kv };
-    expect(hashOf(machine(), [record])).toBe(crc32(Buffer.concat(fields)));
-  });
+  it.each([0n, -1n, -(1n << 63n), (1n << 63n) - 1n, 1n << 40n])(
+    "equals zlib's CRC-32 of the record's fields, for any 64-bit lease ID (%d)",
+    (lease) => {
+      const int64 = (...values: readonly (number | bigint)[]): Buffer => {
+        const bytes = Buffer.alloc(8 * values.length);
+        values.forEach((value, at) => bytes.writeBigInt64LE(BigInt(value), 8 * at));
+        return bytes;
+      };
+      const [version, createRevision] = [2 ** 32, Number.MAX_SAFE_INTEGER];
+      const kv = { key: 'a', value: '\0\xff\x80', modRevision: 2, version, createRevision, lease };
+      const fields = [
+        int64(2, 0, 1),
+        Buffer.from('a'),
+        int64(version, createRevision, lease, 3),
+        Buffer.of(0, 255, 128),
+      ];
+      const record = { revision: { main: 2, sub: 0 }, tombstone: false, kv };
+      expect(hashOf(machine(), [record])).toBe(crc32(Buffer.concat(fields)));
+    },
+  );
 
   it('changes when any record or field changes', () => {
     const real = machine();
@@ -98,14 +106,17 @@ describe('HashKV', () => {
     [4, 'ok'],
     [6, 'ok'],
     [7, 'FUTURE_REVISION'],
-  ])('at revision %d of 6, compacted at 4, returns %s', (revision, code) => {
-    const real = machine();
-    real.apply(compact(4));
-    const answer = real.machine.openHash(revision);
-    expect(answer.ok ? 'ok' : answer.code).toBe(code);
-  });
+  ])(
+    'accepts only revisions from the compacted one (4) to the current one (6): revision %d gives %s',
+    (revision, code) => {
+      const real = machine();
+      real.apply(compact(4));
+      const answer = real.machine.openHash(revision);
+      expect(answer.ok ? 'ok' : answer.code).toBe(code);
+    },
+  );
 
-  it('throws for records out of order or beyond its revision', () => {
+  it('throws if a record is out of order or newer than the revision being hashed', () => {
     const real = machine();
     const [first, second, third] = real.records();
     if (first === undefined || second === undefined || third === undefined) throw new Error('no records');

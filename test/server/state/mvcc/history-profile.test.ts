@@ -9,26 +9,29 @@ function gainsOf(machine: StateMachine) {
   return profile.gains();
 }
 
-it.each([1, 2, 3])('HistoryProfile predicts exactly what each compaction frees, with seed %d', (seed) => {
-  const random = seededRandom(seed);
-  const machine = StateMachine.create({ members: [] });
-  const key = (): string => `key ${random.below(40)}`;
-  for (let n = 0; n < 600; n += 1) {
-    const writes = [put(key(), 'x'.repeat(random.below(300))), del(key()), txn([del('key 3', '\0'), put('key 5')])];
-    machine.apply(writes[random.below(5) % 3] ?? del(key()));
-  }
-  const before = { bytes: machine.bytes, heapBytes: machine.heapBytes };
-  const gains = gainsOf(machine);
-  expect(gains.length).toBeGreaterThan(100);
-  for (const { revision, ...freed } of gains) {
-    machine.apply(compact(revision));
-    while (!machine.compactionStep(5).done);
-    expect({ bytes: before.bytes - machine.bytes, heapBytes: before.heapBytes - machine.heapBytes }).toEqual(freed);
-  }
-  expect(gainsOf(machine)).toEqual([]);
-});
+it.each([1, 2, 3])(
+  'the estimator of compaction savings predicts exactly the bytes that each compaction frees (seed %d)',
+  (seed) => {
+    const random = seededRandom(seed);
+    const machine = StateMachine.create({ members: [] });
+    const key = (): string => `key ${random.below(40)}`;
+    for (let n = 0; n < 600; n += 1) {
+      const writes = [put(key(), 'x'.repeat(random.below(300))), del(key()), txn([del('key 3', '\0'), put('key 5')])];
+      machine.apply(writes[random.below(5) % 3] ?? del(key()));
+    }
+    const before = { bytes: machine.bytes, heapBytes: machine.heapBytes };
+    const gains = gainsOf(machine);
+    expect(gains.length).toBeGreaterThan(100);
+    for (const { revision, ...freed } of gains) {
+      machine.apply(compact(revision));
+      while (!machine.compactionStep(5).done);
+      expect({ bytes: before.bytes - machine.bytes, heapBytes: before.heapBytes - machine.heapBytes }).toEqual(freed);
+    }
+    expect(gainsOf(machine)).toEqual([]);
+  },
+);
 
-it('HistoryProfile samples the versions of a key with a long history', () => {
+it('the estimator of compaction savings stays accurate when it samples a key with 100,000 versions', () => {
   const machine = StateMachine.create({ members: [] });
   for (let n = 0; n < 100_000; n += 1) machine.apply(put('hot', 'value'));
   const half = gainsOf(machine).find(({ revision }) => revision >= 50_000);

@@ -79,7 +79,7 @@ function longestArrayDuring(work: () => void): number {
   return longest;
 }
 
-describe('KeyHistory', () => {
+describe('KeyHistory (the MVCC versions of one key)', () => {
   // put@4 put@5 delete@6 put@7
   const writes = writesOf('ppdp');
 
@@ -104,7 +104,7 @@ describe('KeyHistory', () => {
     [6, [6, 7]], // the delete at 6 stays, so that a watch from 6 sees it
     [7, [7]],
     [8, [7]],
-  ])('compacted at revision %i keeps the revisions %j', (bound, kept) => {
+  ])('drops only superseded versions in a compaction (at revision %i it keeps %j)', (bound, kept) => {
     const history = historyOf(writes);
     expect(writes.filter((write) => history.keeps(write, bound)).map(({ main }) => main)).toEqual(kept);
     const gone = history.compact(bound).filter((_, index) => index % STRIDE === 0);
@@ -135,33 +135,36 @@ describe('KeyHistory', () => {
     expect(history.live).toBe(again.kv);
   });
 
-  it.each([1, 2, 3, 5])(`in chunks of %i versions matches a list of writes (QUORATE_SEED=${SEED})`, (chunkVersions) => {
-    const random = seededRandom(SEED);
-    for (let run = 0; run < 100; run += 1) {
-      const letters = Array.from({ length: 60 }, () => (random.below(8) === 0 ? 'd' : 'p')).join('');
-      const all = writesOf(`p${letters.replaceAll(/d+/g, 'd')}`);
-      let left = all.slice(0, 1);
-      const history = historyOf(left);
-      for (const write of all.slice(1)) {
-        history.append(write.kv, write.sub, chunkVersions);
-        left.push(write);
-        if (random.below(5) !== 0) continue;
-        const bound = write.main - random.below(25);
-        const removable = left.length - keptAfter(left, bound).length;
-        expect(history.removableVersions(bound)).toBe(removable);
-        const maxVersions = random.below(12);
-        const gone = left.slice(0, Math.min(removable, maxVersions));
-        expect(history.compact(bound, maxVersions, chunkVersions)).toEqual(
-          gone.flatMap(({ main, sub, kv }) => [main, sub, kv.version, storedBytes(kv)]),
-        );
-        left = left.slice(gone.length);
-        const points = all.map(({ main }) => ({ main, sub: Infinity }));
-        expect(points.map((point) => at(history, point))).toEqual(points.map((point) => seenAt(left, point)));
+  it.each([1, 2, 3, 5])(
+    `stored in chunks of %i versions behaves like a plain list of writes (QUORATE_SEED=${SEED})`,
+    (chunkVersions) => {
+      const random = seededRandom(SEED);
+      for (let run = 0; run < 100; run += 1) {
+        const letters = Array.from({ length: 60 }, () => (random.below(8) === 0 ? 'd' : 'p')).join('');
+        const all = writesOf(`p${letters.replaceAll(/d+/g, 'd')}`);
+        let left = all.slice(0, 1);
+        const history = historyOf(left);
+        for (const write of all.slice(1)) {
+          history.append(write.kv, write.sub, chunkVersions);
+          left.push(write);
+          if (random.below(5) !== 0) continue;
+          const bound = write.main - random.below(25);
+          const removable = left.length - keptAfter(left, bound).length;
+          expect(history.removableVersions(bound)).toBe(removable);
+          const maxVersions = random.below(12);
+          const gone = left.slice(0, Math.min(removable, maxVersions));
+          expect(history.compact(bound, maxVersions, chunkVersions)).toEqual(
+            gone.flatMap(({ main, sub, kv }) => [main, sub, kv.version, storedBytes(kv)]),
+          );
+          left = left.slice(gone.length);
+          const points = all.map(({ main }) => ({ main, sub: Infinity }));
+          expect(points.map((point) => at(history, point))).toEqual(points.map((point) => seenAt(left, point)));
+        }
       }
-    }
-  });
+    },
+  );
 
-  it('stores 2,000 versions without an array of more than 64 versions', () => {
+  it('splits 2,000 versions into arrays of at most 64', () => {
     const history = historyOf(writesOf('p'));
     const later = writesOf('p'.repeat(2_000)).slice(1);
     const longest = longestArrayDuring(() => later.forEach(({ kv, sub }) => history.append(kv, sub)));

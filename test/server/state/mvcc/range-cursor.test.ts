@@ -54,7 +54,7 @@ describe('Range over the keys a to d', () => {
     [{ countOnly: true, limit: 1, sortOrder: 'descend', sortTarget: 'value' }, ' all 4'],
     [{ revision: 3 }, 'ab all 2'],
     [{ revision: 3, sortTarget: 'value', limit: 1 }, 'b more 2'],
-  ])('with %j returns "%s" (keys, more flag, count)', (rest, expected) => {
+  ])('applies its limit, sort and filter options: %j returns "%s" (keys, more flag, count)', (rest, expected) => {
     expect(answer(real, rest)).toBe(expected);
   });
 
@@ -152,7 +152,7 @@ describe('RangeCursor (incremental reads)', () => {
     expect(cursor.result().kvs.map((kv) => kv.key)).toEqual(KEYS);
   });
 
-  it('throws if a required revision is missing on disk or a wrong one is supplied', () => {
+  it('throws if the disk read of an old value returns no record or the wrong record', () => {
     const real = machineWithKeys();
     real.apply(put('k100', 'new'));
     const cursor = open(real, range('k100', '', { revision: 101 }), 10);

@@ -5,7 +5,7 @@ import { firstSeed } from '../../../harness/seed.js';
 
 const SEED = firstSeed();
 
-it(`SlicedSort matches a plain sort for any step size and limit (QUORATE_SEED=${SEED})`, () => {
+it(`the incremental merge sort matches a plain sort for any step size and limit (QUORATE_SEED=${SEED})`, () => {
   const random = seededRandom(SEED);
   const compare = (a: readonly [number, number], b: readonly [number, number]) => a[0] - b[0] || a[1] - b[1];
   for (let run = 0; run < 500; run += 1) {

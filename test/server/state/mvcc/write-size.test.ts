@@ -10,7 +10,7 @@ function codeOf({ outcome }: ReturnType<StateMachine['apply']>): string {
 }
 
 describe('the write limit per request', () => {
-  it(`allows deleting ${REQUEST_WRITES_MAX} keys, and rejects one more without changes`, () => {
+  it(`allows deleting ${REQUEST_WRITES_MAX} keys, and rejects a larger delete without deleting anything`, () => {
     const machine = StateMachine.create({ members: [] });
     for (let i = 0; i <= REQUEST_WRITES_MAX; i += 1) machine.apply(put(`k${i}`, ''));
     const { revision } = machine;
@@ -25,7 +25,7 @@ describe('the write limit per request', () => {
     expect(applied.writes).toHaveLength(REQUEST_WRITES_MAX);
   });
 
-  it('counts the existing values of puts with ignoreValue', () => {
+  it('counts the size of the existing value that a put with ignoreValue rewrites', () => {
     const machine = StateMachine.create({ members: [] });
     const large = 'v'.repeat(1_500_000);
     const keys = Array.from({ length: 128 }, (_, i) => `k${i}`);
