@@ -18,13 +18,13 @@ afterEach(async () => {
 const events = (cluster: TestCluster) => cluster.timeline.map((line) => line.replace(/^.*? s {2}/, ''));
 const realDelay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-describe('requests to a testCluster', () => {
+describe('requests to an in-memory test cluster', () => {
   it('reject unknown options on a client with strictOptions', async () => {
     const client = await (await start({ members: 1 })).connect('a', { strictOptions: true });
     await expect(client.kv.get('k', { timeOut: 1 } as object)).rejects.toThrow('has no option "timeOut"');
   });
 
-  it.each([1, 3, 7])('complete without a call of advance() on %i members', async (members) => {
+  it.each([1, 3, 7])('complete without the test advancing the virtual clock (%i members)', async (members) => {
     const cluster = await start({ members });
     const client = await cluster.connect('a');
     const watch = client.watch('k', { initial: true })[Symbol.asyncIterator]();
@@ -49,7 +49,7 @@ describe('requests to a testCluster', () => {
     expect(batch.value).toHaveProperty('events.length', 6);
   });
 
-  it('can be large, with the same timing in every run', async () => {
+  it('take the same virtual time in every run, even with large values', async () => {
     const run = async () => {
       const cluster = await start();
       const client = await cluster.connect('a');
@@ -66,7 +66,7 @@ describe('requests to a testCluster', () => {
     expect(await run()).toEqual(first);
   });
 
-  it('work with all timers faked', async () => {
+  it('complete when the test framework fakes all timers', async () => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'Date', 'performance', 'queueMicrotask'] });
     const cluster = await start({ startsAt: new Date('2030-01-01T02:59:00Z') });
     const client = await cluster.connect('a');
@@ -78,8 +78,8 @@ describe('requests to a testCluster', () => {
   });
 });
 
-describe('a testCluster client', () => {
-  it('that is paused loses its lock, and notices that from its clock', async () => {
+describe('a client of an in-memory test cluster', () => {
+  it('loses its lock while paused, and detects the loss from its own clock as soon as it resumes', async () => {
     const cluster = await start();
     const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
     const lock = await a.mutex('m').acquire();
@@ -102,7 +102,7 @@ describe('a testCluster client', () => {
     ]);
   });
 
-  it('that is isolated times out, and works again after heal', async () => {
+  it('times out while isolated from the network, and works once the partition is healed', async () => {
     const cluster = await start();
     const a = await cluster.connect('a');
     cluster.isolate(a);
@@ -140,7 +140,7 @@ describe('a testCluster client', () => {
   });
 
   it.each([1, 2, 3, 4, 5, 6])(
-    'works right after recover, even if it did not notice its isolation (seed %i)',
+    'can read right after cluster.recover() ends a partition during which it was idle (seed %i)',
     async (seed) => {
       const cluster = await start({ seed });
       const a = await cluster.connect('a');
@@ -151,7 +151,7 @@ describe('a testCluster client', () => {
     },
   );
 
-  it('that is killed keeps its lock until the lease expires, and its name becomes free', async () => {
+  it('that is killed keeps its lock until the lease expires, and its client name can be reused', async () => {
     const cluster = await start();
     const a = await cluster.connect('a');
     await a.mutex('m').acquire();
@@ -167,7 +167,7 @@ describe('a testCluster client', () => {
   });
 });
 
-describe('testCluster members', () => {
+describe('the members of an in-memory test cluster', () => {
   it('elect a new leader after a crash, and keep a held lock', async () => {
     const cluster = await start();
     const a = await cluster.connect('a');
@@ -227,8 +227,8 @@ describe('testCluster members', () => {
   });
 });
 
-describe('a testCluster test that cannot continue', () => {
-  it('fails with an explanation if it awaits a lock, an election or a sleep', async () => {
+describe('a test that uses an in-memory cluster', () => {
+  it('fails with an explanation if it awaits a held lock or a sleep without advancing the virtual clock', async () => {
     const cluster = await start({ stallTimeout: 50 });
     const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
     await a.mutex('m').acquire();
@@ -238,7 +238,7 @@ describe('a testCluster test that cannot continue', () => {
     await expect(cluster.close()).rejects.toMatchObject({ code: 'STALLED' });
   });
 
-  it('fails at the time limit of advanceUntil', async () => {
+  it('fails if the promise passed to advanceUntil() does not settle within the time limit', async () => {
     const cluster = await start();
     const never = new Promise(() => undefined);
     await expect(cluster.advanceUntil(never, { timeLimit: 1_000 })).rejects.toMatchObject({ code: 'TIME_LIMIT' });
@@ -268,8 +268,8 @@ describe('a testCluster test that cannot continue', () => {
   });
 });
 
-describe('cluster.track', () => {
-  it('holds back advance, and the stall check, until real I/O has finished', async () => {
+describe('cluster.track (which makes a virtual-time test wait for real I/O)', () => {
+  it('suspends advance() and the detection of stalled tests until the I/O has finished', async () => {
     const cluster = await start({ stallTimeout: 20 });
     const before = cluster.now;
     const finishedAt = cluster.track(realDelay(100)).then(() => cluster.now);
@@ -277,7 +277,7 @@ describe('cluster.track', () => {
     expect((await finishedAt) - before).toBeLessThan(100);
   });
 
-  it('lets an HTTP handler call the cluster meanwhile', async () => {
+  it('lets an HTTP handler call the cluster while the tracked HTTP request is pending', async () => {
     const cluster = await start();
     const a = await cluster.connect('a');
     const server = createServer(
@@ -297,7 +297,7 @@ describe('cluster.track', () => {
   });
 });
 
-describe('explore() of quorate/testing', () => {
+describe('explore() (which runs a test scenario under random faults)', () => {
   const workers = async (cluster: TestCluster) => {
     for (const name of ['a', 'b'])
       cluster.spawn(name, async (client, { sleep, random }) => {
@@ -315,7 +315,7 @@ describe('explore() of quorate/testing', () => {
     return lines.join('\n');
   };
 
-  it('repeats a run for its seed, and injects every kind of fault', async () => {
+  it('produces the same run for the same seed, and injects every kind of fault', async () => {
     const timeline = await timelineOf({ seeds: 4 });
     expect(await timelineOf({ seeds: [1, 2, 3, 4] })).toBe(timeline);
     for (const fault of [

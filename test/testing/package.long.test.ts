@@ -34,12 +34,12 @@ async function node(args: readonly string[], program = process.execPath) {
   return { code, output: stdout + stderr };
 }
 
-describe('the example service', () => {
+describe('the fault injection test of the example application', () => {
   it.each([
     ['unfenced-write', 'lost update'],
     ['blind-retry', 'orders were counted as'],
     ['stale-leader', 'two leaders'],
-  ])('fails within 50 seeds with the bug %s', async (bug, message) => {
+  ])('finds a deliberate bug within 50 seeds: %s', async (bug, message) => {
     const { code, output } = await node(['shop-failover.js', '50', bug]);
     expect(output).toMatch(new RegExp(`^Seed \\d+ failed: .*${message}`));
     expect(code).toBe(1);
@@ -47,14 +47,16 @@ describe('the example service', () => {
       expect(await readFile(join(root, 'docs/guides/testing.md'), 'utf8')).toContain(output);
   });
 
-  it('passes without the bugs', async () => {
+  it('passes if no deliberate bug is enabled', async () => {
     const seeds = runs({ always: 3, exploring: 1_000 });
     expect(await node(['shop-failover.js', String(seeds)])).toEqual({ code: 0, output: `${seeds} seeds passed\n` });
   });
 
-  it.skipIf(node24 === undefined)('has the same timelines in two runs, and on Node.js 20 and 24', async () => {
-    const seeds = runs({ always: 2, exploring: 100 });
-    const program = `
+  it.skipIf(node24 === undefined)(
+    'produces the same event timelines in two runs, and on Node.js 20 and 24',
+    async () => {
+      const seeds = runs({ always: 2, exploring: 100 });
+      const program = `
       import { createHash } from 'node:crypto';
       import { explore } from 'quorate/testing';
       import { runShop } from './shop-service.js';
@@ -64,15 +66,16 @@ describe('the example service', () => {
         await cluster.advance(45_000);
         console.log(createHash('sha256').update(cluster.timeline.join()).digest('hex'));
       });`;
-    await writeFile(join(project, 'timelines.js'), program);
-    const first = await node(['timelines.js']);
-    expect(new Set(first.output.match(/^[\da-f]{64}$/gm)).size).toBe(seeds);
-    expect(await node(['timelines.js'])).toEqual(first);
-    expect(await node(['timelines.js'], join(node24 ?? '', 'node'))).toEqual(first);
-  });
+      await writeFile(join(project, 'timelines.js'), program);
+      const first = await node(['timelines.js']);
+      expect(new Set(first.output.match(/^[\da-f]{64}$/gm)).size).toBe(seeds);
+      expect(await node(['timelines.js'])).toEqual(first);
+      expect(await node(['timelines.js'], join(node24 ?? '', 'node'))).toEqual(first);
+    },
+  );
 });
 
-describe('the packed quorate/testing', () => {
+describe('quorate/testing installed from the npm tarball', () => {
   /** Two tests that pass, and two that must fail with an explanation. */
   const tests = (fakeTimers: string): string => `
     const start = async (options) => {

@@ -31,7 +31,7 @@ const RECIPES: Readonly<Record<string, Hold>> = {
 };
 
 describe.each(Object.entries(RECIPES))('a %s with releaseOnDisconnect', (_, hold) => {
-  it('moves to another process one grace period after a kill', async () => {
+  it('is taken over by another process one grace period after its holder is killed', async () => {
     const { cluster, other } = await start();
     await other.queue('a', { value: z.string() }).add('job');
     await other.kv.put('k', 'v');
@@ -84,7 +84,7 @@ const FAULTS: Readonly<Record<string, (cluster: TestCluster) => unknown>> = {
 };
 
 it.each(Object.entries(FAULTS))(
-  'a releaseOnDisconnect lock survives %s, and is still released after a later kill',
+  'a releaseOnDisconnect lock survives %s, and is released when its holder is later killed',
   async (_, inject) => {
     for (let seed = 1; seed <= 6; seed += 1) {
       const { cluster, holder, isFree } = await start({ seed });
@@ -102,7 +102,7 @@ it.each(Object.entries(FAULTS))(
   },
 );
 
-it('a releaseOnDisconnect lock enters `jeopardy` on a broken connection, and is lost unless renewed', async () => {
+it('a releaseOnDisconnect lock is marked at risk (`jeopardy`) when its connection breaks, and is lost unless renewed', async () => {
   const { cluster, holder } = await start({ members: 1 });
   const lock = await holder.mutex('a').acquire({ releaseOnDisconnect: { grace: 5_000 } });
   await cluster.leader.crash();
@@ -112,7 +112,7 @@ it('a releaseOnDisconnect lock enters `jeopardy` on a broken connection, and is 
   expect(lock.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
 });
 
-it('releaseOnDisconnect is rejected if it is malformed, or if the given lease lacks it', async () => {
+it('the releaseOnDisconnect option is rejected if it is malformed, or used with a lease that was granted without it', async () => {
   const { holder } = await start({ members: 1 });
   for (const releaseOnDisconnect of [500, 'true', null, {}, { grace: 60_001 }, { grace: 500, ms: 1 }] as never[])
     await expect(holder.lease.grant({ ttl: 5_000, releaseOnDisconnect })).rejects.toMatchObject({
@@ -122,7 +122,7 @@ it('releaseOnDisconnect is rejected if it is malformed, or if the given lease la
   await expect(holder.mutex('a').acquire({ lease, ...ON })).rejects.toThrow('pass it to client.lease.grant');
 });
 
-it('lease.grant with releaseOnDisconnect revokes the new lease if it is aborted before it returns', async () => {
+it('aborting a pending lease.grant with releaseOnDisconnect revokes the lease that it has already created', async () => {
   const { cluster, holder } = await start();
   const aborter = new AbortController();
   let id: LeaseId | undefined;
@@ -139,14 +139,14 @@ it('lease.grant with releaseOnDisconnect revokes the new lease if it is aborted 
 });
 
 it.each(['election', 'rwLock', 'registry'] as const)(
-  'client.%s rejects releaseOnDisconnect as a misplaced option',
+  'client.%s() throws if it is passed releaseOnDisconnect, which is not one of its options',
   async (method) => {
     const { holder } = await start();
     expect(() => Reflect.apply(holder[method], holder, ['a', ON])).toThrow('has no option "releaseOnDisconnect"');
   },
 );
 
-it('the warning of a disconnected holder names the grace period', async () => {
+it('a client that loses a releaseOnDisconnect lock logs a warning about the broken connection and the grace period', async () => {
   const { cluster } = await start();
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };

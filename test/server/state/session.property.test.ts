@@ -184,8 +184,8 @@ class Run {
   }
 }
 
-describe(`sessions under random commands (QUORATE_SEED=${FIRST_SEED}, ${RUNS} runs)`, () => {
-  it('apply, deduplicate, reject and expire like the reference model', { timeout: 0 }, () => {
+describe(`exactly-once client sessions under random commands (QUORATE_SEED=${FIRST_SEED}, ${RUNS} runs)`, () => {
+  it('apply, deduplicate and reject writes, and expire, as the reference model does', { timeout: 0 }, () => {
     const counts: Record<string, number> = {};
     for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed += 1) {
       const run = new Run(seed);

@@ -48,18 +48,18 @@ function pass(disk: MachineOnDisk, ms: number): readonly number[] {
   return expired;
 }
 
-describe('an exactly-once session', () => {
+describe('a client session (which deduplicates retried writes)', () => {
   it.each([
     ['the maximum name length and TTL', 'x'.repeat(CLIENT_NAME_LENGTH_MAX), SESSION_TTL_MS_MAX, 'ok'],
     ['an overlong name', 'x'.repeat(CLIENT_NAME_LENGTH_MAX + 1), 1, 'INVALID_SESSION'],
     ['a TTL above the maximum', '', SESSION_TTL_MS_MAX + 1, 'INVALID_SESSION'],
     ['TTL 0', '', 0, 'INVALID_SESSION'],
     ['a fractional TTL', '', 0.5, 'INVALID_SESSION'],
-  ])('opened with %s returns $3', (_, name, ttlMs, code) => {
+  ])('has its name and TTL validated: opening it with %s returns $3', (_, name, ttlMs, code) => {
     expect(summary(new MachineOnDisk().apply(sessionOpen(name, ttlMs)))).toMatch(new RegExp(`^${code}`));
   });
 
-  it(`is rejected beyond ${SESSIONS_MAX} sessions, and never reuses an ID`, () => {
+  it(`cannot be opened while ${SESSIONS_MAX} sessions exist, and never gets the ID of an expired one`, () => {
     const disk = withSession(1);
     for (let count = 1; count < SESSIONS_MAX; count += 1) disk.apply(sessionOpen(''), TERM);
     expect(summary(disk.apply(sessionOpen(''), TERM))).toBe(`TOO_MANY_SESSIONS there are ${SESSIONS_MAX} already`);
@@ -85,7 +85,7 @@ describe('an exactly-once session', () => {
     expect(summary(write(disk, put('a'), kinds.length + 1))).toBe('ok');
   });
 
-  it('is required for a no-op write', () => {
+  it('must accompany a no-op write, which otherwise fails with UNKNOWN_COMMAND', () => {
     expect(summary(new MachineOnDisk().apply(VOID))).toBe('UNKNOWN_COMMAND a void write of no session');
   });
 
@@ -100,7 +100,7 @@ describe('an exactly-once session', () => {
     expect(summary(write(disk, revoke(7n), 3))).toMatch(/^LEASE_NOT_FOUND/);
   });
 
-  it('skips unused sequence numbers that the client has acknowledged', () => {
+  it('accepts a gap in sequence numbers only if the client has marked the skipped numbers as finished', () => {
     const disk = withSession();
     write(disk, put('a'), 1);
     expect(summary(write(disk, put('b'), 9, { settled: 8 }))).toBe('ok');
@@ -124,14 +124,14 @@ describe('restoring sessions from disk', () => {
     return disk.sessionRecords();
   };
 
-  it('throws if a session record or an intermediate reply is missing', () => {
+  it('throws if cached replies belong to no stored session, or have a gap in their sequence numbers', () => {
     expect(() => rebuilt(records())).not.toThrow();
     expect(() => rebuilt(records().filter(({ kind }) => kind !== 'putSession'))).toThrow('unknown session');
     expect(() => rebuilt(records().filter((_, place) => place !== 3))).toThrow('replies of a session are missing');
   });
 });
 
-describe('the reply cache of a session', () => {
+describe("a session's cache of replies for retried writes", () => {
   it(`holds at most ${WINDOW_REPLIES} unacknowledged replies, including no-ops`, () => {
     const disk = withSession();
     for (let sequence = 1; sequence <= WINDOW_REPLIES; sequence += 1) {
@@ -149,7 +149,7 @@ describe('the reply cache of a session', () => {
     }
   });
 
-  it('keeps all unacknowledged replies across wraparound and restarts', () => {
+  it('keeps all unacknowledged replies when its ring buffer wraps around and the member restarts', () => {
     const disk = withSession();
     for (let sequence = 1; sequence <= 5_000; sequence += 1) {
       const settled = Math.max(0, sequence - 1 - ((sequence * 7) % WINDOW_REPLIES));
@@ -164,7 +164,7 @@ describe('the reply cache of a session', () => {
     expect(disk.sessionRecords()).toHaveLength(WINDOW_REPLIES + 2);
   });
 
-  it(`holds ${WINDOW_BYTES} bytes, and no reply of more than ${REPLY_BYTES_MAX}`, () => {
+  it(`rejects writes once it holds ${WINDOW_BYTES} bytes, and stores no reply over ${REPLY_BYTES_MAX} bytes`, () => {
     const disk = withSession();
     const big = put('a', 'x'.repeat(REPLY_BYTES_MAX - 1000), { prevKv: true });
     write(disk, big, 1);
@@ -211,15 +211,18 @@ describe('the reply cache of a session', () => {
   });
 });
 
-describe('the command that advances the replicated clock', () => {
-  it.each([TERM - 1, TERM + 1, 0])('is ignored in a log entry of a different term (%i)', (entryTerm) => {
-    const disk = withSession(1);
-    const applied = disk.apply(clusterTime(TERM, 9_000), entryTerm);
-    expect(applied).toMatchObject({ outcome: { result: { expired: [] } }, writes: [] });
-    expect(disk.machine.sessions.timeMs).toBe(0);
-  });
+describe('the Raft command that advances the clock for session expiry', () => {
+  it.each([TERM - 1, TERM + 1, 0])(
+    'is ignored if it was proposed in a term other than that of its log entry (%i)',
+    (entryTerm) => {
+      const disk = withSession(1);
+      const applied = disk.apply(clusterTime(TERM, 9_000), entryTerm);
+      expect(applied).toMatchObject({ outcome: { result: { expired: [] } }, writes: [] });
+      expect(disk.machine.sessions.timeMs).toBe(0);
+    },
+  );
 
-  it('expires a session one TTL plus one clock period after its last write, and not earlier', () => {
+  it('expires a session one TTL plus one tick interval after its last write, and not earlier', () => {
     const disk = withSession(60_000);
     pass(disk, 40_000);
     write(disk, put('a'), 1);
@@ -251,8 +254,8 @@ describe('the command that advances the replicated clock', () => {
   });
 });
 
-describe('the retry of a session Txn with a Range', () => {
-  it('between two writes fails with REPLY_TOO_OLD once compaction reaches its revision', () => {
+describe('the retry of an already applied Txn', () => {
+  it('fails with REPLY_TOO_OLD if it has a Range between two writes and compaction has reached its revision', () => {
     const disk = withSession();
     const between = txn([put('a', '1'), range('a'), put('b', '2')]);
     write(disk, between, 1);
@@ -262,7 +265,7 @@ describe('the retry of a session Txn with a Range', () => {
     expect(summary(write(disk, between, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 2');
   });
 
-  it('and no writes fails with REPLY_TOO_OLD only once compaction passes its revision', () => {
+  it('fails with REPLY_TOO_OLD only once compaction has passed its revision, if the Txn is read-only', () => {
     const disk = withSession();
     disk.apply(put('a', '1'));
     write(disk, txn([range('a'), txn([range('a')])]), 1);

@@ -106,7 +106,7 @@ describe('StateMachine DeleteRange', () => {
     ['a', 'b', ['a', 'a\0']],
     ['\xff', '\0', ['\xff', '\xff\xff']],
     ['\0', '\0', ['\0', 'a', 'a\0', 'b', '\xff', '\xff\xff']],
-  ])('from %j to %j deletes %j', (key, rangeEnd, taken) => {
+  ])('deletes exactly the keys in the range: key %j with range end %j deletes %j', (key, rangeEnd, taken) => {
     const real = machineAfter(...['\0', 'a', 'a\0', 'b', '\xff', '\xff\xff'].map((one) => put(one)));
     expect(real.apply(del(key, rangeEnd)).events.map((event) => event.kv.key)).toEqual(taken);
   });
@@ -209,7 +209,7 @@ describe('StateMachine Txn', () => {
     ],
     ['ignoreValue on a key that it deletes later', txn([put('a', '', { ignoreValue: true }), del('a', '\0')])],
     ['ignoreValue on a key outside the deleted range', txn([del('b', '\0'), put('a', '', { ignoreValue: true })])],
-  ])('allows %s', (_, command) => {
+  ])('passes validation and succeeds with %s', (_, command) => {
     const real = machineAfter(put('a', '1'), put('m', '2'), compact(3));
     expect(codeOf(real.apply(command))).toBe('ok');
   });
@@ -256,13 +256,16 @@ describe('StateMachine Compact', () => {
     [[2], 2, 'COMPACTED'],
     [[2], 1, 'COMPACTED'],
     [[2], 3, 'ok'],
-  ])('returns $2 for revision $1 of 3 after compactions at $0', (earlier, revision, code) => {
-    const real = machineAfter(put('a'), put('a'), ...earlier.map(compact));
-    const applied = real.apply(compact(revision));
-    expect([codeOf(applied), applied.revision]).toEqual([code, 3]);
-    expect(applied.writes).toEqual(code === 'ok' ? [{ kind: 'compacted', revision }] : []);
-    expect(real.machine.compactedRevision).toBe(code === 'ok' ? revision : (earlier[0] ?? -1));
-  });
+  ])(
+    'validates the revision: returns $2 for revision $1 in a store at revision 3, earlier compactions $0',
+    (earlier, revision, code) => {
+      const real = machineAfter(put('a'), put('a'), ...earlier.map(compact));
+      const applied = real.apply(compact(revision));
+      expect([codeOf(applied), applied.revision]).toEqual([code, 3]);
+      expect(applied.writes).toEqual(code === 'ok' ? [{ kind: 'compacted', revision }] : []);
+      expect(real.machine.compactedRevision).toBe(code === 'ok' ? revision : (earlier[0] ?? -1));
+    },
+  );
 
   it('makes reads of older revisions fail immediately', () => {
     const real = machineAfter(put('a', '1'), put('a', '2'), put('a', '3'), compact(3));

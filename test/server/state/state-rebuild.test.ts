@@ -34,7 +34,7 @@ describe('StateRebuild (loading the state from disk)', () => {
     expect(answers()).toEqual(before);
   });
 
-  it('uses only the key and revision of a tombstone', () => {
+  it('treats a tombstone record as a deletion, even if it carries a value and a version', () => {
     const rebuild = new StateRebuild({ level: 0, revision: 3, compactedRevision: -1, members: [] });
     rebuild.add([record(2), { ...record(3), tombstone: true }]);
     const machine = rebuild.finish();
@@ -54,7 +54,7 @@ describe('StateRebuild (loading the state from disk)', () => {
     expect(real.apply(put('a')).events[0]?.kv).toEqual(kv('a', '', 5, 5, 1));
   });
 
-  it('rejects out-of-order, duplicate and future records', () => {
+  it('rejects records that are out of order, duplicated or beyond the current revision', () => {
     const rebuild = new StateRebuild({ level: 0, revision: 4, compactedRevision: -1, members: [] });
     rebuild.add([record(2), record(3), record(3, 1)]);
     expect(() => rebuild.add([record(3, 1)])).toThrow(/order/);
@@ -65,7 +65,10 @@ describe('StateRebuild (loading the state from disk)', () => {
   it.each([
     [0, -1, /starts at revision 1/],
     [3, 4, /compacted beyond/],
-  ])('rejects revision %i with compacted revision %i', (revision, compactedRevision, message) => {
-    expect(() => new StateRebuild({ level: 0, revision, compactedRevision, members: [] })).toThrow(message);
-  });
+  ])(
+    'rejects a current revision (%i) below 1 or below the compacted revision (%i)',
+    (revision, compactedRevision, message) => {
+      expect(() => new StateRebuild({ level: 0, revision, compactedRevision, members: [] })).toThrow(message);
+    },
+  );
 });

@@ -3,7 +3,7 @@ import { CallStats } from '../../../server/stats/call-stats.js';
 
 const origin = { address: (): string => '127.0.0.1:4' };
 
-it('CallStats counts calls by gRPC status, and excludes blocking calls from latency', () => {
+it('CallStats counts RPCs by gRPC status, and excludes RPCs that block by design from the latency histogram', () => {
   const calls = new CallStats();
   const put = calls.method('/etcdserverpb.KV/Put', 'unary');
   put.end(0, 3, false, 0, origin);
@@ -32,7 +32,7 @@ it('CallStats.totals reports calls, server errors and total duration per method'
   ]);
 });
 
-it('CallStats.onSlow notifies each listener of calls that reach its threshold', () => {
+it("CallStats.onSlow notifies a listener of each RPC that takes at least that listener's latency threshold", () => {
   const calls = new CallStats();
   const reported: string[] = [];
   calls.onSlow(100, (call) => reported.push(`${call.name} ${call.ms} ${call.origin.address()}`));

@@ -7,7 +7,7 @@ function started(): { readonly clock: VirtualClock; readonly prefixes: HotPrefix
   return { clock, prefixes: new HotPrefixes(clock) };
 }
 
-describe('HotPrefixes', () => {
+describe('HotPrefixes (request counts per key prefix)', () => {
   it('counts reads and writes per key prefix, busiest first', () => {
     const { prefixes } = started();
     for (const key of ['/app/a', '/app/b', '/app/', '/jobs/today/1', 'alone']) prefixes.add(key, false);

@@ -23,7 +23,7 @@ describe('Histogram', () => {
   });
 });
 
-describe('Timings', () => {
+describe('Timings (latency statistics)', () => {
   it('reports p50, p99 and the maximum of the last minute', () => {
     const clock = new VirtualClock();
     const timings = new Timings(clock, [1]);

@@ -27,14 +27,14 @@ function host({ files = PREBUILT, ...options }: HostOptions = {}): EngineHost {
 
 describe('the RocksDB support check', () => {
   test.each(['20.15.0', '20.15.1', '20.18.3', '20.20.2'])(
-    'accepts the prebuilt binding on Node.js %s',
+    'accepts the prebuilt binding on Node.js 20.x from 20.15 on: %s',
     (nodeVersion) => {
       expect(rocksdbRefusal(host({ nodeVersion }))).toBeUndefined();
     },
   );
 
   test.each(['20.12.2', '20.14.0', '21.7.3', '22.23.3', '23.11.1', '24.21.0', '26.10.0', '19.9.0', '120.15.0', 'x'])(
-    'rejects the prebuilt binding on Node.js %s',
+    'rejects the prebuilt binding on Node.js before 20.15 or after 20.x: %s',
     (nodeVersion) => {
       expect(rocksdbRefusal(host({ nodeVersion }))).toContain(nodeVersion);
     },
@@ -65,17 +65,17 @@ describe('the RocksDB support check', () => {
   });
 });
 
-describe('chooseEngine', () => {
+describe('the choice of the storage engine', () => {
   const node22 = host({ nodeVersion: '22.23.3' });
 
-  test('auto selects RocksDB if it can load, and otherwise classic-level', () => {
+  test('in auto mode selects RocksDB if its binding can load, and otherwise LevelDB (classic-level)', () => {
     expect(chooseEngine('auto', undefined, host())).toEqual({ engine: 'rocksdb', reason: 'the default' });
     const elsewhere = chooseEngine('auto', undefined, node22);
     expect(elsewhere.engine).toBe('classic-level');
     expect(elsewhere.reason).toContain('22.23.3');
   });
 
-  test('auto keeps the engine that created the data directory', () => {
+  test('in auto mode keeps the engine that created the data directory', () => {
     expect(chooseEngine('auto', 'classic-level', host()).engine).toBe('classic-level');
     expect(chooseEngine('auto', 'classic-level', node22).engine).toBe('classic-level');
     expect(chooseEngine('auto', 'rocksdb', host()).engine).toBe('rocksdb');

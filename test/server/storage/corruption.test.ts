@@ -132,7 +132,7 @@ describe('Raft log verification at startup', () => {
 describe('verification of the stored state', () => {
   const revision = (main: number, sub = 0): Buffer => stateKey(1, revisionSubkey({ main, sub }));
 
-  test.each([4, 5, 6, 7])('reports the missing uncompacted revision %i', async (main) => {
+  test.each([4, 5, 6, 7])('reports a missing revision (%i) that is newer than the compacted revision', async (main) => {
     const failure = await startupErrorAfter(remove(revision(main)));
     expect(failure.message).toContain(`revision ${main} is missing`);
   });
@@ -163,7 +163,7 @@ describe('verification of the stored state', () => {
     );
   });
 
-  test('detects a lost compaction record once a revision has been deleted', async () => {
+  test('reports a compacted-away revision as missing if the record of the compaction is lost', async () => {
     const failure = await startupErrorAfter(remove(stateKey(1, compactedSubkey)), remove(revision(2)));
     expect(failure.message).toContain('revision 2 is missing');
   });

@@ -16,7 +16,7 @@ const idle: EngineBinding = {
   checkFiles: async () => undefined,
 };
 
-it('DiskCalls reports the age of the oldest pending write until it succeeds or fails', async () => {
+it('disk I/O monitoring reports the age of the oldest pending write until it succeeds or fails', async () => {
   let now = 5;
   const calls = new DiskCalls({ now: () => now });
   const writes = [createDeferred<void>(), createDeferred<void>()];
@@ -42,7 +42,7 @@ it('DiskCalls reports the age of the oldest pending write until it succeeds or f
   expect(calls.longestMs).toBe(0);
 });
 
-it('DiskCalls reports the age of a pending read', async () => {
+it('disk I/O monitoring reports the age of a pending read', async () => {
   let now = 5;
   const calls = new DiskCalls({ now: () => now });
   const answer = createDeferred<readonly undefined[]>();
@@ -56,7 +56,7 @@ it('DiskCalls reports the age of a pending read', async () => {
   expect(calls.longestMs).toBe(0);
 });
 
-it('DiskCalls reports the duration and sync flag of each successful write', async () => {
+it('disk I/O monitoring reports the duration and sync flag of each successful write', async () => {
   let now = 0;
   const reported: string[] = [];
   const calls = new DiskCalls({ now: () => now }, (ms, isSynced) => reported.push(`${ms} ${isSynced}`));

@@ -52,7 +52,7 @@ async function crash(keepUnsynced = 0): Promise<void> {
   await start();
 }
 
-describe('MemberStore bootstrap', () => {
+describe("a new MemberStore (a member's on-disk Raft log and state)", () => {
   test('begins with the bootstrap configuration at revision 1 and an empty log', async () => {
     expect(loaded).toEqual({
       clusterId: CLUSTER,
@@ -97,7 +97,7 @@ describe('MemberStore bootstrap', () => {
   });
 });
 
-describe('MemberStore log and hard state', () => {
+describe('the Raft log and hard state on disk', () => {
   test('entries of every kind survive a crash', async () => {
     const log = [
       entry(1, 1),
@@ -155,7 +155,7 @@ describe('MemberStore log and hard state', () => {
     ]);
   });
 
-  test('every batch carries the hard state, so that a lost block cannot bring an older vote back', async () => {
+  test('every write batch includes the hard state, so that a lost WAL block cannot restore an older vote', async () => {
     const batches: (readonly EngineOp[])[] = [];
     const disk = new MemoryDisk({ beforeWrite: (written) => void batches.push(...written) });
     const watched = await openStore(new MemoryEngine(disk));
@@ -178,7 +178,7 @@ describe('MemberStore log and hard state', () => {
   });
 });
 
-describe('MemberStore state', () => {
+describe('the on-disk store of the state machine', () => {
   beforeEach(async () => {
     const writes = [putRevision(2), putRevision(3, 0), tombstone(3, 1, 'k2'), putRevision(4, 0, '\0\xff', '\xfe\0')];
     await store.save({ hardState: hard(1, 5), entries: entries(1, 5, 1) }, SYNC);
@@ -205,7 +205,7 @@ describe('MemberStore state', () => {
     await scan.close();
   });
 
-  test('returns session records in order: clock, sessions, replies', async () => {
+  test('loads the session expiry clock first, then the sessions, then their cached replies', async () => {
     const lease = { id: 7n, ttlMs: 5000, remainingMs: 0, grantedIndex: 0 };
     const writes: readonly StateWrite[] = [
       sessionReply(2, 1025),
@@ -312,7 +312,7 @@ describe('MemberStore state', () => {
     expect(await places(4, 3)).toEqual(['3.1', '4.0']);
   });
 
-  test('updates one member without changing the others', async () => {
+  test('updates the record of one cluster member without changing the others', async () => {
     const member = { id: 1n, name: 'one', peerUrls: ['http://a', 'http://b'], clientUrls: ['http://c'] };
     const writes = [{ kind: 'member', member } as const];
     await store.save({ entries: entries(6, 6, 1), state: { writes, applied: applied(6, 1, 4) } }, SYNC);
@@ -325,7 +325,7 @@ describe('MemberStore state', () => {
   });
 });
 
-test('MemberStore reports when snapshot and backup readers open and close', async () => {
+test("a member's storage invokes a callback when a snapshot or backup reader opens, and another when it closes", async () => {
   let [opened, closed] = [0, 0];
   const snapshotOpened = () => {
     opened += 1;
@@ -341,7 +341,7 @@ test('MemberStore reports when snapshot and backup readers open and close', asyn
   expect([opened, closed]).toEqual([2, 2]);
 });
 
-describe('MemberStore log trimming', () => {
+describe('compacting the Raft log on disk', () => {
   beforeEach(async () => {
     await store.save({ hardState: hard(1, 5), entries: entries(1, 8, 1), state: stateUpTo(0, 5, 1) }, SYNC);
   });
@@ -362,7 +362,7 @@ describe('MemberStore log trimming', () => {
     expect(failure.message).toContain('a trim beyond the durable state');
   });
 
-  test('may reach the applied index after a later synced batch', async () => {
+  test('may go up to an applied index that was saved without fsync, once a later write has been fsynced', async () => {
     await store.save({ state: stateUpTo(5, 8, 1) }, NO_SYNC);
     await store.save({ hardState: hard(1, 8) }, SYNC);
     await store.save({ trimTo: meta(8, 1) }, SYNC);
@@ -418,7 +418,7 @@ describe('MemberStore.save', () => {
   });
 });
 
-describe('MemberStore after a failed write', () => {
+describe("a member's storage after a failed write", () => {
   test('rejects all later saves but still serves reads', async () => {
     await store.save({ hardState: hard(1, 1), entries: entries(1, 1, 1), state: stateUpTo(0, 1, 1) }, SYNC);
     engine.disk.failNextSync(new EngineError('IO', 'fdatasync: EIO'));

@@ -40,13 +40,13 @@ async function stored() {
   return { format, level };
 }
 
-test('the storage format stays at version 1 until the feature level is raised', async () => {
+test('the storage format stays at version 1 until the cluster version (feature level) is raised', async () => {
   await storeAt(0);
   expect(await stored()).toEqual({ format: 1, level: 0 });
   await (await open({ knownLevel: 0 })).close();
 });
 
-test('an older release rejects data of a newer feature level and suggests a fix', async () => {
+test('an older release rejects data written at a newer cluster version (feature level), and suggests a fix', async () => {
   await storeAt(1);
   expect(await stored()).toEqual({ format: 2, level: 1 });
   const failure = await failureOf(open({ knownLevel: 0 }));
@@ -65,7 +65,7 @@ describe('a storage format migration', () => {
   const fourth = step(4, 2, async () => void runs.push('fourth'));
   beforeEach(() => runs.splice(0));
 
-  test('runs once, after the cluster reaches its feature level', async () => {
+  test('runs once, after the cluster version (feature level) that it requires is reached', async () => {
     await storeAt(0);
     await (await open({ migrations: [third, fourth] })).close();
     expect(runs).toEqual([]);

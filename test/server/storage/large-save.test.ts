@@ -19,7 +19,7 @@ function reply(sequence: number): StateWrite {
   return { kind: 'putReply', reply: { session: 3, sequence, settled: 0, contactMs: 5, revision: sequence, outcome } };
 }
 
-it('encodeInSlices matches a single-pass encoding, even if session replies span two slices', async () => {
+it('a large write encodes to the same records in chunks as in one pass, even if cached replies span two chunks', async () => {
   const clock = { lastPlace: 1, lastToken: 1, changes: 1 };
   const writes = [
     ...LARGE,
@@ -29,7 +29,7 @@ it('encodeInSlices matches a single-pass encoding, even if session replies span 
   expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
 });
 
-it('the tombstones of a large deletion encode to the same bytes without retaining most Buffers', () => {
+it('a large deletion encodes to the same bytes as single tombstones, but keeps no Buffer for most of them', () => {
   const tombstones = Array.from({ length: MANY }, (_, sub): StateWrite => {
     const kv = tombstone(`k${sub}`, 2);
     return { kind: 'putRevision', revision: { main: 2, sub }, tombstone: true, kv, cause: 'delete' };
@@ -40,7 +40,7 @@ it('the tombstones of a large deletion encode to the same bytes without retainin
   expect(ops.filter((op) => Object.hasOwn(op, 'key')).length).toBeLessThan(MANY / 2);
 });
 
-it('a large MemberStore.save completes before later saves, and reads wait for all of them', async () => {
+it('a large save to disk completes before later saves, and a read waits for all pending saves', async () => {
   let pauses = 0;
   const pause = (): Promise<void> => {
     pauses += 1;
@@ -64,7 +64,7 @@ it('a large MemberStore.save completes before later saves, and reads wait for al
   expect(pauses).toBe(3);
 });
 
-it('MemberStore.save yields to the event loop after each large entry or value, and stores all', async () => {
+it('a save to disk yields to the event loop after each large log entry or value, and stores all the data', async () => {
   let pauses = 0;
   const pause = async (): Promise<void> => {
     pauses += 1;

@@ -242,7 +242,7 @@ describe.each(ENGINES)('%s on a real disk', (name) => {
     expect(pairs.map(([key, value]) => `${key.toString()} ${value.length}`)).toEqual(['early 40000', 'later 40000']);
   });
 
-  test('without our wrapper, keeps a later batch but drops an earlier one after a lost WAL block', async () => {
+  test('fails with CORRUPTION after a lost WAL block, where the raw binding silently drops the affected batch', async () => {
     const path = join(folder, 'bare');
     await runScript(name, path, BARE_WRITES);
     const file = await logFileIn(path);
@@ -255,16 +255,19 @@ describe.each(ENGINES)('%s on a real disk', (name) => {
   });
 });
 
-test.runIf(needsRocksdb())('rocksdb: no empty value reaches the binding, which leaks memory for each', async () => {
-  const path = join(folder, 'empty');
-  const engine = createEngine('rocksdb', path);
-  await engine.open();
-  await engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(0) }], SYNC);
-  await engine.close();
-  const child = script('rocksdb', path, BARE_READ);
-  const [output] = await once(child.stdout, 'data');
-  expect(String(output).trim()).toBe('value of 1 bytes');
-});
+test.runIf(needsRocksdb())(
+  'empty values are never passed to the RocksDB binding, because it leaks memory for each one',
+  async () => {
+    const path = join(folder, 'empty');
+    const engine = createEngine('rocksdb', path);
+    await engine.open();
+    await engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(0) }], SYNC);
+    await engine.close();
+    const child = script('rocksdb', path, BARE_READ);
+    const [output] = await once(child.stdout, 'data');
+    expect(String(output).trim()).toBe('value of 1 bytes');
+  },
+);
 
 /** Runs on the unwrapped packages in a child process. `open()` returns { has(key), batch(ops, sync) }. */
 const BARE_OPEN = `

@@ -50,7 +50,7 @@ test('openMemberStore rejects the directory of another cluster or member, and re
   expect(member.message).toContain(MEMBER.toString(16));
 });
 
-test('openMemberStore keeps the stored ID of an initial member that never published its name', async () => {
+test('a restarted initial member keeps its stored ID over the configured one, even if it never published its name', async () => {
   const options = { engine: new MemoryEngine(), identityFile: new MemoryIdentityFile(), name: 'me' };
   const named = { id: MEMBER, name: 'a.test:2', peerUrls: ['http://a.test:2'], clientUrls: [] };
   const bootstrap = { conf: CONF, members: [named] };

@@ -64,10 +64,10 @@ describe('fuzzing SSTable blocks', () => {
   });
 
   // A literal, three copies of 64 bytes, and a short copy.
-  test('the Snappy decoder survives mutations', () =>
+  test('the Snappy decoder decodes or cleanly rejects mutated input', () =>
     fuzz(hex('c801 0c61626364 fe0400 fe0400 fe0400 0104'), decompress, corruption));
 
-  test('the entry reader survives mutations', () => {
+  test('the entry reader parses or cleanly rejects mutated input', () => {
     const read = (input: Buffer): void => {
       const entries: TableEntry[] = [];
       new EntryReader().read(input, entries);
@@ -124,9 +124,10 @@ describe.each([
     },
   );
 
-  test('the readers survive mutated indexes', () => fuzz(hex(index), (input) => read(table(input)), corruption));
-  test('the readers survive mutated files', () => fuzz(table(hex(index)), read, corruption));
-  test('the readers survive mutated footers', () =>
+  test('the readers parse or cleanly reject mutated indexes', () =>
+    fuzz(hex(index), (input) => read(table(input)), corruption));
+  test('the readers parse or cleanly reject mutated files', () => fuzz(table(hex(index)), read, corruption));
+  test('the readers parse or cleanly reject mutated footers', () =>
     fuzz(Buffer.of(hex(index).length), (size) => read(table(hex(index), size)), corruption));
 });
 
@@ -138,8 +139,9 @@ describe('fuzzing MANIFEST files', () => {
   );
   const read = (bytes: Buffer): Promise<unknown> => readManifest(saved(bytes));
 
-  test('the reader survives mutated edits', () => fuzz(edit, (input) => read(fragment(input)), corruption));
-  test('the reader survives mutated files', () =>
+  test('the reader parses or cleanly rejects mutated records', () =>
+    fuzz(edit, (input) => read(fragment(input)), corruption));
+  test('the reader parses or cleanly rejects mutated files', () =>
     fuzz(Buffer.concat([fragment(edit), fragmented(edit)]), read, corruption));
 });
 
@@ -160,12 +162,13 @@ describe('fuzzing write-ahead logs', () => {
     ['the entry reader', readEntries],
     ['the sequence check', follow],
   ])('%s', (_, read) => {
-    test('survives mutated writes', () => fuzz(write('01'), (input) => read(fragment(input)), corruption));
-    test('survives mutated files', () => fuzz(log, read, corruption));
+    test('parses or cleanly rejects mutated write batches', () =>
+      fuzz(write('01'), (input) => read(fragment(input)), corruption));
+    test('parses or cleanly rejects mutated files', () => fuzz(log, read, corruption));
   });
 });
 
-test('the bbolt reader survives mutated databases', async () => {
+test('the bbolt reader parses or cleanly rejects randomly mutated databases', async () => {
   const key = Array.from({ length: 30 }, (_, place) => ({ key: Buffer.of(place), value: Buffer.alloc(400, place) }));
   const valid = await fileOf({ key });
   // The structure of a 4 KiB page is in its first bytes.

@@ -146,7 +146,7 @@ async function runUntilCrash(at: number): Promise<CrashedRun> {
   return { ending, disk, identity: identityFile.text, begun, durableSteps };
 }
 
-describe('MemberStore with a power failure at every crash point', () => {
+describe("a member's storage with a power failure at every crash point", () => {
   test('recovers a consistent state that includes every synced write', async () => {
     const expected = await expectedDumps();
     let cuts = 0;
@@ -174,7 +174,7 @@ describe('MemberStore with a power failure at every crash point', () => {
     expect(cuts).toBeGreaterThan(100);
   });
 
-  test('is tested with steps whose states differ, so that a lost step is detected', async () => {
+  test('is tested with a workload whose steps leave distinct states, so that the test would notice a lost step', async () => {
     const dumps = (await expectedDumps()).map((dump) => JSON.stringify(dump, withoutBigints));
     // Receiving a snapshot changes no visible data, so steps 7, 12, 15 and 20 equal their predecessors.
     expect(new Set(dumps).size).toBe(dumps.length - 4);
@@ -216,7 +216,7 @@ describe('a power failure at every crash point of the first startup', () => {
     expect(at).toBe(8);
   });
 
-  test('lets another member ID use the directory only if no identity was committed yet', async () => {
+  test('leaves a directory that another member ID can use only if the first ID was not yet stored', async () => {
     const taken: string[] = [];
     for (let at = 0; at <= 8; at += 1) {
       const cut = new PowerCut(at);

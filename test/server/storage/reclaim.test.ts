@@ -4,7 +4,7 @@ import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import { compactInParts } from '../../../server/storage/reclaim.js';
 
-it('compactInParts covers the range in equal-sized parts, even with skewed keys', async () => {
+it('compactInParts splits an engine compaction into key ranges of equal data size, even with unevenly spread keys', async () => {
   const engine = new MemoryEngine(new MemoryDisk());
   await engine.open();
   // As after a restore: old revisions at the beginning, new ones far away.

@@ -30,7 +30,7 @@ function setup(fault: (round: number) => Error | undefined) {
   return { clock, seen, check };
 }
 
-it('Scrubber verifies all files within a minute, and repeats until stopped', async () => {
+it('the background disk scrubber verifies all database files within a minute, and repeats until stopped', async () => {
   const { clock, seen, check } = setup(() => undefined);
   await clock.advance(59_000);
   expect(seen).toMatchObject({ rounds: 1, mib: MIB_A_ROUND });
@@ -43,7 +43,7 @@ it('Scrubber verifies all files within a minute, and repeats until stopped', asy
   expect(seen.failures).toEqual([]);
 });
 
-it('Scrubber reports corruption as fatal, and retries after other errors', async () => {
+it('the background disk scrubber reports corruption as fatal, and retries after other errors', async () => {
   const corruption = new EngineError('CORRUPTION', '8.sst is damaged');
   const { clock, seen } = setup((round) => (round === 3 ? corruption : new EngineError('IO', 'too many open files')));
   await clock.advance(2 * 60_000);

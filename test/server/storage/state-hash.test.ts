@@ -140,7 +140,7 @@ async function hashOf(written: readonly (readonly StateWrite[])[], perBatch = 1)
   return store.hashes.latest.sum;
 }
 
-describe('the incremental state hash', () => {
+describe('the incremental state hash (which detects diverged members)', () => {
   const each = WRITES.map((write) => [write]);
 
   it('is the same at each index, however the writes are batched, and after a restart', async () => {
@@ -194,7 +194,7 @@ describe('the incremental state hash', () => {
     );
   });
 
-  it("has a unique origin ID on a member that did not hash from the cluster's creation", async () => {
+  it("is tagged with a unique ID of its starting point on a member that joined after the cluster's creation", async () => {
     const origins = new Set<number>();
     for (const memberId of [MEMBER, 2n]) {
       const disk = new MemoryDisk({});
@@ -232,13 +232,13 @@ describe('the incremental state hash', () => {
   });
 });
 
-describe('StateHashes', () => {
+describe("a member's history of state hashes by log index", () => {
   const entry = (term: number): readonly [readonly number[], readonly { writes: number; revision: number }[]] => [
     [term],
     [{ writes: 1, revision: 1 }],
   ];
 
-  it('matches another member at every retained index after adopting its hash', () => {
+  it("matches another member's history at every retained index after adopting that member's hash at one index", () => {
     const old = new StateHashes();
     for (const [index, term] of [5, 2 ** 32 - 1, 7, 9].entries()) old.add(...entry(term), index + 1);
     const young = new StateHashes();

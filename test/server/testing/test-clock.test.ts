@@ -52,7 +52,7 @@ describe('TestClock', () => {
     expect(clock.now()).toBe(30);
   });
 
-  it.each([-1, Number.NaN, Infinity])('rejects advance(%s)', async (ms) => {
+  it.each([-1, Number.NaN, Infinity])('rejects an invalid duration: advance(%s)', async (ms) => {
     await expect(new TestClock().advance(ms)).rejects.toThrow(`cannot advance by ${ms}`);
   });
 });

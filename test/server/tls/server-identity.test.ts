@@ -16,6 +16,9 @@ const cases = [
   { host: 'quorate-0.quorate-headless', names: 'URI:x, DNS:"a, DNS:*.quorate-headless, DNS:b"', isFor: false },
 ];
 
-it.each(cases)('a certificate for $names matches the host $host: $isFor', ({ host, names, isFor }) => {
-  expect(identityProblem(host, certificateFor(names)) === undefined).toBe(isFor);
-});
+it.each(cases)(
+  'TLS host name verification of a certificate for $names against the host $host returns match = $isFor',
+  ({ host, names, isFor }) => {
+    expect(identityProblem(host, certificateFor(names)) === undefined).toBe(isFor);
+  },
+);

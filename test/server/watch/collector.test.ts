@@ -25,25 +25,25 @@ function collect(collector: Collector, ...selections: readonly string[]) {
   return { watchers, keys: watchers.map(({ collected }) => collected?.events.map(({ kv }) => kv.key).join('')) };
 }
 
-describe('the watch event Collector', () => {
+describe('collecting new events into a list for each watcher', () => {
   it('shares one list among watchers of the same events, even beyond the memory limit', () => {
     const { watchers, keys } = collect(new Collector(BYTES_MAX), 'abcdefgh', 'abcdefgh');
     expect(keys).toEqual(['abcdefgh', 'abcdefgh']);
     expect(watchers[0]?.collected).toBe(watchers[1]?.collected);
   });
 
-  it('builds separate lists for different watchers within the memory limit', () => {
+  it('builds separate lists for watchers of different events while under the memory limit', () => {
     expect(collect(new Collector(BYTES_MAX), 'abc', 'bcd').keys).toEqual(['abc', 'bcd']);
   });
 
-  it('completes only one growing list beyond the memory limit, and skips the others', () => {
+  it('lets only one list keep growing beyond the memory limit, and skips the watchers of other growing lists', () => {
     const collector = new Collector(BYTES_MAX);
     const { watchers, keys } = collect(collector, 'abcdefgh', 'bcdefgh', 'ab', 'h');
     expect(keys).toEqual([undefined, 'bcdefgh', 'ab', 'h']);
     expect(watchers.map((watcher) => collector.isSkipped(watcher))).toEqual([true, false, false, false]);
   });
 
-  it('resets the memory limit and the skipped watchers for each round', () => {
+  it('resets its memory count and its set of skipped watchers for each batch of events', () => {
     const collector = new Collector(BYTES_MAX);
     const { watchers } = collect(collector, 'abcdefgh', 'bcdefgh');
     expect(collect(collector, 'abc', 'bcd').keys).toEqual(['abc', 'bcd']);

@@ -10,7 +10,7 @@ const event = (main: number): Event => ({
 });
 const revisions = (run: EventRun): string => run.events.map(({ revision }) => revision.main).join();
 
-it('EventRun.with returns a shared instance for the same sequence of watch events', () => {
+it('appending the same watch events to an immutable event list returns the same instance, so watchers can share it', () => {
   const [a, b, c] = [event(1), event(2), event(3)];
   const start = new EventRun(a);
   const [first, second] = [start.with(b).with(c), start.with(b).with(c)];

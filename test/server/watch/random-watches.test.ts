@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { checkWatches } from '../../verification/checkers/watch-checker.js';
 import { randomWatches } from './random-watches.js';
 
-describe('WatchHub under random operations', () => {
+describe("the server's watch dispatcher under random operations", () => {
   it('keeps all watch guarantees with very small limits', () => {
     const totals: Record<string, number> = {};
     for (let seed = 1; seed <= 40; seed += 1) {

@@ -117,7 +117,7 @@ describe('queued watch responses', () => {
 });
 
 describe('a watch from a future revision', () => {
-  it('gets no events or progress before its start, and catches up after a snapshot skips past it', () => {
+  it('gets no events or progress before that revision, and misses no event if a Raft snapshot jumps past it', () => {
     const fixture = new HubFixture();
     const stream = fixture.open();
     stream.create(spec('a', { startRevision: 4, progressNotify: true }));
@@ -137,7 +137,7 @@ describe('a watch from a future revision', () => {
 });
 
 describe('a watch from a past revision', () => {
-  it('receives history first, in batches whose header revision shows the progress', () => {
+  it('receives past events before new ones, in batches whose header has the last revision delivered', () => {
     const fixture = new HubFixture({ recentRevisionsMax: 1, sliceRevisionsMax: 2 });
     for (let count = 0; count < 5; count += 1) fixture.apply(put('a', 'x'));
     const stream = fixture.open();
@@ -263,7 +263,7 @@ describe('watch progress notifications', () => {
     ]);
   });
 
-  it('on request follow the queued events, and are skipped while a watcher is behind', () => {
+  it('that a client requests are sent after the queued events, and not at all while a watcher is behind', () => {
     const fixture = new HubFixture();
     const stream = fixture.open();
     stream.create(spec('a'));
@@ -299,7 +299,7 @@ describe('watch IDs', () => {
   });
 });
 
-describe('WatchHub cleanup', () => {
+describe("the server's watch dispatcher", () => {
   it('retains nothing after watchers are canceled or their stream is closed', () => {
     const fixture = new HubFixture();
     const stream = fixture.open();
@@ -317,7 +317,7 @@ describe('WatchHub cleanup', () => {
   });
 });
 
-describe('WatchHub memory limits', () => {
+describe("the server's memory limits for watches", () => {
   it('allow fewer watchers on a smaller heap', () => {
     const limitsOf = (bytes: number) =>
       new WatchHub({ revision: 1, wake: () => undefined, heap: new HeapAccount(bytes) }).limits;

@@ -28,7 +28,7 @@ test.each([
   expect(startFailure(error)).toMatchObject({ name: 'FatalError', reason, message, cause: error });
 });
 
-test('the corruption advice covers a remaining quorum, a lost quorum, and no intact member', () => {
+test('the error for corrupt data explains how to recover with a quorum, without a quorum, and with no intact member', () => {
   expect(CORRUPTION_ADVICE).toMatch(
     /majority without this member, remove it .* --force-new-cluster\. .* `quorate restore`/,
   );

@@ -15,26 +15,29 @@ function advance(time: VirtualTime, ms: number): void {
 }
 
 describe('the clock of a simulated process', () => {
-  it.each([900, 950, 1000, 1037, 1100])("runs at %i/1000 of the simulation's speed", (rate) => {
+  it.each([900, 950, 1000, 1037, 1100])("drifts at its configured rate, %i/1000 of the simulation's speed", (rate) => {
     const time = new VirtualTime();
     const process = processOn(time, rate);
     advance(time, 10_000);
     expect(process.now()).toBeCloseTo(10 * rate, 1);
   });
 
-  it.each([900, 999, 1000, 1001, 1100])('fires no timer early at a rate of %i/1000', (rate) => {
-    const time = new VirtualTime();
-    const process = processOn(time, rate);
-    const late: number[] = [];
-    for (let ms = 1; ms < 400; ms += 1) {
-      process.setTimer(() => late.push(process.now() - ms), ms);
-    }
-    advance(time, 1000);
-    expect(late).toHaveLength(399);
-    expect(Math.min(...late)).toBeGreaterThanOrEqual(0);
-    // A timer is late by no more than the resolution of the clock.
-    expect(Math.max(...late)).toBeLessThan(0.01);
-  });
+  it.each([900, 999, 1000, 1001, 1100])(
+    "fires no timer early when it runs at %i/1000 of the simulation's speed",
+    (rate) => {
+      const time = new VirtualTime();
+      const process = processOn(time, rate);
+      const late: number[] = [];
+      for (let ms = 1; ms < 400; ms += 1) {
+        process.setTimer(() => late.push(process.now() - ms), ms);
+      }
+      advance(time, 1000);
+      expect(late).toHaveLength(399);
+      expect(Math.min(...late)).toBeGreaterThanOrEqual(0);
+      // A timer is late by no more than the resolution of the clock.
+      expect(Math.max(...late)).toBeLessThan(0.01);
+    },
+  );
 
   it('keeps its monotonic time when the wall clock jumps', () => {
     const time = new VirtualTime();
@@ -62,7 +65,7 @@ describe('the synchronized wall clock of a simulated process', () => {
   });
 });
 
-describe('SimProcess', () => {
+describe('a simulated process', () => {
   it('defers callbacks while paused, and runs them in order on resume', () => {
     const time = new VirtualTime();
     const process = processOn(time);

@@ -4,19 +4,22 @@ import { WriteProbe } from './write-probe.js';
 it.each([
   ['hang', () => new Promise<void>(() => undefined)],
   ['fail', () => Promise.reject(new Error('no leader'))],
-])('WriteProbe measures an outage that starts after the fault, in which writes %s', async (_, duringOutage) => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  let isDown = false;
-  const probe = new WriteProbe([{ write: () => (isDown ? duringOutage() : Promise.resolve()), close() {} }]);
-  const faultAt = performance.now();
-  await vi.advanceTimersByTimeAsync(50);
-  isDown = true;
-  await vi.advanceTimersByTimeAsync(700);
-  expect(probe.isServedSince(faultAt)).toBe(false);
-  isDown = false;
-  await vi.advanceTimersByTimeAsync(200);
-  await probe.stop();
-  expect(probe.isServedSince(faultAt)).toBe(true);
-  expect(probe.longestGapSince(faultAt)).toBe(710);
-});
+])(
+  "the benchmark's write probe measures an outage that begins some time after the injected fault, when writes %s",
+  async (_, duringOutage) => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    let isDown = false;
+    const probe = new WriteProbe([{ write: () => (isDown ? duringOutage() : Promise.resolve()), close() {} }]);
+    const faultAt = performance.now();
+    await vi.advanceTimersByTimeAsync(50);
+    isDown = true;
+    await vi.advanceTimersByTimeAsync(700);
+    expect(probe.isServedSince(faultAt)).toBe(false);
+    isDown = false;
+    await vi.advanceTimersByTimeAsync(200);
+    await probe.stop();
+    expect(probe.isServedSince(faultAt)).toBe(true);
+    expect(probe.longestGapSince(faultAt)).toBe(710);
+  },
+);

@@ -63,7 +63,7 @@ class Log {
   }
 }
 
-describe('the cron checker', () => {
+describe('the history checker for distributed cron jobs', () => {
   it('accepts a valid history with a failed run and its retry', () => {
     const log = new Log({ retries: 1 }).claim(10, 10).start(10.1, 10, 5).end(10.2, 10, 'failed');
     log.claim(11.3, 10, 2).start(11.4, 10, 7, { attempt: 2 }).end(11.5, 10, 'succeeded', 2).claim(20, 20);
@@ -71,7 +71,7 @@ describe('the cron checker', () => {
   });
 });
 
-describe('the cron checker detects', () => {
+describe('the history checker for distributed cron jobs detects', () => {
   it.each([
     ['a scheduled run that starts twice', new Log().claim(10, 10).start(10, 10, 5).start(11, 10, 6), ['cron-once']],
     [
@@ -133,7 +133,7 @@ describe('the cron checker detects', () => {
 });
 
 describe('the cron checker accepts a skipped run', () => {
-  it('marked as overlapped if a newer run was claimed or an earlier run was active', () => {
+  it('with the reason `overlapped` if a worker had claimed a newer run or an earlier run was active', () => {
     expect(
       new Log()
         .claim(10, 10)
@@ -148,7 +148,7 @@ describe('the cron checker accepts a skipped run', () => {
     expect(checkSchedule(cronHistoryFrom('job', all), [], context)).toEqual([]);
   });
 
-  it('marked as missed only if it was too late to catch up', () => {
+  it('with the reason `missed` only if it was too late to catch up', () => {
     expect(new Log().claim(21, 10).end(21, 10, 'missed').check()).toEqual([]);
     expect(new Log({ missed: { all: 2 } }).claim(21, 10).end(21, 10, 'missed').check()).toEqual(['cron-given-up']);
   });

@@ -50,7 +50,7 @@ const compactCall = fc.record({ kind: fc.constant('compact' as const), revision 
 const calls = fc.array(fc.oneof(putCall, putCall, deleteCall, txnCall, readCall, compactCall), { maxLength: 40 });
 
 describe('KvSpec (the reference store of the history checker)', () => {
-  it('returns the same results as KvModel for random requests, also after a rollback', () => {
+  it('returns the same results as a second reference model for random requests, also after a rollback', () => {
     fc.assert(
       fc.property(calls, (sequence) => {
         const [spec, model] = [new KvSpec(), new KvModel()];
@@ -78,7 +78,7 @@ describe('KvSpec (the reference store of the history checker)', () => {
     expect([10, 11, 12, 13, 14].map((at) => spec.writtenAt(at))).toEqual([[], ['b'], ['a'], ['a', 'b'], []]);
   });
 
-  it('skips revisions with moveTo()', () => {
+  it('gives the next write revision n + 1 after moveTo(n)', () => {
     const spec = new KvSpec();
     spec.moveTo(5);
     spec.apply({ kind: 'put', key: 'a', value: '' });

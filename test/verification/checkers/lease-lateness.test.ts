@@ -65,7 +65,7 @@ const SHORT = { ttlMs: CHECKPOINT_MS };
 /** The earliest that lateness is provable: one slack until a proposal, its apply, and one more slack. */
 const LATE_MS = 2 * SLACK_MS + 200;
 
-it("the lease expiry checker counts the TTL of an inherited lease from the leader's election", () => {
+it("the lease expiry checker counts the TTL of a lease from an earlier term from the new leader's election", () => {
   const life = SHORT;
   expect(violationsOf({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
   expect(violationsOf({ life, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toEqual([
@@ -80,7 +80,7 @@ it("the lease expiry checker measures time at the rate of the leader's clock", (
   expect(violationsOf({ life, rate: 1.25, untilMs: SINCE_MS + CHECKPOINT_MS / 1.25 + LATE_MS })).toHaveLength(1);
 });
 
-it('the lease expiry checker excuses a late expiry only while the leader has no quorum', () => {
+it('the lease expiry checker allows a late expiry only while the leader has no quorum', () => {
   const untilMs = SINCE_MS + CHECKPOINT_MS + 5000;
   expect(violationsOf({ life: SHORT, untilMs, cutOffMs: [2500, untilMs - 500] })).toEqual([]);
   expect(violationsOf({ life: SHORT, untilMs: untilMs + LATE_MS, cutOffMs: [2500, untilMs - 500] })).toHaveLength(1);
@@ -140,7 +140,7 @@ it('the lease expiry checker restarts the TTL when a keepalive clears a checkpoi
   ]);
 });
 
-it('the lease expiry checker measures the delay of a paused leader from when it resumes', () => {
+it('the lease expiry checker measures how late an expiry is from when a paused leader resumes', () => {
   const resumed = (lateness: LeaseLateness): void => lateness.resumed(2, 4500);
   expect(violationsOf({ life: SHORT, untilMs: 4500 + LATE_MS - 200, also: resumed })).toEqual([]);
   expect(violationsOf({ life: SHORT, untilMs: 4500 + LATE_MS, also: resumed })).toHaveLength(1);

@@ -666,12 +666,15 @@ const pairs: readonly Pair[] = [
 ];
 
 describe('the linearizability checker', () => {
-  it.each(pairs.map(({ rule, good }) => [rule, good] as const))('accepts a history that obeys: %s', (_, good) => {
-    expect(checkLinearizability(parseDiagram(good))).toEqual([]);
-  });
+  it.each(pairs.map(({ rule, good }) => [rule, good] as const))(
+    'accepts a history that obeys the consistency rule: %s',
+    (_, good) => {
+      expect(checkLinearizability(parseDiagram(good))).toEqual([]);
+    },
+  );
 
   it.each(pairs.map(({ rule, bad, violation }) => [rule, bad, violation] as const))(
-    'rejects a history that violates: %s',
+    'rejects a history that violates the consistency rule: %s',
     (_, bad, violation) => {
       const complaints = checkLinearizability(parseDiagram(bad));
       expect(complaints).toHaveLength(1);
@@ -679,7 +682,7 @@ describe('the linearizability checker', () => {
     },
   );
 
-  it('is tested with at least 40 distinct rules', () => {
+  it('has a valid and an invalid example history for at least 40 distinct consistency rules', () => {
     expect(new Set(pairs.map(({ rule }) => rule)).size).toBe(pairs.length);
     expect(pairs.length).toBeGreaterThanOrEqual(40);
   });
@@ -691,7 +694,7 @@ describe('the linearizability checker', () => {
     expect(checkLinearizability(history).map((complaint) => complaint.slice(0, 3))).toEqual(['r1:', 'r3:']);
   });
 
-  it('ignores keys without the register prefix `r`', () => {
+  it('checks only keys that start with `r`, which the workload uses as registers', () => {
     expect(checkLinearizability(parseDiagram('[k1 put a] [k1 get -] [k1 del 0]'))).toEqual([]);
   });
 
@@ -710,7 +713,7 @@ describe('the linearizability checker', () => {
     expect(checkLinearizability([put, atOnce, touching])).toHaveLength(1);
   });
 
-  it("tries another client's indeterminate put if program order rules out the first one", () => {
+  it("explains a deleted key by another client's put of unknown outcome, but not by the deleter's own later put", () => {
     const [deletion, ...puts] = parseDiagram('[del 1] [put a?\n        [put b?') as readonly [
       Operation,
       ...Operation[],
@@ -751,7 +754,7 @@ describe('the linearizability checker', () => {
     expect(checkLinearizability([...puts, ...deletions])[0]).toMatch(/^r1: undecided: \d+ steps/);
   });
 
-  it('abandons the search only at its step limit', () => {
+  it('returns `undecided` if its search hits the step limit, and a verdict if the limit is high enough', () => {
     const [register] = registersIn(parseDiagram('[put a]\n[put b]\n   [get a] [get b]\n         [put c]'));
     const verdicts = [1, 2, 3, 4, 5, 50].map((steps) => new Search(register?.calls ?? [], 4, steps).run());
     expect(verdicts[0]).toBe('undecided');

@@ -21,7 +21,7 @@ describe('the mutual exclusion checker', () => {
     expect(checkCycles([cycle(1, 2), cycle(3, 4)], 1).lost).toBe(1);
   });
 
-  it('detects overlapping holders, even after a short cycle', () => {
+  it('detects overlapping lock holders, even if another holder held the lock briefly in between', () => {
     expect(checkCycles([cycle(10, 20), cycle(19, 25)], 2).overlaps).toHaveLength(1);
     expect(checkCycles([cycle(10, 50), cycle(11, 12), cycle(30, 40)], 3).overlaps).toHaveLength(2);
   });
@@ -31,7 +31,7 @@ describe('the mutual exclusion checker', () => {
     expect(checkCycles([cycle(1, 2, 5), cycle(3, 4, 4)], 2).tokens).toEqual(['5, then 4']);
   });
 
-  it('counts cycles that outlasted their lease', () => {
+  it('counts the critical sections that outlasted the lease of their lock', () => {
     expect(checkCycles([{ ...cycle(1, 2), isOverdue: true }], 1).overdue).toBe(1);
   });
 });

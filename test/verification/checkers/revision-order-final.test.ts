@@ -102,7 +102,7 @@ describeVariants('the final state of a member', [
   },
 ]);
 
-describe('revisionsInDoubt (revisions with no known writer)', () => {
+describe('the list of revisions that a recorded history attributes to no known write', () => {
   test.each([
     ['is empty if every call got a response', 'put a=x -> 2', []],
     ['includes a revision skipped by the acknowledged writes', 'put a=x -> ?\nput b=y -> ?\nput c=z -> 3', [2]],

@@ -85,16 +85,19 @@ describe('the reference model of client sessions', () => {
     expect(log.write(2)).toEqual([]);
   });
 
-  it.each([5, 6])('deletes a closed session only from format version 6 on (starting at %d)', (level) => {
-    const log = logWithSession();
-    log.take({ kind: 'raiseLevel', level });
-    expect([log.write(1), log.write(2, { settled: Number.MAX_SAFE_INTEGER }), log.write(1)]).toEqual([[], [], []]);
-    expect([log.passes(1_000), log.machine.sessions.size]).toEqual([[], level === 6 ? 0 : 1]);
-    log.take({ kind: 'raiseLevel', level: 6 });
-    expect([log.passes(2_000), log.write(1), log.machine.sessions.size]).toEqual([[], [], 0]);
-  });
+  it.each([5, 6])(
+    'deletes a closed session only once the cluster version (feature level) is 6 (initially %d)',
+    (level) => {
+      const log = logWithSession();
+      log.take({ kind: 'raiseLevel', level });
+      expect([log.write(1), log.write(2, { settled: Number.MAX_SAFE_INTEGER }), log.write(1)]).toEqual([[], [], []]);
+      expect([log.passes(1_000), log.machine.sessions.size]).toEqual([[], level === 6 ? 0 : 1]);
+      log.take({ kind: 'raiseLevel', level: 6 });
+      expect([log.passes(2_000), log.write(1), log.machine.sessions.size]).toEqual([[], [], 0]);
+    },
+  );
 
-  it('expects a rejection after 1,024 unacknowledged responses', () => {
+  it('expects a write to be rejected once its session has 1,024 unacknowledged responses', () => {
     const log = logWithSession();
     for (let sequence = 1; sequence <= 1025; sequence += 1) expect(log.write(sequence)).toEqual([]);
     expect(log.spec.counts).toMatchObject({ writes: 1024, refused: 1 });
@@ -148,7 +151,7 @@ describe('the reference model of client sessions detects', () => {
     ]);
   });
 
-  it('a cluster time that runs ahead of real time', () => {
+  it('a session expiry clock that runs ahead of real time', () => {
     const log = logWithSession();
     expect(log.passes(10_000, { afterMs: 10 })).toEqual([]);
     expect(log.passes(20_000, { afterMs: 10 })[0]).toMatch(/the cluster's time is 20000, 199\d\d ms ahead/);

@@ -75,7 +75,7 @@ describe('the watch checker accepts', () => {
     ],
     ['a watch that is canceled early', [created, batch(a2), { kind: 'canceled', compactRevision: 0 }], {}],
     ['a watch that has not caught up yet', [created, batch(a2)], { demandedUpTo: undefined }],
-  ] as const)('%s', (_, responses, rest) => {
+  ] as const)('a valid watch history: %s', (_, responses, rest) => {
     expect(found(responses, rest)).toEqual([]);
   });
 
@@ -147,7 +147,7 @@ describe('the watch checker detects', () => {
       'protocol',
       [created, batch(a2), { kind: 'canceled', compactRevision: 5 }],
     ],
-  ] as const)('%s', (_, property, responses) => {
+  ] as const)('a violation of the watch guarantees: %s', (_, property, responses) => {
     expect(found(responses)).toContain(property);
   });
 

@@ -147,7 +147,7 @@ describe('the simulated cluster', () => {
     expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor * share}`)).toEqual([]);
   });
 
-  it('passes seeds that cover every recipe', () => {
+  it('passes seeds that cover every SDK recipe (locks, elections and so on)', () => {
     expect(failuresOf(RECIPE_RUNS)).toBe('');
     const isDone = (action: string): boolean =>
       RECIPE_RUNS.some((seed) => (resultOf(seed).counts[`recipe ${action} ok`] ?? 0) > 1);
@@ -171,7 +171,9 @@ describe('the simulated cluster', () => {
 });
 
 describe('the simulator', () => {
-  it('catches mutants', { timeout: 15 * MINUTE_MS }, async () => {
+  it('detects deliberate bugs that are patched into the source code (mutation testing)', {
+    timeout: 15 * MINUTE_MS,
+  }, async () => {
     // The further seeds are a fallback, in case a code change makes a known seed miss its mutant.
     const args = ['--seeds', '100', '--workers', '1', ...MUTANT_NAMES.flatMap((name) => ['--only', name])];
     const { stdout } = await run('test/verification/sim/mutants/main.ts', args, await fastNodeEnvironment(), 'node');

@@ -29,7 +29,7 @@ async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult
   return results;
 }
 
-it('the simulated cluster passes seeds with many faults, with many clients, and with recipes', async () => {
+it('the simulated cluster passes all checks with many faults, with many clients, and with SDK recipes such as locks', async () => {
   const seeds = [
     ...[13, 16, 24, 34, 37, 41, 809, 2_734].map((offset) => 2_000_000_000 + offset),
     ...[0, 5_000_000].map((offset) => RECIPE_SEEDS.from + offset),
@@ -37,7 +37,7 @@ it('the simulated cluster passes seeds with many faults, with many clients, and 
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);
 });
 
-it('the SDK recipes recover without an operator after they fill the quota and the heap in simulation', async () => {
+it('simulated SDK recipes resume without an operator after their data fills the storage quota and the heap', async () => {
   const results = await passedRuns([106, 165, 170, 181, 188].map((offset) => FULL_STORE_SEEDS.from + offset));
   const sumOf = (name: string): number => results.reduce((sum, { counts }) => sum + (counts[name] ?? 0), 0);
   const below = Object.entries(FULL_STORE_FLOORS).filter(([name, floor]) => sumOf(name) < floor);

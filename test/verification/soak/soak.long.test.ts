@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { soak } from './soak.js';
 import { failuresOf } from './verdict.js';
 
-it('an application gets no error while its history fills the heap twice and members and workers restart', async () => {
+it('an application gets no error while it writes MVCC history of twice the heap size and members and workers restart', async () => {
   const progress = ({ counts }: { counts: Readonly<Record<string, number>> }): number =>
     (counts['orders'] ?? 0) / 4_500;
   const result = await soak({ heapMib: 96, items: 48, restarts: 3, progress });

@@ -40,7 +40,7 @@ describe('the storage codec', () => {
     readsBack(point, codec.encodeApplied, codec.decodeApplied);
   });
   test('round-trips members', () => readsBack(member, codec.encodeMember, codec.decodeMember));
-  test('round-trips the record of the active state generation', () => {
+  test('round-trips the record that identifies which stored copy of the state is active', () => {
     const active = fc.record({ generation: fc.nat(0xffff_fff0), logStart: snapshotMeta });
     readsBack(active, codec.encodeActive, codec.decodeActive);
   });
@@ -80,7 +80,7 @@ test('the storage decoders throw StorageCorruptionError for malformed payloads',
 });
 
 describe('checksummed storage records', () => {
-  test('fail verification under another key or when truncated', () => {
+  test('fail verification when truncated or read under a different database key', () => {
     const record = frameRecord(Buffer.from('key'), Buffer.from('payload'));
     expect(openRecord(Buffer.from('key'), record, 'it').toString()).toBe('payload');
     expect(isIntact(Buffer.from('kez'), record)).toBe(false);
@@ -103,7 +103,7 @@ describe('checksummed storage records', () => {
 describe('storage keys', () => {
   const generation = fc.nat(0xffff_fff0);
 
-  test('of Raft log entries sort by generation and index', () => {
+  test('of Raft log entries sort by generation (which each installed snapshot increases), then by index', () => {
     fc.assert(
       fc.property(generation, number, generation, number, (g1, i1, g2, i2) => {
         const [a, b] = [keys.logKey(g1, i1), keys.logKey(g2, i2)];
@@ -128,7 +128,7 @@ describe('storage keys', () => {
     );
   });
 
-  test('of one state generation form a contiguous range that starts with the applied index', () => {
+  test('of one copy of the state form a contiguous range that starts with the applied index record', () => {
     const subkeys = [
       keys.appliedSubkey,
       keys.compactedSubkey,

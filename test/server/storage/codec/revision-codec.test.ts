@@ -79,7 +79,7 @@ describe('hand-written revision codec', () => {
     );
   });
 
-  it('omits a missing or unknown delete cause', () => {
+  it('decodes a tombstone without a deletion cause if the stored cause is missing or unknown', () => {
     const old = Buffer.from([0x0a, 1, 0x6b, 0x20, 2, 0x38, 1]);
     expect(encode(tombstone(2, 0, 'k'))).toEqual(old);
     const newer = Buffer.concat([old, Buffer.from([0x40, 99])]);

@@ -87,7 +87,7 @@ describe('the session codec', () => {
     const session = fc.record({ ...numbers, clientName: fc.string({ unit: 'grapheme' }) });
     readsBack(session, codec.encodeSession, codec.decodeSession);
   });
-  test('round-trips the session clock', () => {
+  test('round-trips the replicated clock that expires sessions', () => {
     const clock = fc.record({ timeMs: number, lastId: number });
     readsBack(clock, codec.encodeSessionClock, codec.decodeSessionClock);
   });
@@ -97,7 +97,7 @@ test('decodeReply throws for a reply without a result', () => {
   expect(() => codec.decodeReply(Buffer.alloc(0))).toThrow(RangeError);
 });
 
-test("the number of reply slots on disk equals the size of a session's reply cache", () => {
+test('a session can store as many cached replies on disk as in memory', () => {
   expect(REPLY_SLOTS).toBe(WINDOW_REPLIES);
 });
 

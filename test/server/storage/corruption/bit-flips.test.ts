@@ -36,27 +36,30 @@ describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) 
     await rm(folder, { recursive: true });
   });
 
-  test.each(['killed', 'stopped'])('fails cleanly or loses no data, for a member that was %s', async (end) => {
-    const whole = await startOn(await copyOf(join(folder, end), folder), engine);
-    expect(whole.lastIndex).toBeGreaterThan(360);
-    let refused = 0;
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + TRIALS; seed += 1) {
-      const copy = await copyOf(join(folder, end), folder);
-      const what = `seed ${seed}: ${await corruptRandomFile(copy, streamOf(seed, end))}`;
-      const corrupted = await contentsOf(copy);
-      try {
-        expectNoDataLoss(await startOn(copy, engine), whole, what);
-      } catch (error: unknown) {
-        if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
-        expect(error.message, what).toMatch(/identity|rocksdb|classic-level/);
-        // A failed startup must leave the files unchanged, so that an operator can still inspect them.
-        if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(corrupted);
-        refused += 1;
+  test.each(['killed', 'stopped'])(
+    'fails with an error or loses no data, if the member was previously %s',
+    async (end) => {
+      const whole = await startOn(await copyOf(join(folder, end), folder), engine);
+      expect(whole.lastIndex).toBeGreaterThan(360);
+      let refused = 0;
+      for (let seed = FIRST_SEED; seed < FIRST_SEED + TRIALS; seed += 1) {
+        const copy = await copyOf(join(folder, end), folder);
+        const what = `seed ${seed}: ${await corruptRandomFile(copy, streamOf(seed, end))}`;
+        const corrupted = await contentsOf(copy);
+        try {
+          expectNoDataLoss(await startOn(copy, engine), whole, what);
+        } catch (error: unknown) {
+          if (!isRefusal(error)) throw new Error(`${what}: ${String(error)}`, { cause: error });
+          expect(error.message, what).toMatch(/identity|rocksdb|classic-level/);
+          // A failed startup must leave the files unchanged, so that an operator can still inspect them.
+          if (error.cause instanceof EngineError) expect(await contentsOf(copy), what).toEqual(corrupted);
+          refused += 1;
+        }
+        await rm(copy, { recursive: true });
       }
-      await rm(copy, { recursive: true });
-    }
-    expect(refused).toBeGreaterThan(TRIALS / 4);
-  });
+      expect(refused).toBeGreaterThan(TRIALS / 4);
+    },
+  );
 });
 
 function expectNoDataLoss(found: LoadedSummary, whole: LoadedSummary, what: string): void {

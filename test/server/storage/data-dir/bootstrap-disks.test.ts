@@ -23,7 +23,7 @@ describe('the initial revision and fencing token of a new cluster', () => {
     expect(firstNumberOf(bootstrapDisks())).toBe(1);
   });
 
-  it('grows faster with the clock than an older cluster can issue tokens', () => {
+  it('grows with the creation time faster than an earlier cluster can issue tokens, so no token repeats', () => {
     const grantsInSecond = 10_000;
     const after = firstNumberOf(madeAt(NOW + 1_000)) - firstNumberOf(madeAt(NOW));
     expect(after).toBeGreaterThan(grantsInSecond * TOKENS_PER_GRANT_MAX);
@@ -33,7 +33,7 @@ describe('the initial revision and fencing token of a new cluster', () => {
     ['before 1970', -5],
     ['in 1970', 0],
     ['at the end of 2025', Date.UTC(2026, 0) - 1],
-  ])('is 1 if the clock reads a time %s', (_, ms) => {
+  ])('is 1 if the system clock shows a date before 2026: %s', (_, ms) => {
     expect(firstNumberOf(madeAt(ms))).toBe(1);
   });
 
@@ -50,25 +50,25 @@ describe('the initial revision and fencing token of a new cluster', () => {
   });
 });
 
-describe("the short form of a new cluster's initial revision", () => {
+describe("a new cluster's time-based initial revision, with the option for small revisions", () => {
   const small = (ms: number): string => datedDisk('d', ms, true);
 
   it.each([0, NOW, Date.UTC(2060, 0), 8.64e15])(
-    'has at most 14 digits at time %i, and does not affect fencing tokens',
+    'has at most 14 digits for any creation time (%i), and does not affect fencing tokens',
     (ms) => {
       expect(String(firstRevisionOf(bootstrapDisks(small(ms))))).toMatch(/^[1-9]\d{0,13}$/);
       expect(firstNumberOf(bootstrapDisks(small(ms)))).toBe(firstNumberOf(madeAt(ms)));
     },
   );
 
-  it('grows by 100,000 per second', () => {
+  it('grows by 100,000 per second of creation time', () => {
     expect(firstRevisionOf(bootstrapDisks(small(NOW + 1_000))) - firstRevisionOf(bootstrapDisks(small(NOW)))).toBe(
       100_000,
     );
   });
 
   it.each([datedDisk('d', NOW), 'undated'])(
-    'is not used if one member has the disk ID %s of an older release',
+    'ignores the option if one member was initialized by an older release (disk ID %s)',
     (other) => {
       const disks = bootstrapDisks(small(NOW + 1), other);
       expect(firstRevisionOf(disks)).toBe(firstNumberOf(disks));
@@ -76,7 +76,7 @@ describe("the short form of a new cluster's initial revision", () => {
   );
 });
 
-it('the identity file hides timestamped disk IDs from older releases', async () => {
+it('identity.json stores data directory IDs with timestamps in a field that older releases do not read', async () => {
   const file = new MemoryIdentityFile();
   const identity = { clusterId: 1n, memberId: 0n, engine: 'memory', phase: 'founding', isAlone: false } as const;
   for (const disks of [madeAt(NOW, NOW), bootstrapDisks('d1', datedDisk('d2', NOW))]) {

@@ -101,7 +101,7 @@ describe('identity.json in the data directory', () => {
   });
 
   test.each(['ready', 'joining'] as const)(
-    'stores a pending restore in a format that older releases reject (%s)',
+    'stores a pending restore in a format that older releases reject (member phase: %s)',
     async (phase) => {
       const file = new MemoryIdentityFile();
       const pendingRestore = {
@@ -173,7 +173,7 @@ describe('identity.json in the data directory', () => {
     expect(await failureOf(readIdentity(new MemoryIdentityFile(text)))).toMatchObject({ code });
   });
 
-  test('counts as existing member data even if it is unreadable', async () => {
+  test('marks the directory as belonging to a member even if the file cannot be parsed', async () => {
     const { path } = await openDataDirectory(join(root, 'data'));
     expect(holdsMember(path)).toBe(false);
     await writeFile(join(path, 'identity.json'), '{');

@@ -99,8 +99,8 @@ const calls: readonly (readonly [string, () => Promise<unknown>])[] = [
   ['next', () => engine.iterate(ALL).next(1)],
 ];
 
-describe.each(calls)('GuardedEngine %s', (call, start) => {
-  test('delays close until it completes', async () => {
+describe.each(calls)('a pending storage engine call (%s)', (call, start) => {
+  test('makes close() wait until the call completes', async () => {
     const work = start();
     await flushMicrotasks();
     const closing = engine.close();
@@ -112,7 +112,7 @@ describe.each(calls)('GuardedEngine %s', (call, start) => {
     expect(binding.calls).toEqual(['open', call, `${call} ended`, ...iterator, 'close']);
   });
 
-  test('passes on an EngineError, and a pending close then completes', async () => {
+  test("rejects with the binding's EngineError unchanged, and a waiting close() then completes", async () => {
     const cause = new EngineError('CORRUPTION', 'a bad block');
     const work = failureOf(start());
     await flushMicrotasks();
@@ -123,7 +123,7 @@ describe.each(calls)('GuardedEngine %s', (call, start) => {
     expect(binding.calls.at(-1)).toBe('close');
   });
 
-  test('wraps any other error as an IO EngineError', async () => {
+  test('wraps a failure that is not an EngineError in an EngineError with code IO', async () => {
     const work = failureOf(start());
     await flushMicrotasks();
     const cause = new Error('strange');
@@ -132,7 +132,7 @@ describe.each(calls)('GuardedEngine %s', (call, start) => {
   });
 });
 
-test('GuardedEngine.close also waits for queued writes', async () => {
+test('closing the storage engine waits for writes that are queued but not yet started', async () => {
   const first = engine.write([put('a', '1')], SYNC);
   await flushMicrotasks();
   const second = engine.write([put('b', '1')], SYNC);
@@ -146,7 +146,7 @@ test('GuardedEngine.close also waits for queued writes', async () => {
   expect(binding.calls.at(-1)).toBe('close');
 });
 
-test('GuardedEngine.open cannot be called again after success or failure', async () => {
+test('a storage engine instance cannot be opened twice, whether the first open succeeded or failed', async () => {
   await expectCode(engine.open(), 'INVALID_ARGUMENT');
   const failing = new GuardedEngine({
     name: 'memory',

@@ -48,7 +48,7 @@ describe('a simulated power failure of MemoryDisk', () => {
     expect(await contents(await opened(engine.crash()))).toEqual(['a=1', 'b=1', 'c=1']);
   });
 
-  test('during fsync may keep or lose the batch, and the write never settles', async () => {
+  test('during fsync may keep or lose the batch, and the promise of the write stays pending', async () => {
     const syncing = createDeferred<void>();
     const release = createDeferred<void>();
     const hooks = {
@@ -112,7 +112,7 @@ describe('MemoryDisk fault injection', () => {
     expect(await contents(await opened(engine.crash()))).toEqual([]);
   });
 
-  test('a hook that rejects fails the engine', async () => {
+  test('a write fails with an IO error if the beforeSync hook rejects', async () => {
     const hooks = { beforeSync: () => Promise.reject(new Error('pulled the plug')) };
     const engine = await opened(new MemoryEngine(new MemoryDisk(hooks)));
     await expectCode(engine.write([put('a', '1')], SYNC), 'IO');

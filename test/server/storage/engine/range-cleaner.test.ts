@@ -20,14 +20,17 @@ test.each([
   { what: 'a few small values', keys: 10, bytes: 10, compactions: 0 },
   { what: 'many keys', keys: 10_000, bytes: 1, compactions: 1 },
   { what: 'large values', keys: 16, bytes: 1024 * 1024, compactions: 1 },
-])('RangeCleaner runs $compactions engine compactions after deleting $what', async ({ keys, bytes, compactions }) => {
-  const engine = new CountingEngine();
-  await engine.open();
-  const value = Buffer.alloc(bytes);
-  for (let key = 0; key < keys; key += 1)
-    await engine.write([{ type: 'put', key: Buffer.from(`l${key}`), value }], SYNC);
-  await new RangeCleaner(engine).clean(everyKey);
-  expect(await drain(engine.iterate(everyKey), 100)).toEqual([]);
-  expect(engine.compactions).toBe(compactions);
-  await engine.close();
-});
+])(
+  'deleting a key range compacts the storage engine only if the range is large: $compactions compactions for $what',
+  async ({ keys, bytes, compactions }) => {
+    const engine = new CountingEngine();
+    await engine.open();
+    const value = Buffer.alloc(bytes);
+    for (let key = 0; key < keys; key += 1)
+      await engine.write([{ type: 'put', key: Buffer.from(`l${key}`), value }], SYNC);
+    await new RangeCleaner(engine).clean(everyKey);
+    expect(await drain(engine.iterate(everyKey), 100)).toEqual([]);
+    expect(engine.compactions).toBe(compactions);
+    await engine.close();
+  },
+);

@@ -13,7 +13,7 @@ function staged(): { readonly writes: WritePipeline; readonly begun: Deferred<vo
   return { writes: new WritePipeline({ write }, 2), begun };
 }
 
-it('WritePipeline blocks at its concurrency limit until the oldest write completes', async () => {
+it('the pipeline for bulk disk writes blocks at its concurrency limit until the oldest write completes', async () => {
   const { writes, begun } = staged();
   await writes.write([]);
   await writes.write([]);
@@ -30,7 +30,7 @@ it('WritePipeline blocks at its concurrency limit until the oldest write complet
   await writes.end();
 });
 
-it('WritePipeline keeps rejecting after a write has failed', async () => {
+it('the pipeline for bulk disk writes rejects all further calls once it has reported a failed write', async () => {
   const { writes, begun } = staged();
   await writes.write([]);
   const failure = new EngineError('IO', 'no disk');

@@ -46,7 +46,7 @@ function batch(...names: readonly string[]): readonly EngineOp[] {
   return names.map((name) => ({ type: 'put', key: Buffer.from(name), value: Buffer.alloc(0) }));
 }
 
-describe('WriteQueue group commit', () => {
+describe('group commit in the disk write queue', () => {
   test('batches enqueued in the same tick share one write, in order', async () => {
     const { queue, written } = instantQueue();
     await Promise.all([queue.enqueue(batch('a', 'b'), 2, false), queue.enqueue(batch('c'), 1, true)]);
@@ -69,7 +69,7 @@ describe('WriteQueue group commit', () => {
     await Promise.all(later);
   });
 
-  test('if data loss is allowed, unsynced batches are neither fsynced nor rewritten', async () => {
+  test('in bulk load mode, a batch that requests no fsync is written once and without fsync', async () => {
     const { queue, written } = instantQueue(true);
     for (const [name, bytes] of [
       ['a', 1],
@@ -87,7 +87,7 @@ describe('WriteQueue group commit', () => {
     expect(written).toEqual(['0 1 synced', '2 synced', '3 synced', '4 synced']);
   });
 
-  test('idle resolves when everything is written', async () => {
+  test('idle() resolves when all queued batches are written', async () => {
     const { queue, writes, started } = stagedQueue();
     await queue.idle();
     const work = queue.enqueue(batch('a'), 1, false);
@@ -102,14 +102,14 @@ describe('WriteQueue group commit', () => {
   });
 });
 
-describe('an unsynced batch in WriteQueue', () => {
-  test('is repeated in the next write, which is always synced', async () => {
+describe('a batch that is queued for the disk without requesting fsync', () => {
+  test('is written again with the next batch and fsynced, so that a crash leaves no gap', async () => {
     const { queue, written } = instantQueue();
     for (const name of ['a', 'b', 'c', 'd']) await queue.enqueue(batch(name), 1, false);
     expect(written).toEqual(['a', 'a b synced', 'c', 'c d synced']);
   });
 
-  test('is not repeated again after a synced write', async () => {
+  test('is no longer copied into later writes once it has been fsynced', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue(batch('a'), 1, false);
     await queue.enqueue(batch('b'), 1, true);
@@ -117,7 +117,7 @@ describe('an unsynced batch in WriteQueue', () => {
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
-  test('is flushed by an empty synced batch, which otherwise writes nothing', async () => {
+  test('is made durable by an empty batch that requests fsync, which is otherwise a no-op', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue([], 0, true);
     await queue.enqueue(batch('a'), 1, false);
@@ -128,7 +128,7 @@ describe('an unsynced batch in WriteQueue', () => {
     expect(written).toEqual(['a', 'a synced']);
   });
 
-  test('is synced immediately if it exceeds 64 KiB', async () => {
+  test('is fsynced anyway if it exceeds 64 KiB', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue(batch('a'), 64 * 1024, false);
     await queue.enqueue(batch('b'), 64 * 1024 + 1, false);
@@ -136,7 +136,7 @@ describe('an unsynced batch in WriteQueue', () => {
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
-  test('is never lost in a crash that a later batch survives', async () => {
+  test('survives a crash whenever a later batch survives it', async () => {
     // Each run: random sync flags. A crash may drop any unsynced record, and keeps all records up to a synced one.
     for (let seed = 0; seed < 64; seed += 1) {
       const records: { readonly names: readonly string[]; readonly sync: boolean }[] = [];
@@ -188,7 +188,7 @@ describe('WriteQueue after a failed write', () => {
   });
 });
 
-test('WriteQueue rejects a batch beyond its limit and writes the queued ones', async () => {
+test('a full disk write queue rejects a new batch, and writes the batches that are already queued', async () => {
   const { queue, written } = instantQueue();
   const count = engineLimits.waitingBatchesMax;
   const accepted = Array.from({ length: count }, (_, i) => queue.enqueue(batch(`${i}`), 1, false));

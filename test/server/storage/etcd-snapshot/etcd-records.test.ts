@@ -22,7 +22,7 @@ it.each<readonly [string, StoredRevision]>([
   ['put without value and lease', { revision, tombstone: false, kv: { ...kv, value: '', lease: 0n } }],
   ['deletion', { revision, tombstone: true, kv: gone }],
   ['deletion with its cause', { revision, tombstone: true, kv: gone, cause: 'leaseExpired' }],
-])('a stored %s converts to the same etcd record with and without decoding', (_, stored) => {
+])('a backup converts a stored %s to the same etcd record from its raw bytes as from its decoded form', (_, stored) => {
   const writer = new WireWriter();
   const write = { kind: 'putRevision', ...stored } as const;
   writer.begin(revisionSizeMax(write));

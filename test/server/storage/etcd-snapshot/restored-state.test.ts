@@ -60,7 +60,7 @@ describe('a deleted key in a restored backup', () => {
   });
 });
 
-it('restore writes metadata after the keys, so that no table file overlaps all others', async () => {
+it('restore writes metadata after the keys, so that no SSTable has a key range that overlaps all others', async () => {
   const lease = leaseElement({ id: 5n, ttlMs: 60_000, remainingMs: 60_000, grantedIndex: 3 });
   const backup = await backupOf({ key: [put(2, 'a'), put(3, 'b')], lease: [lease], meta: compacted(1) });
   const write = vi.spyOn(MemoryEngine.prototype, 'write');
@@ -112,7 +112,7 @@ it('a year of daily restores keeps fencing tokens far below the safe integer lim
   expect(grants.lastToken).toBeLessThan(Number.MAX_SAFE_INTEGER / 10);
 });
 
-it('repeated restores keep increasing the revision after one with a clock far in the future', async () => {
+it('each restore increases the revision, even if an earlier restore ran with a clock far in the future', async () => {
   const first = await restoredFrom(await backupOf({ key: [put(2, 'a')] }), { nowMs: Date.UTC(2200, 0) });
   let { revision } = first;
   for (let time = 0; time < 3; time += 1) {
@@ -126,7 +126,7 @@ it('repeated restores keep increasing the revision after one with a clock far in
 describe('restoring an etcd snapshot', () => {
   const skipped = (main: number): LeafElement => ({ key: revisionKey({ main, sub: 0 }), value: new Uint8Array() });
 
-  it('continues from the last revision if the snapshot contains a revision bump', async () => {
+  it('accepts the revision gap left by an earlier --bump-revision, and continues from the last revision', async () => {
     const key = [put(2, 'a'), put(3, 'b'), skipped(1_003), put(1_004, 'c')];
     for (const meta of [[], compacted(0, 1_003), compacted(1_003)]) {
       const { revision, machine } = await restoredFrom(await backupOf({ key, meta }), { bumpRevision: 0 });

@@ -102,7 +102,7 @@ const cases: readonly {
 ];
 
 describe("replacing a diverged state with the leader's snapshot", () => {
-  test.each(cases)('$name', async ({ before, left, hardState }) => {
+  test.each(cases)('leaves a consistent Raft log and hard state: $name', async ({ before, left, hardState }) => {
     const sender = await leader();
     const { loaded, store, again } = await diverged(...before);
     await receive(store, sender);

@@ -83,7 +83,7 @@ async function recordsByGeneration(): Promise<readonly number[]> {
 }
 
 describe('snapshot transfer between stores', () => {
-  test('a role with the longest allowed name is transferred', async () => {
+  test('includes an auth role with the longest allowed name', async () => {
     const write = { kind: 'putRole', role: { name: '€'.repeat(NAME_LENGTH_MAX), permissions: [] } } as const;
     const next = stateUpTo(40, 41, 3);
     await sender.store.save({ entries: entries(41, 41, 3), state: { ...next, writes: [...next.writes, write] } }, SYNC);
@@ -95,7 +95,7 @@ describe('snapshot transfer between stores', () => {
     expect(records.filter(([key]) => key.includes(write.role.name))).toHaveLength(1);
   });
 
-  test("the receiver ends with the sender's state, an empty log after it, and the given hard state", async () => {
+  test("the receiver gets the sender's state, an empty Raft log, and the hard state passed to installSnapshot", async () => {
     const writer = await receiver.store.receiveSnapshot();
     for (const chunk of await allChunks(sender.store)) await writer.writeChunk(chunk);
     const received = await writer.finish();
@@ -136,7 +136,7 @@ describe('snapshot transfer between stores', () => {
     expect(found.state.revisions.length).toBe(42);
   });
 
-  test('nothing is visible before the installation, and an uninstalled snapshot is gone after a crash', async () => {
+  test('a received snapshot is invisible until it is installed, and a crash before then discards it', async () => {
     const before = await dumpState(await receiver.store.openState());
     await receive(await allChunks(sender.store));
     expect(await dumpState(await receiver.store.openState())).toEqual(before);
@@ -154,7 +154,7 @@ describe('snapshot transfer between stores', () => {
     expect(counts).toEqual([0, 43, 0, 0]);
   });
 
-  test('the next startup deletes old state that remained at close', async () => {
+  test('the next startup deletes the replaced state if shutdown interrupted its deletion', async () => {
     await receive(await allChunks(sender.store));
     await receiver.store.installSnapshot(meta(40, 3), hard(3, 40));
     await receiver.store.close();
@@ -233,7 +233,7 @@ describe('snapshot receiver lifecycle', () => {
     expect(await recordsByGeneration()).toEqual([6, 0, 0, 0]);
   });
 
-  test('a snapshot without disk space is rejected before any write, and a retry succeeds', async () => {
+  test('a snapshot is rejected before any write if the disk is full, and a retry succeeds once there is space', async () => {
     const refusal = new SnapshotError('NO_SPACE', 'full');
     const spaceChecks: number[] = [];
     const room = async (writtenBytes: number): Promise<void> => {

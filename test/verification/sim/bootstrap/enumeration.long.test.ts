@@ -28,9 +28,12 @@ async function mutated(name: string, replacement: Replacement): Promise<Decide> 
   return load({}, createRequire(file));
 }
 
-it.each(Object.entries(SCENARIOS))('in every startup order, %s', (_, scenario) => {
-  expect(enumerate(decide, scenario)).toBeGreaterThan(scenario.setups.length * 5);
-});
+it.each(Object.entries(SCENARIOS))(
+  'cluster bootstrap is safe in every startup order of the members: %s',
+  (_, scenario) => {
+    expect(enumerate(decide, scenario)).toBeGreaterThan(scenario.setups.length * 5);
+  },
+);
 
 it.each(RULE_MUTANTS)(
   'the bootstrap model checker detects the injected bug: $bug',

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Frontier } from './frontier.js';
 import { Visited, highShare, lowShare } from './visited.js';
 
-test("the model checker's state queue returns rows in insertion order, also across chunks", () => {
+test("the model checker's queue returns states in insertion order, even across its internal memory chunks", () => {
   const frontier = new Frontier();
   const rows = 300_000;
   for (let number = 0; number < rows; number += 1)

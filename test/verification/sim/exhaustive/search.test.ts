@@ -142,7 +142,7 @@ describe('the Raft model checker with an injected bug', () => {
     expect(searched(bounds, SOUND, result.states).result.violation).toBeUndefined();
   });
 
-  test('prints the shortest trace from a lost vote to two leaders', () => {
+  test('prints the shortest trace in which a vote lost in a crash leads to two leaders', () => {
     const { search, result } = searched(elections, withoutDurabilityCheck(FORGETFUL_DISK));
     const trace = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
     expect(trace.filter((line) => /^ *\d+\./.test(line))).toHaveLength(15);

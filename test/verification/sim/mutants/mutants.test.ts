@@ -26,7 +26,7 @@ const resultOf = (name: string, seeds: number, isFound = true): MutantResult => 
 });
 
 describe('the mutants (deliberate bugs for mutation testing)', () => {
-  it.each([...MUTANTS, ...RIGHTS_MUTANTS])('apply to the current sources: $name', (mutant) => {
+  it.each([...MUTANTS, ...RIGHTS_MUTANTS])('can each be patched into the current source code: $name', (mutant) => {
     expect(mutant.replacements.length).toBeGreaterThan(0);
     for (const replacement of mutant.replacements) {
       const text = readFileSync(join(ROOT, pathOf(replacement)), 'utf8');
@@ -48,7 +48,7 @@ describe('the mutants (deliberate bugs for mutation testing)', () => {
     expect(() => applied(mutant, replacement, 'good good')).toThrow('"a bug": its text occurs 2 times');
   });
 
-  it('include every name in known-seeds.json', () => {
+  it('include every mutant for which known-seeds.json records a simulator seed', () => {
     const names = MUTANTS.map(({ name }) => name);
     expect(Object.keys(readKnownSeeds()).filter((name) => !names.includes(name))).toEqual([]);
   });
@@ -58,7 +58,7 @@ describe('the search for a simulator seed that catches a mutant', () => {
   const mutant = mutantOf('a', LEASES);
   const search = { all: [], known: {}, from: 1, seeds: 8 };
 
-  it('tries the known seed, then the best seeds of similar mutants, then new seeds', () => {
+  it('tries the seed that last caught it, then seeds that caught similar mutants, then new seeds', () => {
     const all = [mutant, ...['b', 'c', 'd'].map((name) => mutantOf(name, LEASES)), mutantOf('e')];
     const known = { a: 5, b: 6, c: 7, d: 7, e: 8 };
     const seeds = [...plansFor(mutant, { all, known, from: 1000, seeds: 3 })].map(({ seed }) => seed);
@@ -73,11 +73,14 @@ describe('the search for a simulator seed that catches a mutant', () => {
     expect(plans.filter((plan) => plan.watchClients + plan.sessionClients === 0).length).toBeGreaterThanOrEqual(6);
   });
 
-  it.each([...new Set(MUTANTS.map(({ focus }) => focus))])('finds seeds that exercise feature set %#', (focus) => {
-    expect(new Set([...plansFor(mutantOf('a', focus), search)].map(({ seed }) => seed)).size).toBe(8);
-  });
+  it.each([...new Set(MUTANTS.map(({ focus }) => focus))])(
+    'finds seeds that exercise the features that a mutant affects (feature set %#)',
+    (focus) => {
+      expect(new Set([...plansFor(mutantOf('a', focus), search)].map(({ seed }) => seed)).size).toBe(8);
+    },
+  );
 
-  it('ends when the remaining seeds lack the feature', () => {
+  it('stops if no remaining seed exercises the mutated feature', () => {
     expect([...plansFor(mutantOf('a', SLICES_WITH_LEASES), { ...search, from: 4_250_000_000 })]).toEqual([]);
   });
 
@@ -87,7 +90,7 @@ describe('the search for a simulator seed that catches a mutant', () => {
   });
 });
 
-describe('the mutant report', () => {
+describe('the mutation testing report', () => {
   const results = [resultOf('a', 7), resultOf('b', 2000, false), resultOf('long name', 30)];
 
   it('has a table and totals', () => {
@@ -151,7 +154,7 @@ describe('the command line of sim:mutants', () => {
     [['--workers', 'two'], '--workers: "two"'],
     [['--known', '--missing'], '--known and --missing: use only one of them'],
     [['--nothing'], "Unknown option '--nothing'"],
-  ])('refuses %j', (args, problem) => {
+  ])('rejects the invalid arguments %j', (args, problem) => {
     expect(() => parse(...args)).toThrow(problem);
   });
 });

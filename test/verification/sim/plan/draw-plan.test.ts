@@ -27,7 +27,7 @@ describe('random simulator configurations', () => {
     expect(spread(({ faults }) => Object.keys(faults).length).max).toBeGreaterThanOrEqual(15);
   });
 
-  it('mix two releases in a quarter of the seeds from 1,000,000 on', () => {
+  it('mix members of two software releases in a quarter of the seeds from 1,000,000 on', () => {
     const later = Array.from({ length: 400 }, (_, place) => drawPlan(1_000_000 + place));
     const mixed = later.filter(({ faults }) => faults.releaseChange !== undefined);
     expect(mixed.length).toBeGreaterThan(70);
@@ -43,7 +43,7 @@ describe('random simulator configurations', () => {
     expect([...plans, drawPlan(999_999_999)].every(({ cronClients }) => cronClients === 0)).toBe(true);
   });
 
-  it('have disk loss in half of the single-release seeds from 2,000,000,000 on', () => {
+  it('have disk loss in half of the seeds from 2,000,000,000 on that do not mix software releases', () => {
     const last = Array.from({ length: 400 }, (_, place) => drawPlan(2_000_000_000 + place));
     const some = last.filter(({ faults }) => faults.diskLoss !== undefined);
     expect(some.length).toBeGreaterThan(100);

@@ -87,7 +87,7 @@ describe('simulator runs in worker processes', () => {
   });
 });
 
-describe('the bundle of a simulator worker', () => {
+describe('the JavaScript bundle of a simulator worker process', () => {
   const entry = new URL('fake-worker.ts', import.meta.url);
   const editOf = (file: string) =>
     new Map([[fileURLToPath(new URL(file, import.meta.url)), (text: string) => text.replace('hash-of-', 'edited-')]]);
@@ -101,11 +101,11 @@ describe('the bundle of a simulator worker', () => {
     }
   });
 
-  it('is rejected if it does not import a patched file', async () => {
+  it('fails to build if a source patch targets a file that the worker does not import', async () => {
     await expect(workerProgram(entry, editOf('minimize.ts'))).rejects.toThrow(/does not contain .*minimize\.ts/);
   });
 
-  it('is rejected if its module is missing', async () => {
+  it('fails to build if its entry module is missing', async () => {
     await expect(workerProgram(new URL('no-such-worker.ts', import.meta.url))).rejects.toThrow(WorkerStartError);
   });
 });

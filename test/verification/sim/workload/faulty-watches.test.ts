@@ -13,7 +13,7 @@ describe('the watch workload of the simulator', slow, () => {
   });
 });
 
-describe('the watch checks detect a member that', slow, () => {
+describe("the simulator's watch checks detect a faulty member that", slow, () => {
   const cases: readonly (readonly [string, WatchFault, RegExp])[] = [
     ['loses events', lies.losesEvents, /^watch (reliable|resumable|bookmarkable): /],
     ['repeats events', lies.repeatsEvents, /^watch unique: /],

@@ -57,7 +57,7 @@ it('isLeaseRefusal accepts only the error codes that are valid rejections of eac
 
 describe('the classification of error codes in the simulator', () => {
   for (const [code, call, kind, verdict] of table) {
-    it(`${code} of a ${call === readOnly ? 'txn that only reads' : call.kind}: ${kind}, ${verdict}`, () => {
+    it(`error ${code} for a ${call === readOnly ? 'txn that only reads' : call.kind} is classified as outcome ${kind}, verdict ${verdict}`, () => {
       const { outcome, complaint } = rejectionOf(call, new QuorateError(code));
       expect(outcome).toEqual({ kind, code });
       expect(complaint === undefined ? 'fine' : 'violation').toBe(verdict);

@@ -18,8 +18,8 @@ function shown(revision: number, ...modRevisions: readonly number[]): Operation 
   return answered(revision, { kind: 'range', kvs, more: false, count: kvs.length });
 }
 
-describe('RevisionGaps (revisions with no known writer)', () => {
-  it('returns each unexplained revision up to the highest observed revision', () => {
+describe("the simulator's tracker of revisions with no known writer", () => {
+  it('returns each revision that no response accounts for, up to the highest observed revision', () => {
     const gaps = new RevisionGaps();
     gaps.learn(answered(2, { kind: 'put' }));
     gaps.learn(shown(6, 4));

@@ -22,7 +22,7 @@ const shape: Partial<Plan> = {
 
 const SEEDS = [8, 14, 18];
 
-it('simulated members of two releases agree on the format version, and one downgraded too late stops', async () => {
+it('a simulated cluster of two releases raises its cluster version, and a member downgraded after that stops', async () => {
   const lines: string[] = [];
   for (const seed of SEEDS) {
     const { violation } = await runPlan({ ...drawPlan(seed), ...shape }, { trace: (line) => lines.push(line) });

@@ -108,7 +108,7 @@ describe('a power loss on the simulated disk', () => {
     { kind: 'all', left: /^abcd$/ },
     { kind: 'first', left: /^a?b?c?d?-*$/ },
     { kind: 'last', left: /^-*a?b?c?d?$/ },
-  ])('keeps the unsynced blocks that the mode $kind selects', async ({ kind, left }) => {
+  ])('keeps none, all, the first or the last of the unsynced blocks, as configured: $kind', async ({ kind, left }) => {
     for (let seed = 1; seed <= 10; seed += 1) {
       const made = await fixture();
       await blocks(made, 'a', 'b', 'c', 'd');

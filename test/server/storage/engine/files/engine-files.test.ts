@@ -39,7 +39,7 @@ function fragment(type: number, fields: number): Buffer {
   return bytes;
 }
 
-describe.each(ENGINES)('the files of %s', (name) => {
+describe.each(ENGINES)('the database files of %s', (name) => {
   let folder: string;
   let location: string;
 
@@ -96,7 +96,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     return failure.message;
   };
 
-  test('the sync marker file matches the last WAL sequence number after random writes and reopens', async () => {
+  test('the file that records the last fsynced sequence number matches the WAL after random writes and reopens', async () => {
     const random = streamOf(1, name);
     const logs: string[] = [];
     for (let boot = 0; boot < 4; boot += 1) {
@@ -160,7 +160,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     }
   });
 
-  test('a missing or corrupt sync marker file is ignored', async () => {
+  test('the file that records the last fsynced sequence number is ignored if it is missing or corrupt', async () => {
     await fill();
     await writeFile(join(location, 'synced'), '0000000000009999 00000000\n');
     expect(await keys()).toBe(60);
@@ -257,13 +257,13 @@ describe.each(ENGINES)('the files of %s', (name) => {
     ['its first fragment', -1_001, 0],
     ['its last fragment', 0, 1_207],
     ['the sectors at the boundary', -512, 512],
-  ])('the last manifest edit is dropped if a power cut zeroed %s', async (_, from, to) => {
+  ])('the database opens without its last MANIFEST record if a power failure zeroed %s', async (_, from, to) => {
     const { path, bytes } = await manifestAcrossBlocks();
     await writeFile(path, bytes.fill(0, BLOCK_BYTES + from, BLOCK_BYTES + to));
     expect(await keys()).toBe(60);
   });
 
-  test('a zeroed manifest edit is corruption if another edit follows it', async () => {
+  test('a zeroed MANIFEST record is reported as corruption if another record follows it', async () => {
     const { path, bytes } = await manifestAcrossBlocks();
     bytes.fill(0, BLOCK_BYTES - 512, BLOCK_BYTES + 512);
     for (const next of [fragment(1, 1), fragment(2, 1)]) {
@@ -272,7 +272,7 @@ describe.each(ENGINES)('the files of %s', (name) => {
     }
   });
 
-  test('a zeroed manifest edit that had taken effect is corruption, and is not truncated', async () => {
+  test('a zeroed MANIFEST record of a completed compaction is reported as corruption, and the file is not truncated', async () => {
     await fill();
     let [path, zeroed] = ['', Buffer.alloc(0)];
     await withEngine(async (engine) => {
@@ -290,20 +290,23 @@ describe.each(ENGINES)('the files of %s', (name) => {
     [-1_024, 0],
     [0, 1_024],
     [-512, 512],
-  ])('the last log record is dropped if bytes %i to %i around a block boundary are zeroed', async (from, to) => {
-    let synced: Buffer = Buffer.alloc(0);
-    await withEngine(async (engine) => {
-      await engine.write([put('synced')], SYNC);
-      synced = await readFile(join(location, 'synced'));
-      await engine.write([put('torn', 70_000)], SYNC);
-    });
-    await writeFile(join(location, 'synced'), synced);
-    const log = await file(/\.log$/);
-    await writeFile(log, (await readFile(log)).fill(0, BLOCK_BYTES + from, BLOCK_BYTES + to));
-    expect(await keys()).toBe(1);
-  });
+  ])(
+    'an unsynced last WAL record is dropped if bytes %i to %i around a block boundary are zeroed',
+    async (from, to) => {
+      let synced: Buffer = Buffer.alloc(0);
+      await withEngine(async (engine) => {
+        await engine.write([put('synced')], SYNC);
+        synced = await readFile(join(location, 'synced'));
+        await engine.write([put('torn', 70_000)], SYNC);
+      });
+      await writeFile(join(location, 'synced'), synced);
+      const log = await file(/\.log$/);
+      await writeFile(log, (await readFile(log)).fill(0, BLOCK_BYTES + from, BLOCK_BYTES + to));
+      expect(await keys()).toBe(1);
+    },
+  );
 
-  test('a large batch yields to the event loop between slices', async () => {
+  test('a large write batch is processed in parts, so that it does not block the event loop', async () => {
     let turn = 0;
     const lastReadIn: number[] = [];
     const operations = Array.from({ length: 6_000 }, (_, place) => ({

@@ -46,7 +46,7 @@ function textOf(bytes: Buffer): string {
   return bytes.toString('latin1');
 }
 
-describe.each(ENGINES)('reading the table files of %s directly after open', (name) => {
+describe.each(ENGINES)('parsing the SSTables of a just-opened %s in JavaScript', (name) => {
   let location: string;
   let engine: Engine;
 
@@ -102,7 +102,7 @@ describe.each(ENGINES)('reading the table files of %s directly after open', (nam
     }
   });
 
-  test('does not hide a later write from new iterators', async () => {
+  test('shows a later write to new iterators, but not to iterators created before the write', async () => {
     const key = Buffer.from('k');
     await engine.write([{ type: 'put', key, value: Buffer.from('old') }], NO_SYNC);
     await engine.close();

@@ -101,7 +101,7 @@ function changed(file: Buffer, change: (copy: Buffer) => void): Buffer {
 describe.each([
   ['within a block', 300],
   ['over several blocks', 70_000],
-])('WAL verification with the last write %s', (_, bytes) => {
+])('verification of a WAL whose last write lies %s', (_, bytes) => {
   const log = logOf(writes(1, 5, bytes));
   const lastAt = logOf(writes(1, 4, bytes)).length;
   const step = Math.ceil((log.length - lastAt) / 50);
@@ -144,7 +144,7 @@ describe.each([
 });
 
 test.each([1, 2, 3, 4, 5, 6, 7])(
-  'WAL verification accepts a lost sector with the first %i bytes of an unsynced last write',
+  'WAL verification tolerates the loss of the first %i bytes of the last write only if that write was not synced',
   async (first) => {
     const before = logOf(writes(1, 3)).length + logOf(writes(4, 4, 0)).length;
     const log = logOf([...writes(1, 3), ...writes(4, 4, 4096 - first - before), ...writes(5, 5)]);
@@ -158,7 +158,7 @@ test.each([1, 2, 3, 4, 5, 6, 7])(
 describe('a write missing in the middle of the WAL', () => {
   const repeating = { first: 51, operations: 21, repeated: 10 };
 
-  test('is accepted if a write in a later block repeats it', async () => {
+  test('is tolerated if a write in a later block contains a copy of it', async () => {
     const log = logOf([...writes(1, 5), repeating, { first: 72, operations: 1 }]);
     const lostAt = logOf(writes(1, 4)).length;
     const whole = logOf(writes(1, 5)).length;
@@ -172,7 +172,7 @@ describe('a write missing in the middle of the WAL', () => {
     expect(await follow({ files: [changed(early, (copy) => copy.fill(0, 0, BLOCK_BYTES))], synced: 6 })).toBe(6);
   });
 
-  test('is accepted at the end of a file if the next file repeats it', async () => {
+  test('is tolerated at the end of a file if the next file contains a copy of it', async () => {
     const first = logOf(writes(1, 5));
     const cut = first.subarray(0, -20);
     expect(await follow({ files: [cut, logOf([{ ...repeating, first: 51 }])], synced: 71 })).toBe(71);
@@ -184,7 +184,7 @@ describe('a write missing in the middle of the WAL', () => {
     );
   });
 
-  test('is detected by its sequence numbers if no later write repeats it', async () => {
+  test('is detected by the gap in sequence numbers if no later write contains a copy of it', async () => {
     const missing = 'writes are missing before byte 0 of 2.log';
     const files = [logOf(writes(1, 4)), logOf(writes(6, 7))];
     expect(await follow({ files })).toBe(missing);
@@ -207,7 +207,7 @@ describe.each([300, 70_000])('WAL verification after a failed write of %i bytes'
     }
   });
 
-  test('still reports corruption in earlier records', async () => {
+  test('reports corruption in the records before the failed write', async () => {
     const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(log.length - 9) ^ 1, log.length - 9))];
     expect(await follow({ files, synced: 40, last: 40 })).toContain('1.log is damaged');
   });
