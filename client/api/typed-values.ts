@@ -1,6 +1,6 @@
 /** Converts between stored bytes and values that a schema has validated, for keyspaces and recipes. */
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
-import { bufferFrom, type Bytes } from '../wire/bytes.js';
+import type { Bytes } from '../wire/bytes.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 
 /** Serializes typed values. */
@@ -39,7 +39,8 @@ export class TypedValues<Input, Output> {
       throw new QuorateError('INVALID_VALUE', { detail });
     }
     try {
-      await this.#read(bufferFrom(encoded), UNREADABLE, `${UNREADABLE}: the codec cannot decode it`);
+      // The codec gets a copy, because it may decode in place.
+      await this.#read(Buffer.from(encoded), UNREADABLE, `${UNREADABLE}: the codec cannot decode it`);
     } catch (error) {
       if (onUnreadable === undefined || !isQuorateError(error)) throw error;
       onUnreadable(error);

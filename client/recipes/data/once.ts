@@ -64,13 +64,13 @@ export async function runOnce<Result>(
   const left = timeLeft(ports.clock, options);
   const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
   let stored = (await read())?.value;
+  let returned: Result | undefined;
   const runLocked = async (grant: Grant): Promise<void> => {
     stored = (await read())?.value;
     if (stored !== undefined) return;
     grant.assertHeld();
-    const returned = await run(grant);
+    returned = await run(grant);
     const result = bufferFrom(await values.encode(returned));
-    if (options.value === undefined && options.codec === undefined) checkJson(ports, key, returned);
     const guarded = ports.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl })).else(get(key));
     // This is retried for as long as the lock is held. The condition makes a retry harmless.
@@ -92,6 +92,8 @@ export async function runOnce<Result>(
     if (stored === undefined) throw error;
   }
   assert(stored !== undefined, 'a run has stored its result');
+  // This check follows the write, so that its error does not make the next call run the function again.
+  if (options.value === undefined && options.codec === undefined) checkJson(ports, key, returned);
   return values.decode(stored, key);
 }
 
@@ -100,7 +102,7 @@ function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
   const lost = findLossInJson(result);
   if (lost === undefined) return;
   const detail = `JSON does not preserve the ${lost} in the result of ${key}: pass the option value or codec`;
-  warnOrThrow(policy, `once ${lost}`, new QuorateError('INVALID_VALUE', { detail }));
+  warnOrThrow(policy, `once ${lost}`, new QuorateError('INVALID_VALUE', { detail, outcome: 'unknown' }));
 }
 
 function anyValue<Value>(): StandardSchema<Value, Value> {

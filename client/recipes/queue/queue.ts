@@ -4,7 +4,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -87,6 +87,7 @@ const DELAY_MS_MAX = 315_000_000_000;
 export class Queue<Input, Output = Input> {
   readonly #store: QueueStore;
   readonly #values: TypedValues<Input, Output>;
+  #hasConsumer = false;
   readonly #maxDepth: number;
 
   /** @internal */
@@ -150,6 +151,7 @@ export class Queue<Input, Output = Input> {
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
+    this.#hasConsumer = true;
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
     const settings = { concurrency, attempts, backoff, stopTimeout, decode, run };
@@ -224,7 +226,9 @@ export class Queue<Input, Output = Input> {
     const { id = randomId(store.ports.random, 3), delay = 0 } = options;
     if (options.id !== undefined) checkName('the ID of a job', id);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
-    const payload = bufferFrom(await this.#values.encode(job));
+    // Other consumers may read the job with another schema or codec.
+    const warn = (error: QuorateError): void => warnOrThrow(store.ports, 'queue value', error);
+    const payload = bufferFrom(await this.#values.encode(job, this.#hasConsumer ? undefined : warn));
     if (payload.length > PAYLOAD_BYTES_MAX) {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });

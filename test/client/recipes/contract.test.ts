@@ -271,8 +271,10 @@ describe.each(column('subscriptions').flatMap(([, own]) => Object.entries(own)))
 });
 
 describe.each(column('writeDate'))('client.%s', (_, writeDate) => {
-  it('rejects a value that its schema could not read back, and stores nothing', async () => {
-    await expect(writeDate(client)).rejects.toMatchObject({ code: 'INVALID_VALUE' });
+  it('rejects a value that its schema could not read back under strictOptions, and stores nothing', async () => {
+    await expect(writeDate(await cluster.connect('strict', { strictOptions: true }))).rejects.toMatchObject({
+      code: 'INVALID_VALUE',
+    });
     expect((await client.kv.list({ prefix: '' })).entries).toEqual([]);
   });
 });

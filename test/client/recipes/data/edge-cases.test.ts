@@ -35,6 +35,7 @@ describe('client.once (runs a callback once per key across clients)', () => {
     expect(await client.once('a', () => result)).toEqual(JSON.parse(JSON.stringify(result)));
     expect(warnings).toEqual([expect.stringContaining(type)]);
     await expect(strict.once('b', () => result)).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown' });
+    expect(await strict.kv.get('once/b')).not.toBeNull();
   });
 
   it('accepts undefined and plain JSON data as results, even with strictOptions', async () => {
@@ -49,6 +50,23 @@ describe('client.once (runs a callback once per key across clients)', () => {
       await client.kv.add('k', 1);
     };
     await expect(client.once('a', run)).rejects.toMatchObject({ code: 'NOT_AN_INTEGER', outcome: 'unknown' });
+  });
+});
+
+describe('the check that a written value can be read back', () => {
+  it('does not let a codec that decodes in place change the stored bytes', async () => {
+    const codec = {
+      encode: (value: unknown) => Buffer.from(String(value)).reverse(),
+      decode: (bytes: Uint8Array) => Buffer.from(bytes.reverse()).toString(),
+    };
+    await client.keyspace('k/', { value: z.string(), codec }).put('a', 'abc');
+    expect(Buffer.from((await client.kv.get('k/a'))?.value ?? []).toString()).toBe('cba');
+  });
+
+  it('rejects an unreadable job if the same queue object also processes jobs', async () => {
+    const queue = client.queue('q', { value: z.date() });
+    queue.process(() => undefined).catch(() => undefined);
+    await expect(queue.add(new Date())).rejects.toMatchObject({ code: 'INVALID_VALUE' });
   });
 });
 
@@ -114,6 +132,7 @@ describe("the SDK's argument checks", () => {
     ['a keyspace without a prefix', (one) => one.keyspace(undefined as never, { value })],
     ['an object as the key of a keyspace', (one) => one.keyspace('k/', { value }).put({} as never, 1)],
     ['an unknown mode for invalid entries', (one) => one.keyspace('k/', { value }).list({ invalid: 'skip' } as never)],
+    ['a job that a producer cannot read back', (one) => one.queue('q', { value: z.date() }).add(new Date())],
     ['a value that a keyspace cannot read back', (one) => one.keyspace('d/', { value: z.date() }).put('a', new Date())],
   ])('warn once about a misused argument (%s), or throw if strictOptions is set', async (_, call) => {
     await call(client);
