@@ -208,13 +208,13 @@ export class Client implements AsyncDisposable {
   /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
     checkOptions(this.#parts, 'client.barrier', arguments[1], {});
-    return new Barrier(this.#recipePorts, name);
+    return new Barrier({ ...this.#recipePorts, watch: this.#watchLoop }, name);
   }
 
   /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
     checkOptions(this.#parts, 'client.latch', arguments[2], {});
-    return new Latch(this.#recipePorts, name, participants);
+    return new Latch({ ...this.#recipePorts, watch: this.#watchLoop }, name, participants);
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
@@ -415,7 +415,7 @@ export class Client implements AsyncDisposable {
     const deadlineAt = clock.now() + timeoutMs;
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
-    // A callback may be inside a watch loop, which must end for it to return. Mirrors and latches keep working.
+    // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
     this.#watches.close('application');
     void this.schedules.close(Infinity);
     await waitAtMost(clock, timeoutMs, this.#tasks.stopAll(skipped));
@@ -432,6 +432,7 @@ export class Client implements AsyncDisposable {
 
 /** Returns `KIND/NAME`, under which a recipe stores its state. */
 function keyOf(kind: string, name: string): string {
-  if (typeof name !== 'string' || name === '') throw invalidArgument(`a ${kind} needs a name`);
+  if (typeof name !== 'string' || name === '')
+    throw invalid(`the name for client.${kind} must be a non-empty string`, name);
   return `${kind}/${name}`;
 }

@@ -330,6 +330,8 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
    * runs and `commit` rejects with FENCED, or with GRANT_LOST before sending if the client knows of the loss.
    */
   require(...grants: readonly Required[]): Txn<Then, Else> {
+    if (grants.some((grant) => typeof grant?.assertHeld !== 'function'))
+      throw invalidArgument('txn.require takes a held lock, term, cron run, job or partition');
     return this.#with({ required: [...this.#parts.required, ...grants] });
   }
 
@@ -378,6 +380,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 function checkOps(ops: Ops): void {
   for (const op of ops as readonly unknown[]) {
     if (typeof op === 'object' && op !== null && brand in op) continue;
+    if (op instanceof Promise) throw invalidArgument('then() and else() take no promise: await the operation first');
     const detail =
       'then() and else() take only operations such as put() and get(); call commit() to send a transaction';
     throw invalidArgument(detail);

@@ -120,15 +120,16 @@ async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<
   return { ...ended('failed'), error: 'GRANT_LOST: another instance may have run it meanwhile' };
 }
 
-/** Settles like the job, but rejects with GRANT_LOST once the job has exceeded its `stopTimeout`. */
+/** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */
 async function runJob({ ports, job, signal, stopTimeout }: RunParts, attempt: Attempt, grant: Grant): Promise<void> {
-  const forget = onAbort(signal, () => grant.requestStop(signal.reason));
-  const timedOut = createDeferred<never>();
-  const cancelTimeout = enforceStopTimeout(ports.clock, grant, { stopTimeout }, () =>
-    timedOut.reject(grant.signal.reason as Error),
-  );
+  const timedOut = createDeferred<void>();
+  const forget = onAbort(signal, () => {
+    grant.requestStop(signal.reason);
+    if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
+  });
+  const cancelTimeout = enforceStopTimeout(ports.clock, grant, { stopTimeout });
   try {
-    await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise]);
+    await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise.then(() => grant.signal.throwIfAborted())]);
   } finally {
     forget();
     cancelTimeout?.();

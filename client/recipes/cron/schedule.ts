@@ -207,8 +207,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
-    const { ports, name, stopTimeout } = this.#parts;
-    const job: CronJob = (run) => ports.tasks.run({ parent: this.#task }, () => this.#parts.job(run));
+    const { ports, name, job, stopTimeout } = this.#parts;
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
     // The `last` key holds the newest scheduled time that was handled, and must never go back. A retried run can be
@@ -238,7 +237,10 @@ export class Schedule implements AsyncDisposable {
         if (!isDecided) reject(error);
         else if (!signal.aborted) this.#warn('could not run', error);
       };
-      const run = perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided })
+      const run = ports.tasks
+        .run({ parent: this.#task }, () =>
+          perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided }),
+        )
         .catch(onFailed)
         .finally(() => this.#runs.delete(run));
       this.#runs.add(run);

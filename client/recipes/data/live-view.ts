@@ -5,6 +5,8 @@ import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
+import { invalid } from '../../core/numbers.js';
+import { warnOrThrow } from '../../core/option-names.js';
 import { type Revision, revision } from '../../core/ids.js';
 import type { OptionPolicy } from '../../core/option-names.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
@@ -54,6 +56,8 @@ export abstract class LiveView<Change> implements AsyncDisposable {
    * @throws TOO_MANY_WAITING beyond 65,536 listeners.
    */
   onChange(listener: (change: Change) => void): () => void {
+    if (typeof listener !== 'function')
+      warnOrThrow(this.#ports, 'listener', invalid('a listener must be a function', listener));
     checkCapacity(`listeners of ${this.#name}`, this.#listeners.size);
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);

@@ -69,6 +69,9 @@ export async function runOnce<Result>(
     stored = (await read())?.value;
     if (stored !== undefined) return;
     grant.assertHeld();
+    grant.releaseOp = (): never => {
+      throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
+    };
     returned = await run(grant);
     const result = bufferFrom(await values.encode(returned));
     const guarded = ports.txn().require(grant).if(cmp(key).absent());

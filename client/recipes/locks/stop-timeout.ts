@@ -9,19 +9,17 @@ interface StopLimits {
 }
 
 /**
- * Takes `grant` away from its callback `stopTimeout` ms after its `stopSignal` aborts, and then calls `onTimeout`.
+ * Takes `grant` away from its callback `stopTimeout` ms after its `stopSignal` aborts.
  * Returns a function that cancels this, or undefined if there is no timeout.
  */
 export function enforceStopTimeout(
   clock: Clock,
   grant: Grant,
   { stopTimeout = Infinity, lockDelay }: StopLimits,
-  onTimeout?: () => void,
 ): (() => void) | undefined {
   if (stopTimeout === Infinity) return undefined;
   const cancel = afterAbort(clock, grant.stopSignal, stopTimeout, () => {
     void grant.forfeit(`the callback did not return within the stopTimeout of ${stopTimeout} ms`, lockDelay ?? 0);
-    onTimeout?.();
   });
   // A lost lock needs no release, and the timer would keep the process alive after `client.close`.
   onAbort(grant.signal, cancel);

@@ -217,10 +217,11 @@ class PartitionWorker {
   async #work(partition: Partition): Promise<void> {
     const { clock, random } = this.#worker.ports;
     const { index, signal } = partition;
+    const stop = (): void => partition.stop('the worker is stopping');
     for (let failures = 1; !signal.aborted; failures += 1) {
       try {
         partition.assertHeld();
-        return void (await this.#worker.call(() => this.#body(partition)));
+        return void (await this.#worker.call(() => this.#body(partition), stop));
       } catch (error) {
         if (!signal.aborted) this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`);
         await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);

@@ -108,7 +108,12 @@ export class QueueConsumer<Value> {
       const slot = Number(kv.key.slice(-SLOT_DIGITS));
       if (this.#running.has(slot) || kv.modRevision <= (this.#tokens.get(slot) ?? 0)) continue;
       const attempt = this.#begin(slot, kv);
-      const ended = this.#worker.spawn(this.#attempt(attempt)).then(() => {
+      // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
+      const running = this.#worker.call(
+        () => this.#attempt(attempt),
+        (reason) => attempt.assignment.requestStop(reason),
+      );
+      const ended = this.#worker.spawn(running).then(() => {
         this.#running.delete(slot);
         active.changes.notify();
       });
@@ -137,9 +142,12 @@ export class QueueConsumer<Value> {
     const ackOp = (): Op<unknown> => this.#endOp(attempt, true, () => (isAcknowledged = true));
     const given = Object.assign(assignment, { id: job.id, value, attempt: job.failures + job.losses + 1, ackOp });
     try {
-      await this.#worker.call(() => run(given));
+      await run(given);
     } catch (error) {
-      if (!isAcknowledged && isAbortError(error, this.#worker.signal)) return this.#handBack(attempt);
+      // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
+      const { signal, ports } = this.#worker;
+      const isStopped = isAbortError(error, signal) || isAbortError(error, ports.tasks.stopSignal);
+      if (!isAcknowledged && isStopped) return this.#handBack(attempt);
       if (!isAcknowledged) return this.#fail(attempt, messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
       this.#worker.warn(`job ${JSON.stringify(job.id)} failed after its acknowledgement: ${messageOf(error)}`);
     }

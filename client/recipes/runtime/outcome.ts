@@ -6,8 +6,9 @@ import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
  */
 export function withUnknownOutcome(error: unknown): unknown {
   if (!isQuorateError(error) || error.outcome !== 'notApplied') return error;
+  // A copy would lack the private fields of an application's subclass.
+  if (error.constructor !== QuorateError) return Object.assign(error, { outcome: 'unknown' });
   const { code, message, stack, cause } = error;
   const copy = new QuorateError(code, cause === undefined ? {} : { cause });
-  Object.setPrototypeOf(copy, Object.getPrototypeOf(error) as object);
   return Object.assign(copy, error, { message, stack, outcome: 'unknown' });
 }

@@ -101,10 +101,10 @@ export class Worker {
     return this.#task.stopSignal;
   }
 
-  /** Calls a callback of the application. */
-  call<Result>(callback: () => Promise<Result> | Result): Promise<Result> {
+  /** Calls a callback of the application. `client.close` calls `stop` at once, before the worker reacts. */
+  call<Result>(callback: () => Promise<Result> | Result, stop?: (reason: unknown) => void): Promise<Result> {
     this.#task.hasStartedCallback = true;
-    return this.ports.tasks.run({ parent: this.#task }, callback);
+    return this.ports.tasks.run({ parent: this.#task, stop: (reason) => stop?.(reason) }, callback);
   }
 
   end(reason: unknown): void {

@@ -242,6 +242,18 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(client.stats().leases).toBe(0);
   });
 
+  it('has an aborted stopSignal when its own client.close call resolves', async () => {
+    const seen: boolean[] = [];
+    await start(({ stopSignal }) =>
+      sleep(100).then(async () => {
+        await client.close();
+        seen.push(stopSignal.aborted);
+      }),
+    );
+    await cluster.advance(1_500);
+    expect(seen).toEqual([true]);
+  });
+
   it('can write with a fence only while it has ownership', async () => {
     const { owner, stop } = await start(never, { stopTimeout: 0 });
     const write = (value: string): Promise<void> =>

@@ -26,7 +26,21 @@ const stopThen =
     return next();
   };
 
+describe('client.latch', () => {
+  it('accepts a name that has its own toString method, with a warning', async () => {
+    await other.latch({ toString: () => 'id' } as never, ['a']).countDown('a');
+    await client.latch('id', ['a']).wait();
+    expect(cluster.timeline.join()).toContain('must be a string');
+  });
+});
+
 describe('mutex.run', () => {
+  it('rethrows the same object if the callback throws a subclass of QuorateError', async () => {
+    const thrown = new (class extends QuorateError {})('FENCED');
+    await expect(client.mutex('m').run(() => Promise.reject(thrown))).rejects.toBe(thrown);
+    expect(thrown.outcome).toBe('unknown');
+  });
+
   it('keeps the lock after its signal has aborted if it has no stopTimeout', async () => {
     const running = client.mutex('m').run(
       stopThen(() => sleep(60_000)),
@@ -92,6 +106,31 @@ describe('queue.process', () => {
     expect(await queue(other).stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, consumers: 0 });
   });
 
+  it('acknowledges the other jobs before client.close resolves inside a job', async () => {
+    for (const value of [100, 500]) await queue(client).add(value);
+    const closeAndFreeze = async ({ value }: Job<number>): Promise<void> => {
+      await sleep(value);
+      if (value === 100)
+        await client
+          .close()
+          .then(() => cluster.pause(client))
+          .then(never);
+    };
+    void queue(client).process(closeAndFreeze, { concurrency: 2 });
+    await cluster.advance(2_000);
+    expect(await queue(other).stats()).toMatchObject({ ready: 0, active: 1 });
+  });
+
+  it('requeues a job whose inner lock callback gives up because the client closes', async () => {
+    await queue(client).add(1);
+    const giveUp = () =>
+      client.mutex('m').run(({ stopSignal }) => sleep(1_000).then(() => stopSignal.throwIfAborted()));
+    void queue(client).process(giveUp, { attempts: 1 });
+    await cluster.advance(500);
+    await cluster.advanceUntil(client.close());
+    expect(await queue(other).stats()).toMatchObject({ ready: 1, dead: 0 });
+  });
+
   it('requeues a job that throws the reason of its stopSignal, without counting the attempt', async () => {
     await queue(client).add(1);
     const giveUp = async ({ stopSignal }: Job<number>): Promise<void> => {
@@ -115,6 +154,15 @@ describe('feed.consume', () => {
 });
 
 describe('schedule.close', () => {
+  it('does not wait for a stuck job that has a stopTimeout and has already lost its lock', async () => {
+    const schedule = await client.cron('c', { rule: '*/10 * * * * *', timezone: 'UTC', stopTimeout: 500 }, never);
+    await cluster.advance(11_000);
+    cluster.isolate(client);
+    await cluster.advance(15_000);
+    await cluster.recover();
+    await expect(cluster.advanceUntil(schedule.close(), { timeLimit: 20_000 })).resolves.toBeUndefined();
+  });
+
   it('resolves after stopTimeout and records the unfinished run as failed', async () => {
     const schedule = await client.cron('c', { rule: '*/10 * * * * *', timezone: 'UTC', stopTimeout: 500 }, never);
     await cluster.advance(11_000);
@@ -126,6 +174,27 @@ describe('schedule.close', () => {
 });
 
 describe('client.close', () => {
+  it('inside a cron job lets an overlapping run record its result', async () => {
+    let runs = 0;
+    const job = () => ((runs += 1) === 1 ? sleep(2_500) : client.close());
+    await client.cron('c', { rule: '* * * * * *', timezone: 'UTC', overlap: 'allow' }, job);
+    await cluster.advance(10_000);
+    expect(await other.schedules.history('c')).toContainEqual(expect.objectContaining({ state: 'succeeded' }));
+  });
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['latch.wait', () => client.latch('l', ['a']).wait()],
+    ['barrier.enter', () => client.barrier('b').enter({ count: 2 })],
+  ])('rejects a pending %s inside a lock callback at once', async (_, wait) => {
+    const failing = client
+      .mutex('m')
+      .run(wait)
+      .catch((error: unknown) => error);
+    await cluster.advance(500);
+    await cluster.advanceUntil(client.close(), { timeLimit: 500 });
+    expect(await failing).toMatchObject({ code: 'CLOSED' });
+  });
+
   it.each<[string, () => AsyncIterable<unknown>]>([
     ['client.watch', () => client.watch('k')],
     ['keyspace.watch', () => client.keyspace('k', { value: numberSchema }).watch()],
@@ -153,6 +222,19 @@ describe('a client with strictOptions', () => {
     [
       'a handoverTimeout that differs from stopTimeout',
       () => client.partitions('p', { count: 1, handoverTimeout: 1, stopTimeout: 2 }),
+    ],
+    [
+      'txn.require without a lock',
+      () =>
+        client
+          .txn()
+          .require({} as never)
+          .commit(),
+    ],
+    ['releaseOp inside once', () => client.once('o', (run) => void run.releaseOp())],
+    [
+      'a listener that is not a function',
+      async () => (await client.mirror('m/', { value: numberSchema })).onChange(1 as never),
     ],
     ['a lock callback that is not a function', () => client.mutex('m').run({} as never)],
     ['a string as the participants of a latch', () => client.latch('l', 'ab' as never)],
