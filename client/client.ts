@@ -20,7 +20,7 @@ import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/onc
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
 import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction } from './recipes/data/transact.js';
-import type { GrantPorts } from './recipes/locks/acquire.js';
+import type { GrantDeps } from './recipes/locks/acquire.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
 import { RunningTasks, type Task } from './recipes/runtime/running-tasks.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
@@ -40,27 +40,27 @@ import type { LeaseEvent } from './api/lease-event.js';
 import { pause, waitAtMost } from './calls/waiting.js';
 import { OpenWatches, type WatchReader } from './api/open-watches.js';
 import type { Requests } from './api/requests.js';
-import type { TxnPorts } from './api/send-txn.js';
+import type { TxnDeps } from './api/send-txn.js';
 import { TxnReleases } from './api/txn-releases.js';
 import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
-import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
+import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type WatchDeps } from './api/watch.js';
 import { invalidArgument } from './core/quorate-error.js';
 import { Feed, type FeedOptions } from './recipes/feed/feed.js';
 import { Partitions, type PartitionsOptions } from './recipes/partitions/partitions.js';
 import { Queue, type QueueOptions } from './recipes/queue/queue.js';
 import { Registry } from './recipes/registry/registry.js';
-import type { WorkPorts } from './recipes/runtime/worker.js';
+import type { WorkDeps } from './recipes/runtime/worker.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
-export interface ClientParts extends OptionPolicy {
+export interface ClientDeps extends OptionPolicy {
   readonly admin: Admin;
   readonly caller: Caller;
   readonly requests: Requests;
   readonly leaseKeeper: Keeper;
   readonly onLeaseEvent: (event: LeaseEvent) => void;
-  readonly openWatch: WatchPorts['open'];
+  readonly openWatch: WatchDeps['open'];
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
   readonly clock: Clock;
@@ -109,11 +109,11 @@ export class Client implements AsyncDisposable {
   readonly isExactlyOnce: boolean;
   /** Lists, triggers and removes the schedules that `cron` creates, and returns their run history. */
   readonly schedules: Schedules;
-  readonly #parts: ClientParts;
-  readonly #txnPorts: TxnPorts;
+  readonly #deps: ClientDeps;
+  readonly #txnDeps: TxnDeps;
   readonly #pool: LeasePool;
-  readonly #grants: GrantPorts;
-  readonly #recipePorts: WorkPorts & ClientParts;
+  readonly #grants: GrantDeps;
+  readonly #recipeDeps: WorkDeps & ClientDeps;
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
   readonly #permits: Reservations<Permits>;
@@ -123,25 +123,25 @@ export class Client implements AsyncDisposable {
   #closing: Promise<void> | undefined;
 
   /** @internal Use `connect`. */
-  constructor(parts: ClientParts) {
-    const { caller, requests, timeoutMs } = parts;
-    this.#parts = parts;
-    this.admin = parts.admin;
-    this.isExactlyOnce = parts.isExactlyOnce;
-    const kvPorts = { ...parts, expiring: new ExpiringWrites(parts), releases: new TxnReleases(parts) };
-    this.#txnPorts = kvPorts;
-    this.kv = new Kv(kvPorts);
-    this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts, parts.onLeaseEvent);
-    this.#pool = new LeasePool(this.lease, parts, timeoutMs);
+  constructor(deps: ClientDeps) {
+    const { caller, requests, timeoutMs } = deps;
+    this.#deps = deps;
+    this.admin = deps.admin;
+    this.isExactlyOnce = deps.isExactlyOnce;
+    const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
+    this.#txnDeps = kvDeps;
+    this.kv = new Kv(kvDeps);
+    this.lease = new Leases(caller, requests.namespace, deps.leaseKeeper, deps, deps.onLeaseEvent);
+    this.#pool = new LeasePool(this.lease, deps, timeoutMs);
     this.#grants = {
-      ...parts,
+      ...deps,
       pool: this.#pool,
       cachedLocks: { count: 0 },
       observers: { count: 0 },
       tasks: this.#tasks,
     };
-    this.#recipePorts = {
-      ...parts,
+    this.#recipeDeps = {
+      ...deps,
       kv: this.kv,
       txn: () => this.txn(),
       watch: (range, options) => this.#openWatch(range, options, 'recipe'),
@@ -149,14 +149,14 @@ export class Client implements AsyncDisposable {
       leases: this.lease,
       tasks: this.#tasks,
     };
-    this.#idBlocks = new Reservations(parts.clock);
-    this.#permits = new Reservations(parts.clock);
+    this.#idBlocks = new Reservations(deps.clock);
+    this.#permits = new Reservations(deps.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
-    this.schedules = new Schedules({ ...this.#recipePorts, lock });
+    this.schedules = new Schedules({ ...this.#recipeDeps, lock });
     this.#watches = new OpenWatches({
-      open: parts.openWatch,
+      open: deps.openWatch,
       read: (range, options) => this.kv.list(range, options),
-      pause: (failures, signal) => pause(parts.clock, backoffMs(failures, parts.random), signal),
+      pause: (failures, signal) => pause(deps.clock, backoffMs(failures, deps.random), signal),
     });
   }
 
@@ -165,17 +165,17 @@ export class Client implements AsyncDisposable {
    * `connected`. A client of etcd has no session to observe, and is `connected` until it closes.
    */
   get state(): ClientState {
-    return this.#closing === undefined ? this.#parts.state() : 'closed';
+    return this.#closing === undefined ? this.#deps.state() : 'closed';
   }
 
   /** @internal The client's clock, so that the timers of the framework integrations follow a test's virtual time. */
   get clock(): Clock {
-    return this.#parts.clock;
+    return this.#deps.clock;
   }
 
   /** Starts building a transaction, which `commit` sends. See {@link Txn} for an example. */
   txn(): Txn {
-    return new Txn(this.#txnPorts);
+    return new Txn(this.#txnDeps);
   }
 
   /**
@@ -195,33 +195,33 @@ export class Client implements AsyncDisposable {
 
   /** Returns a read-write lock, which admits many readers or one writer. */
   rwLock(name: string): RwLock {
-    checkOptions(this.#parts, 'client.rwLock', arguments[1], {});
+    checkOptions(this.#deps, 'client.rwLock', arguments[1], {});
     return new RwLock(this.#grants, this.#nameOf('rwLock', name));
   }
 
   /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
-    checkOptions(this.#parts, 'client.semaphore', options, { permits: true });
+    checkOptions(this.#deps, 'client.semaphore', options, { permits: true });
     return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options?.permits);
   }
 
   /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
-    checkOptions(this.#parts, 'client.barrier', arguments[1], {});
-    return new Barrier({ ...this.#recipePorts, watch: this.#watchLoop }, name);
+    checkOptions(this.#deps, 'client.barrier', arguments[1], {});
+    return new Barrier({ ...this.#recipeDeps, watch: this.#watchLoop }, name);
   }
 
   /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
-    checkOptions(this.#parts, 'client.latch', arguments[2], {});
-    return new Latch({ ...this.#recipePorts, watch: this.#watchLoop }, name, participants);
+    checkOptions(this.#deps, 'client.latch', arguments[2], {});
+    return new Latch({ ...this.#recipeDeps, watch: this.#watchLoop }, name, participants);
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
   election(name: string): Election {
-    checkOptions(this.#parts, 'client.election', arguments[1], {});
+    checkOptions(this.#deps, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
-    return new Election(this.#grants, stored, () => new ObserveStream(stored, this.#parts.observe));
+    return new Election(this.#grants, stored, () => new ObserveStream(stored, this.#deps.observe));
   }
 
   /**
@@ -238,18 +238,18 @@ export class Client implements AsyncDisposable {
 
   /** Returns a counter that all clients share. */
   counter(name: string): Counter {
-    checkOptions(this.#parts, 'client.counter', arguments[1], {});
-    return new Counter({ ...this.#recipePorts, watch: this.#watchLoop }, keyOf('counter', name));
+    checkOptions(this.#deps, 'client.counter', arguments[1], {});
+    return new Counter({ ...this.#recipeDeps, watch: this.#watchLoop }, keyOf('counter', name));
   }
 
   /** Returns a generator of unique IDs, which it reserves in blocks. */
   ids(name: string, options: IdsOptions = {}): Ids {
-    return new Ids(this.#recipePorts, this.#idBlocks, keyOf('ids', name), options);
+    return new Ids(this.#recipeDeps, this.#idBlocks, keyOf('ids', name), options);
   }
 
   /** Returns a rate limiter that all clients share. Throws UNSUPPORTED on etcd. */
   rateLimiter(name: string, options: RateLimiterOptions): RateLimiter {
-    return new RateLimiter(this.#recipePorts, this.#permits, keyOf('rateLimiter', name), options);
+    return new RateLimiter(this.#recipeDeps, this.#permits, keyOf('rateLimiter', name), options);
   }
 
   /**
@@ -271,7 +271,7 @@ export class Client implements AsyncDisposable {
   once<Result>(key: string, run: OnceFunction<Result>, options?: OnceOptions<Result>): Promise<Result>;
   async once<Result>(key: string, run: OnceFunction<Result>, options: OnceOptions<Result> = {}): Promise<Result> {
     const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
-    return runOnce(this.#recipePorts, { key: keyOf('once', key), mutex }, run, options);
+    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex }, run, options);
   }
 
   /**
@@ -287,12 +287,12 @@ export class Client implements AsyncDisposable {
     run: (transaction: Transaction) => Result | Promise<Result>,
     options: CallOptions = {},
   ): Promise<Result> {
-    return transact(this.#recipePorts, run, options);
+    return transact(this.#recipeDeps, run, options);
   }
 
   /** Loads the keys under `prefix` into a local map that follows the cluster. Rejects with MIRROR_TOO_LARGE. */
   async mirror<Value>(prefix: string, options: MirrorOptions<Value>): Promise<Mirror<Value>> {
-    return new Mirror(this.#recipePorts, prefix, options).start(options);
+    return new Mirror(this.#recipeDeps, prefix, options).start(options);
   }
 
   /** Loads the value of `key` and keeps it up to date. An invalid value never replaces the last valid one. */
@@ -301,41 +301,41 @@ export class Client implements AsyncDisposable {
     schema: StandardSchema<unknown, Value>,
     options: ConfigOptions<NoInfer<Value>>,
   ): Promise<Config<Value>> {
-    return new Config(this.#recipePorts, key, schema, options).start(options);
+    return new Config(this.#recipeDeps, key, schema, options).start(options);
   }
 
   /** Returns the registry of a service, in which instances register and clients find them. Each name has one object. */
   registry(service: string): Registry {
-    checkOptions(this.#parts, 'client.registry', arguments[1], {});
+    checkOptions(this.#deps, 'client.registry', arguments[1], {});
     const known = this.#registries.get(service);
     if (known !== undefined) return known;
     if (this.#registries.size >= REGISTRIES_MAX)
       throw invalidArgument(`a client can use at most ${REGISTRIES_MAX} registries`);
-    const registry = new Registry(this.#recipePorts, service);
+    const registry = new Registry(this.#recipeDeps, service);
     this.#registries.set(service, registry);
     return registry;
   }
 
   /** Returns a set of numbered partitions, which `run` splits evenly over all workers of that name. */
   partitions(name: string, options: PartitionsOptions): Partitions {
-    return new Partitions(this.#recipePorts, name, options);
+    return new Partitions(this.#recipeDeps, name, options);
   }
 
   /** Returns a work queue whose jobs are validated against the schema `options.value`. Throws UNSUPPORTED on etcd. */
   queue<Input, Output>(name: string, options: QueueOptions<Input, Output>): Queue<Input, Output> {
-    return new Queue(this.#recipePorts, name, options);
+    return new Queue(this.#recipeDeps, name, options);
   }
 
   /** Returns a change feed: the changes under a prefix, with a cursor that outlives its consumers. */
   feed(name: string, options: FeedOptions): Feed {
     const stored = this.#nameOf('feed', name);
     const lock = (): Mutex => new Mutex(this.#grants, [stored], {}, 'feed');
-    return new Feed(this.#recipePorts, { name, sinkName: stored.toString() }, lock, options);
+    return new Feed(this.#recipeDeps, { name, sinkName: stored.toString() }, lock, options);
   }
 
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
-    checkOptions(this.#parts, 'client.watch', options, WATCH_OPTIONS);
+    checkOptions(this.#deps, 'client.watch', options, WATCH_OPTIONS);
     return this.#openWatch(range, options, 'application');
   }
 
@@ -344,20 +344,20 @@ export class Client implements AsyncDisposable {
     prefix: string,
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
-    checkOptions(this.#parts, 'client.keyspace', options, { value: true, key: true, codec: true });
-    return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#parts);
+    checkOptions(this.#deps, 'client.keyspace', options, { value: true, key: true, codec: true });
+    return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#deps);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
-    checkOptions(this.#parts, 'client.status', options, { signal: true });
-    return this.#parts.board.listen(options.signal);
+    checkOptions(this.#deps, 'client.status', options, { signal: true });
+    return this.#deps.board.listen(options.signal);
   }
 
   /** Returns the client's counters since `connect`, and the current numbers of requests, leases and watches. */
   stats(): Readonly<ClientStats> {
     const { count: leases, marginMsMin: leaseMarginMsMin } = this.lease;
-    return { ...this.#parts.stats(), leases, leaseMarginMsMin, watches: this.#watches.size };
+    return { ...this.#deps.stats(), leases, leaseMarginMsMin, watches: this.#watches.size };
   }
 
   /**
@@ -372,7 +372,7 @@ export class Client implements AsyncDisposable {
    * call loses its lock. In any other case, the client finishes closing when the callback has returned.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
-    checkOptions({ logger: this.#parts.logger }, 'client.close', options, { timeout: true });
+    checkOptions({ logger: this.#deps.logger }, 'client.close', options, { timeout: true });
     const { timeout = CLOSE_MS } = options;
     const callers = this.#tasks.callers();
     const staysOpen = callers.some(({ keepsClientOpen }) => keepsClientOpen === true || this.#closing !== undefined);
@@ -396,22 +396,22 @@ export class Client implements AsyncDisposable {
   abandon(detail?: string): void {
     this.#closing ??= Promise.resolve();
     this.#watches.refuseNew();
-    this.#parts.abandon(detail);
+    this.#deps.abandon(detail);
   }
 
   /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
   #nameOf(kind: GrantKind, name: string): Buffer {
-    const { namespace = Buffer.alloc(0) } = this.#parts.requests;
+    const { namespace = Buffer.alloc(0) } = this.#deps.requests;
     return Buffer.concat([namespace, Buffer.from(keyOf(kind, name))]);
   }
 
   #openWatch(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {
-    this.#parts.requests.checkWatched(range);
+    this.#deps.requests.checkWatched(range);
     return this.#watches.create(range, options, reader);
   }
 
   async #close(timeoutMs: number, skipped: readonly Task[]): Promise<void> {
-    const { caller, clock, board, memberEnded, end } = this.#parts;
+    const { caller, clock, board, memberEnded, end } = this.#deps;
     const deadlineAt = clock.now() + timeoutMs;
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));

@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { Admin, type AdminClient } from './admin/admin.js';
-import type { AdminRpcParts } from './admin/rpc.js';
+import type { AdminRpcDeps } from './admin/rpc.js';
 import { retryLoop } from './calls/retry-loop.js';
-import { Client, type ClientParts } from './client.js';
+import { Client, type ClientDeps } from './client.js';
 import {
   ADMIN_OPTIONS,
   type AdminOptions,
@@ -214,8 +214,8 @@ function readPasswordFile(path: string): string {
 /** The state and services that all parts of a client share. */
 interface SharedDeps
   extends Omit<SessionCallerOptions, 'clientName'>,
-    AdminRpcParts,
-    Pick<ClientParts, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
+    AdminRpcDeps,
+    Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
   readonly leaseConnectionTo: (address: string) => Connection;

@@ -4,13 +4,13 @@ import { messageOf, propertyOf } from '../client/core/quorate-error.js';
 import { type Client, type Clock, connect, type Logger, type Random } from '../client/index.js';
 import { onAbort } from '../client/lib/on-abort.js';
 import type { TestClientOptions, TestProcess } from './api.js';
-import { ClientTransport, type ClientTransportParts } from './client-transport.js';
+import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
 import type { Scheduler } from './scheduler.js';
 import type { Timeline } from './timeline.js';
 import { streamOf } from './virtual/draws.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
 
-export interface ClientProcessParts extends Pick<ClientTransportParts, 'process' | 'memberAt' | 'isCutOff'> {
+export interface ClientProcessDeps extends Pick<ClientTransportDeps, 'process' | 'memberAt' | 'isCutOff'> {
   /** Seeds the random numbers of this process. */
   readonly seed: number;
   /** True for a process from `spawn`, whose calls the test does not await itself. */
@@ -25,7 +25,7 @@ export class ClientProcess implements TestProcess {
   readonly transport: ClientTransport;
   /** Undefined until the client has connected. */
   client: Client | undefined;
-  readonly #parts: ClientProcessParts;
+  readonly #deps: ClientProcessDeps;
   /** A separate stream, so that the application's draws do not change those of the SDK. */
   readonly #random: Random;
   /** The reject functions of the pending `sleep` calls. */
@@ -33,13 +33,13 @@ export class ClientProcess implements TestProcess {
 
   constructor(
     readonly name: string,
-    parts: ClientProcessParts,
+    deps: ClientProcessDeps,
   ) {
-    const { seed, scheduler, process } = parts;
-    this.#parts = parts;
+    const { seed, scheduler, process } = deps;
+    this.#deps = deps;
     this.#random = streamOf(seed, 'application');
     this.process = process;
-    this.transport = new ClientTransport({ ...parts, time: scheduler.time, random: streamOf(seed, 'network') });
+    this.transport = new ClientTransport({ ...deps, time: scheduler.time, random: streamOf(seed, 'network') });
     const clock = clockOf(process);
     this.clock = {
       ...clock,
@@ -70,11 +70,11 @@ export class ClientProcess implements TestProcess {
   readonly random = (): number => this.#random.below(2 ** 32) / 2 ** 32;
 
   readonly track = <Result>(work: PromiseLike<Result>): Promise<Result> =>
-    this.#parts.scheduler.track(work, (callback) => this.process.run(callback));
+    this.#deps.scheduler.track(work, (callback) => this.process.run(callback));
 
   async connect(addresses: readonly string[], options: TestClientOptions): Promise<Client> {
     const { name, transport } = this;
-    const [clock, random] = [clockOf(this.process), streamOf(this.#parts.seed, 'client')];
+    const [clock, random] = [clockOf(this.process), streamOf(this.#deps.seed, 'client')];
     const { logger = this.#timelineLogger() } = options;
     this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
     return this.client;
@@ -82,17 +82,17 @@ export class ClientProcess implements TestProcess {
 
   kill(): void {
     if (this.process.isEnded) return;
-    this.#parts.timeline.add(`${this.name} is killed`);
+    this.#deps.timeline.add(`${this.name} is killed`);
     this.process.end();
     this.transport.processEnded();
     this.#sleeps.clear();
     // The code of a spawned process must not run on, not even to handle a rejection.
-    if (!this.#parts.isSpawned) this.client?.abandon();
+    if (!this.#deps.isSpawned) this.client?.abandon();
   }
 
   /** Closes the client because the test has failed. Unless the test has received `error`, its pending calls report it. */
   abandon(error: unknown, isReported: boolean): void {
-    const isAwaited = !isReported && !this.#parts.isSpawned;
+    const isAwaited = !isReported && !this.#deps.isSpawned;
     this.client?.abandon(isAwaited ? messageOf(error) : undefined);
     if (isAwaited) for (const fail of [...this.#sleeps]) fail(error);
   }
@@ -102,7 +102,7 @@ export class ClientProcess implements TestProcess {
     const log = (message: string, ...[detail]: readonly unknown[]): void => {
       // Warnings about lost leases repeat what the timeline shows of faults and lock holders.
       const kind = propertyOf(detail, 'kind');
-      if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#parts.timeline.add(`${this.name} logs: ${message}`);
+      if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#deps.timeline.add(`${this.name} logs: ${message}`);
     };
     return { debug: ignore, info: ignore, warn: log, error: log };
   }

@@ -16,7 +16,7 @@ import { ClientStream, type ServedStream, type StreamMember, type StreamOutlet }
 import { clockOf, type SimProcess } from './virtual/process.js';
 import type { VirtualTime } from './virtual/time.js';
 
-export interface ClientTransportParts {
+export interface ClientTransportDeps {
   readonly time: VirtualTime;
   readonly process: SimProcess;
   readonly random: Random;
@@ -37,13 +37,13 @@ export class ClientTransport implements Transport {
   readonly isSingleCluster = true;
   /** If set, the next reply to a request is lost, and this function is called. */
   onReplyLost: (() => void) | undefined;
-  readonly #parts: ClientTransportParts;
+  readonly #deps: ClientTransportDeps;
   readonly #streams = new Map<ClientStream, { readonly address: string }>();
   /** The keepalive streams of leases with `releaseOnDisconnect`, for which a close and a silence differ in effect. */
   readonly #bound = new WeakSet<ClientStream>();
 
-  constructor(parts: ClientTransportParts) {
-    this.#parts = parts;
+  constructor(deps: ClientTransportDeps) {
+    this.#deps = deps;
   }
 
   connect(address: string): Connection {
@@ -60,7 +60,7 @@ export class ClientTransport implements Transport {
   /** Breaks the streams to the members from which this process is cut off. */
   breakCutStreams(): void {
     for (const [stream, { address }] of [...this.#streams]) {
-      if (!this.#parts.isCutOff(address)) continue;
+      if (!this.#deps.isCutOff(address)) continue;
       if (this.#bound.has(stream)) stream.breakSilently();
       else stream.break();
     }
@@ -103,7 +103,7 @@ export class ClientTransport implements Transport {
       },
     };
     const stream = this.#open(connection, method, options.metadata ?? {}, handler, options);
-    const timer = clockOf(this.#parts.process).setTimer(() => {
+    const timer = clockOf(this.#deps.process).setTimer(() => {
       isLate = true;
       stream.cancel();
     }, options.timeoutMs);
@@ -118,7 +118,7 @@ export class ClientTransport implements Transport {
     handler: StreamHandler,
     unary: UnaryOptions | undefined,
   ): ClientStream {
-    const { time, process, random, memberAt, isCutOff } = this.#parts;
+    const { time, process, random, memberAt, isCutOff } = this.#deps;
     const member = (): StreamMember | undefined => {
       const found = memberAt(connection.address);
       if (found === undefined) return undefined;

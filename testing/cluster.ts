@@ -91,12 +91,12 @@ export class VirtualCluster implements TestCluster {
     this.events = new Timeline(this.scheduler.time);
     this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
     const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
-    const parts = {
+    const deps = {
       ...{ seed, ids, scheduler: this.scheduler, timeline: this.events, peers: this.#peers },
       newProcess: () => this.#newProcess(),
       onEnded: (process: SimProcess) => this.clients.forEach(({ transport }) => transport.memberEnded(process)),
     };
-    this.members = [new MemberHost(1n, parts), ...ids.slice(1).map((id) => new MemberHost(id, parts))];
+    this.members = [new MemberHost(1n, deps), ...ids.slice(1).map((id) => new MemberHost(id, deps))];
   }
 
   get leader(): MemberHost {

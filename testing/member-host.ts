@@ -10,7 +10,7 @@ import { KvMember } from '../server/member/kv-member.js';
 import { NodeLeaseMember } from '../server/member/lease-member.js';
 import { NodeSessionMember } from '../server/member/session-member.js';
 import { rebuildState } from '../server/node/apply/rebuild.js';
-import type { NodeObserver } from '../server/node/node-parts.js';
+import type { NodeObserver } from '../server/node/node-deps.js';
 import type { NodeOptions } from '../server/node/options.js';
 import { RaftNode } from '../server/node/raft-node.js';
 import type { NodeId } from '../server/raft/types.js';
@@ -32,7 +32,7 @@ import { plainDiagnosis } from './virtual/plain-diagnosis.js';
 import { plainSecrets as secrets } from './virtual/plain-secrets.js';
 import type { SimProcess } from './virtual/process.js';
 
-export interface MemberParts {
+export interface MemberDeps {
   readonly seed: number;
   readonly ids: readonly NodeId[];
   readonly scheduler: Scheduler;
@@ -76,7 +76,7 @@ export class MemberHost implements TestMember {
   readonly address: string;
   /** Undefined while the member is down or still starting. */
   serving: Serving | undefined;
-  readonly #parts: MemberParts;
+  readonly #deps: MemberDeps;
   readonly #random: Random;
   readonly #disk: VirtualDisk;
   readonly #identityFile = new SimIdentityFile();
@@ -85,14 +85,14 @@ export class MemberHost implements TestMember {
 
   constructor(
     readonly id: NodeId,
-    parts: MemberParts,
+    deps: MemberDeps,
   ) {
     this.name = `m${id}`;
     this.address = `${this.name}:2379`;
-    this.#parts = parts;
-    this.#random = streamOf(parts.seed, this.name);
+    this.#deps = deps;
+    this.#random = streamOf(deps.seed, this.name);
     const none = (): undefined => undefined;
-    this.#disk = new VirtualDisk(parts.scheduler.time, {
+    this.#disk = new VirtualDisk(deps.scheduler.time, {
       writeMs: () => between(this.#random, 0.05, 0.2),
       syncMs: () => between(this.#random, 0.5, 2),
       readMs: () => 0.2,
@@ -109,11 +109,11 @@ export class MemberHost implements TestMember {
 
   async crash(): Promise<void> {
     this.kill();
-    await this.#parts.scheduler.advance(0);
+    await this.#deps.scheduler.advance(0);
   }
 
   async stop(): Promise<void> {
-    const { scheduler } = this.#parts;
+    const { scheduler } = this.#deps;
     const current = this.#current;
     if (current === undefined) return;
     const stop = async (): Promise<void> => {
@@ -133,8 +133,8 @@ export class MemberHost implements TestMember {
 
   async restart(): Promise<void> {
     this.start();
-    await this.#parts.scheduler.advanceUntil(this.#started, CHANGE_MS_MAX);
-    await this.#parts.scheduler.advance(0);
+    await this.#deps.scheduler.advanceUntil(this.#started, CHANGE_MS_MAX);
+    await this.#deps.scheduler.advance(0);
   }
 
   kill(): void {
@@ -145,14 +145,14 @@ export class MemberHost implements TestMember {
 
   start(): void {
     if (this.#current !== undefined) return;
-    const { scheduler, timeline, peers, newProcess } = this.#parts;
+    const { scheduler, timeline, peers, newProcess } = this.#deps;
     if (scheduler.time.now > 0) timeline.add(`${this.name} restarts`);
     this.#current = peers.processStarted(this.id, newProcess());
     this.#started = this.#boot(this.#current).catch((error: unknown) => scheduler.fail(error));
   }
 
   #end(current: MemberProcess, how: string): void {
-    const { timeline, peers, onEnded } = this.#parts;
+    const { timeline, peers, onEnded } = this.#deps;
     timeline.add(`${this.name} ${how}`);
     current.process.end();
     this.#current = undefined;
@@ -162,7 +162,7 @@ export class MemberHost implements TestMember {
   }
 
   async #boot(current: MemberProcess): Promise<void> {
-    const { ids, peers, scheduler, timeline } = this.#parts;
+    const { ids, peers, scheduler, timeline } = this.#deps;
     const { process } = current;
     const store = await openMemberStore({
       engine: simEngine(this.#disk, process),
@@ -199,7 +199,7 @@ export class MemberHost implements TestMember {
   }
 }
 
-interface ServeParts {
+interface ServeDeps {
   readonly node: RaftNode;
   readonly store: MemberStore;
   readonly transport: TransportTap;
@@ -208,22 +208,22 @@ interface ServeParts {
 }
 
 /** Builds the member's gRPC services on its node. */
-function serve(given: ServeParts): Pick<Serving, 'server' | 'services'> & { readonly member: KvMember } {
+function serve(given: ServeDeps): Pick<Serving, 'server' | 'services'> & { readonly member: KvMember } {
   const { node, store, clock } = given;
-  const parts = { ...given, logger, clusterId: CLUSTER_ID, electionMs: NODE_OPTIONS.electionMs };
+  const deps = { ...given, logger, clusterId: CLUSTER_ID, electionMs: NODE_OPTIONS.electionMs };
   const kv = new KvMember(node, store, clock, CLUSTER_ID);
-  const leases = new NodeLeaseMember(parts);
+  const leases = new NodeLeaseMember(deps);
   const server = new InProcessServer(clock);
   const services = registerClientServices(server.methods, new RequestLimiter(), {
-    ...parts,
+    ...deps,
     ...LIMITS,
     member: kv,
     watches: kv,
     leases,
-    sessions: new NodeSessionMember({ ...parts, kv, leases }),
-    grants: new NodeGrantMember(parts),
-    auth: new NodeAuthMember({ ...parts, secrets, tokens: new Tokens({ secrets, ttlMs: TOKEN_TTL_MS }) }),
-    diagnosis: plainDiagnosis({ ...parts, kv, stats: new Stats(clock) }),
+    sessions: new NodeSessionMember({ ...deps, kv, leases }),
+    grants: new NodeGrantMember(deps),
+    auth: new NodeAuthMember({ ...deps, secrets, tokens: new Tokens({ secrets, ttlMs: TOKEN_TTL_MS }) }),
+    diagnosis: plainDiagnosis({ ...deps, kv, stats: new Stats(clock) }),
   });
   return { member: kv, server, services };
 }

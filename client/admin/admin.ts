@@ -2,7 +2,7 @@ import { Auth, Roles, Users } from './auth.js';
 import { Diagnosis } from './diagnosis.js';
 import { Alarms, Maintenance } from './maintenance.js';
 import { Members } from './members.js';
-import { AdminRpc, type AdminRpcParts } from './rpc.js';
+import { AdminRpc, type AdminRpcDeps } from './rpc.js';
 
 /**
  * Cluster administration: `client.admin`, or the result of `createAdmin`.
@@ -22,12 +22,12 @@ export class Admin {
   readonly maintenance: Maintenance;
   readonly diagnosis: Diagnosis;
   readonly rpc: AdminRpc;
-  readonly #parts: AdminRpcParts;
+  readonly #deps: AdminRpcDeps;
 
   /** @internal Use `client.admin` or `createAdmin`. */
-  constructor(parts: AdminRpcParts) {
-    this.#parts = parts;
-    this.rpc = new AdminRpc(parts);
+  constructor(deps: AdminRpcDeps) {
+    this.#deps = deps;
+    this.rpc = new AdminRpc(deps);
     this.members = new Members(this.rpc);
     this.auth = new Auth(this.rpc);
     this.users = new Users(this.rpc);
@@ -39,7 +39,7 @@ export class Admin {
 
   /** The `host:port` addresses that calls fail over between. */
   get endpoints(): readonly string[] {
-    return this.#parts.rotation.addresses;
+    return this.#deps.rotation.addresses;
   }
 }
 

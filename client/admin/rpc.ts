@@ -43,7 +43,7 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
   options?: AdminCallOptions,
 ) => Promise<{ readonly response: ResponseOf<Service['methods'][Name]>; readonly endpoint: string }>;
 
-export interface AdminRpcParts
+export interface AdminRpcDeps
   extends OptionPolicy,
     Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
   /** Undefined for a client without credentials. */
@@ -73,18 +73,18 @@ const PREFERRED_CODES: readonly ErrorCode[] = ['NO_LEADER', 'TIMEOUT', 'NOT_ON_L
 
 /** Calls any RPC with the client's transport, failover and login. Use it for RPCs that have no typed method. */
 export class AdminRpc {
-  readonly #parts: AdminRpcParts;
+  readonly #deps: AdminRpcDeps;
   #needsLogin: boolean;
 
   /** @internal Use `admin.rpc`. */
-  constructor(parts: AdminRpcParts) {
-    this.#parts = parts;
-    this.#needsLogin = parts.authenticator !== undefined && !('token' in parts.authenticator.metadata());
+  constructor(deps: AdminRpcDeps) {
+    this.#deps = deps;
+    this.#needsLogin = deps.authenticator !== undefined && !('token' in deps.authenticator.metadata());
   }
 
   /** @internal */
   get policy(): OptionPolicy {
-    return this.#parts;
+    return this.#deps;
   }
 
   /** Makes a call that changes nothing. Without `endpoint`, it retries transient failures until the timeout. */
@@ -102,7 +102,7 @@ export class AdminRpc {
     start: (stream: Stream) => void,
     options: AdminCallOptions & { readonly endpoint: string },
   ): AsyncGenerator<ResponseOf<Service['methods'][Name]>, void, undefined> {
-    const { signal, deadlineAt, endpoint = this.#parts.rotation.current } = this.#checked(options);
+    const { signal, deadlineAt, endpoint = this.#deps.rotation.current } = this.#checked(options);
     const method: RpcMethod = service.methods[name];
     for (let mayRetry = true; ; mayRetry = false) {
       await this.#cancelable(signal, (own) => this.#login(own, deadlineAt, endpoint));
@@ -132,21 +132,21 @@ export class AdminRpc {
   }
 
   #checked(options: AdminCallOptions): AdminCallOptions & { readonly deadlineAt: number } {
-    checkOptions(this.#parts, 'this admin call', options, ADMIN_CALL_OPTIONS, rejectUnshared());
-    const { signal, timeout = this.#parts.timeoutMs, endpoint: given } = options;
+    checkOptions(this.#deps, 'this admin call', options, ADMIN_CALL_OPTIONS, rejectUnshared());
+    const { signal, timeout = this.#deps.timeoutMs, endpoint: given } = options;
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);
     }
     const endpoint = typeof given === 'string' ? parseGivenAddress(given) : undefined;
     if (given !== undefined && endpoint === undefined) throw invalid('endpoint must be one host:port or URL', given);
-    return { signal, endpoint, deadlineAt: deadlineAfter(this.#parts.clock.now(), timeout) };
+    return { signal, endpoint, deadlineAt: deadlineAfter(this.#deps.clock.now(), timeout) };
   }
 
   /** Runs `work` until the caller aborts it (CANCELED) or the client is closed (CLOSED). */
   async #cancelable<T>(signal: AbortSignal | undefined, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     this.#throwIfAborted(signal);
     try {
-      return await withLinkedSignal([signal, this.#parts.closed], work);
+      return await withLinkedSignal([signal, this.#deps.closed], work);
     } catch (error) {
       if (isQuorateError(error)) this.#throwIfAborted(signal, error);
       throw error;
@@ -156,11 +156,11 @@ export class AdminRpc {
   #throwIfAborted(signal: AbortSignal | undefined, error?: QuorateError): void {
     const { outcome = 'notApplied', member } = error ?? {};
     if (signal?.aborted === true) throw new QuorateError('CANCELED', { outcome, member, cause: signal.reason });
-    if (this.#parts.closed.aborted) throw new QuorateError('CLOSED', { outcome, member });
+    if (this.#deps.closed.aborted) throw new QuorateError('CLOSED', { outcome, member });
   }
 
   async #failOver(call: Call): Promise<[Uint8Array, string]> {
-    const { rotation, clock } = this.#parts;
+    const { rotation, clock } = this.#deps;
     const errors = new Map<string | undefined, QuorateError>();
     const round = new Set<string | undefined>();
     for (;;) {
@@ -187,7 +187,7 @@ export class AdminRpc {
 
   /** Sends the call to `endpoint` or to the current member. Logs in again and resends once if the token has expired. */
   async #attempt(call: Call, endpoint?: string): Promise<[Uint8Array, string]> {
-    const { rotation } = this.#parts;
+    const { rotation } = this.#deps;
     for (let mayRetry = true; ; mayRetry = false) {
       await this.#login(call.signal, call.deadlineAt, endpoint);
       const member = endpoint ?? rotation.current;
@@ -214,8 +214,8 @@ export class AdminRpc {
     const { path, body, signal } = call;
     this.#throwIfAborted(signal);
     return new Promise((resolve) => {
-      const metadata = this.#parts.authenticator?.metadata() ?? {};
-      const cancel = this.#parts.connectionTo(member).unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
+      const metadata = this.#deps.authenticator?.metadata() ?? {};
+      const cancel = this.#deps.connectionTo(member).unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
         forget();
         resolve([status, bytes]);
       });
@@ -229,7 +229,7 @@ export class AdminRpc {
     start: (stream: Stream) => void,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const { connectionTo, authenticator } = this.#parts;
+    const { connectionTo, authenticator } = this.#deps;
     const metadata = authenticator?.metadata() ?? {};
     const reader = new StreamReader((handler) => connectionTo(member).stream(path, metadata, handler), BUFFERED_MAX);
     const { stream } = reader;
@@ -252,7 +252,7 @@ export class AdminRpc {
   }
 
   async #login(signal: AbortSignal, deadlineAt: number, endpoint: string | undefined): Promise<void> {
-    const { clock, authenticator } = this.#parts;
+    const { clock, authenticator } = this.#deps;
     if (!this.#needsLogin || authenticator === undefined) return;
     const timeout = this.#msUntil(deadlineAt);
     await withTimeout(clock, { signal, timeout }, authenticator.login(endpoint), 'no response to the login');
@@ -261,13 +261,13 @@ export class AdminRpc {
 
   /** Returns whether a new login can cure `error`. If so, the next attempt logs in first. */
   #invalidatesToken(error: unknown): boolean {
-    if (this.#parts.authenticator === undefined || !isQuorateError(error, 'INVALID_AUTH_TOKEN')) return false;
+    if (this.#deps.authenticator === undefined || !isQuorateError(error, 'INVALID_AUTH_TOKEN')) return false;
     this.#needsLogin = true;
     return true;
   }
 
   #msUntil(deadlineAt: number): number {
-    return Math.max(1, deadlineAt - this.#parts.clock.now());
+    return Math.max(1, deadlineAt - this.#deps.clock.now());
   }
 }
 

@@ -27,7 +27,7 @@ import type { AddResult, AppendResult } from '../wire/txn-wire.js';
 import { checkKey, type Requests } from './requests.js';
 import { CallContext } from './call-context.js';
 import { addWithinBounds } from './decimal.js';
-import type { TxnPorts } from './send-txn.js';
+import type { TxnDeps } from './send-txn.js';
 import {
   ADD_OPTIONS,
   addition,
@@ -120,7 +120,7 @@ const UPDATES_WAITING_MAX = 65_536;
 /** Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock. */
 const changing = new CallContext<Update>();
 
-interface KvPorts extends TxnPorts {
+interface KvDeps extends TxnDeps {
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly random: Random;
@@ -131,15 +131,15 @@ interface KvPorts extends TxnPorts {
 export class Kv {
   readonly #caller: Caller;
   readonly #requests: Requests;
-  readonly #ports: KvPorts;
+  readonly #deps: KvDeps;
   readonly #updates: KeyedQueue;
 
   /** @internal */
-  constructor(ports: KvPorts) {
-    this.#caller = ports.caller;
-    this.#requests = ports.requests;
-    this.#ports = ports;
-    this.#updates = new KeyedQueue(ports.clock, UPDATES_WAITING_MAX);
+  constructor(deps: KvDeps) {
+    this.#caller = deps.caller;
+    this.#requests = deps.requests;
+    this.#deps = deps;
+    this.#updates = new KeyedQueue(deps.clock, UPDATES_WAITING_MAX);
   }
 
   /** Returns the entry of a key, or null if the key does not exist. */
@@ -205,7 +205,7 @@ export class Kv {
       if (shouldStream) {
         shouldStream = false;
         const { body } = this.#requests.range(rangeAfter(range, last.keyBytes), pinned, { keysOnly });
-        for await (const { entries, isLast } of this.#ports.streamRange(body, options)) {
+        for await (const { entries, isLast } of this.#deps.streamRange(body, options)) {
           yield* entries;
           if (isLast) return;
           last = entries.at(-1) ?? last;
@@ -229,7 +229,7 @@ export class Kv {
       const ttl = ttlOf(options);
       if (ttl === undefined) return this.#caller.call(this.#requests.put(key, value, putFields(options)), options);
       const { prevKv } = options;
-      return this.#ports.expiring.call(
+      return this.#deps.expiring.call(
         (leaseFor) => this.#requests.put(key, value, { lease: leaseFor(ttl), prevKv }),
         options,
       );
@@ -250,8 +250,8 @@ export class Kv {
    */
   async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
     this.#checkOptions('add', options, KV_ADD_OPTIONS, rejectUnshared(MISLEADING_IN_ADD));
-    const { signal, timeout = this.#ports.timeoutMs } = options;
-    const left = timeLeft(this.#ports.clock, { signal, timeout });
+    const { signal, timeout = this.#deps.timeoutMs } = options;
+    const left = timeLeft(this.#deps.clock, { signal, timeout });
     try {
       return await this.#runAlone(addition(key, delta, options, true), options);
     } catch (error) {
@@ -283,7 +283,7 @@ export class Kv {
   }
 
   async #runAlone<Result>(op: Op<Result>, { signal, timeout }: CallOptions): Promise<Result> {
-    return (await new Txn(this.#ports).then(op).commit({ signal, timeout })).results[0] as Result;
+    return (await new Txn(this.#deps).then(op).commit({ signal, timeout })).results[0] as Result;
   }
 
   /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
@@ -301,8 +301,8 @@ export class Kv {
     next: Bytes,
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
-    checkOptions(this.#ports, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
-    const { ok, revision, results } = await new Txn(this.#ports)
+    checkOptions(this.#deps, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
+    const { ok, revision, results } = await new Txn(this.#deps)
       .if(toCondition(key, expected))
       .then(new Op<PutResult>({ kind: 'put', key, value: next, options: putFields(options) }, ttlOf(options)))
       .else(get(key))
@@ -328,7 +328,7 @@ export class Kv {
     change: (current: KeyValue | null) => Bytes | undefined | Promise<Bytes | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
-    checkOptions(this.#ports, 'client.kv.update', options, SWAP_OPTIONS);
+    checkOptions(this.#deps, 'client.kv.update', options, SWAP_OPTIONS);
     const { lease, keepLease = lease === undefined && ttlOf(options) === undefined } = options;
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
     // A key that does not exist, for example because its lease has expired, has no lease to keep.
@@ -336,15 +336,15 @@ export class Kv {
     return this.#update({ key, change, existing: { ...created, keepLease }, created }, options);
   }
 
-  async #update(write: Update, { signal, timeout = this.#ports.timeoutMs }: CallOptions): Promise<UpdateResult> {
+  async #update(write: Update, { signal, timeout = this.#deps.timeoutMs }: CallOptions): Promise<UpdateResult> {
     const { key } = write;
     checkKey(key);
-    const left = timeLeft(this.#ports.clock, { signal, timeout }, 1);
+    const left = timeLeft(this.#deps.clock, { signal, timeout }, 1);
     const attempts = async (): Promise<UpdateResult> => {
       for (let count = 1; ; count += 1) {
         const result = await this.#attempt(write, left);
         if (result !== undefined) return result;
-        await pauseAfterConflict(this.#ports, count, left());
+        await pauseAfterConflict(this.#deps, count, left());
       }
     };
     return changing.active.length > 0
@@ -358,7 +358,7 @@ export class Kv {
     const { entries, revision } = await this.list(key, left());
     const current = entries[0] ?? null;
     const changed = changing.run(update, () => change(current));
-    const next = await withTimeout(this.#ports.clock, left(), changed, '`change` did not return in time');
+    const next = await withTimeout(this.#deps.clock, left(), changed, '`change` did not return in time');
     if (next === undefined) return { revision, isWritten: false, value: undefined };
     const expected: Expected = current === null ? 'absent' : { modRevision: current.modRevision };
     const options = current === null ? created : existing;
@@ -381,7 +381,7 @@ export class Kv {
     isRejected?: OptionFilter,
   ): void {
     if (options === NONE) return;
-    checkOptions(this.#ports, `client.kv.${method}`, options, known, isRejected);
+    checkOptions(this.#deps, `client.kv.${method}`, options, known, isRejected);
   }
 
   /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */

@@ -29,7 +29,7 @@ const UNBOUND_WARNING =
   'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
   'the member runs in this process, or it has reached its limit of such leases';
 
-interface LeasePorts extends OptionPolicy {
+interface LeaseDeps extends OptionPolicy {
   readonly clock: Clock;
 }
 
@@ -133,7 +133,7 @@ export class Leases {
   readonly #caller: Caller;
   readonly #namespace: Namespace;
   readonly #keeper: Keeper;
-  readonly #ports: LeasePorts;
+  readonly #deps: LeaseDeps;
   readonly #onEvent: (event: LeaseEvent) => void;
   readonly #held = new Set<Lease>();
   #isClosed = false;
@@ -144,13 +144,13 @@ export class Leases {
     caller: Caller,
     namespace: Namespace,
     keeper: Keeper,
-    ports: LeasePorts,
+    deps: LeaseDeps,
     onEvent: (event: LeaseEvent) => void,
   ) {
     this.#caller = caller;
     this.#namespace = namespace;
     this.#keeper = keeper;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#onEvent = onEvent;
   }
 
@@ -164,7 +164,7 @@ export class Leases {
    * ```
    */
   async grant({ ttl, releaseOnDisconnect, ...options }: GrantOptions): Promise<Lease> {
-    checkOptions(this.#ports, 'client.lease.grant', options, {
+    checkOptions(this.#deps, 'client.lease.grant', options, {
       ttl: true,
       releaseOnDisconnect: true,
       ...CALL_OPTIONS,
@@ -172,7 +172,7 @@ export class Leases {
     checkMs('ttl', ttl);
     const graceMs = graceOf({ releaseOnDisconnect });
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
-    const sent = momentOf(this.#ports.clock);
+    const sent = momentOf(this.#deps.clock);
     const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent, graceMs };
     const { id, ttlMs, revision } = granted;
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
@@ -183,7 +183,7 @@ export class Leases {
     const bound = createDeferred<void>();
     const kept: HeldLease = this.#keeper.keep(granted, {
       onBinding: (isBound) => {
-        if (!isBound) warnOnce(this.#ports.logger, UNBOUND_WARNING, UNBOUND_WARNING);
+        if (!isBound) warnOnce(this.#deps.logger, UNBOUND_WARNING, UNBOUND_WARNING);
         bound.resolve();
       },
       onDisconnected: () =>
@@ -200,7 +200,7 @@ export class Leases {
       graceMs,
       verify: () => this.#keeper.verify(kept),
       revoke: async (revokeOptions) => {
-        checkOptions(this.#ports, 'lease.revoke', revokeOptions, CALL_OPTIONS);
+        checkOptions(this.#deps, 'lease.revoke', revokeOptions, CALL_OPTIONS);
         this.#keeper.release(kept);
         this.#held.delete(lease);
         ended.abort(lost(id));
@@ -211,7 +211,7 @@ export class Leases {
     this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl, askedMs: ttl });
     if (graceMs !== undefined) {
       // Without this wait, a process that dies right after it has acquired a lock would keep the lock for the whole TTL.
-      const { clock } = this.#ports;
+      const { clock } = this.#deps;
       const leftMs = Math.max(0, sent.now + (options.timeout ?? Infinity) - clock.now());
       ended.signal.addEventListener('abort', () => bound.resolve(), { once: true });
       await waitAtMost(clock, Math.min(BINDING_WAIT_MS_MAX, leftMs), bound.promise, options.signal);
@@ -232,7 +232,7 @@ export class Leases {
 
   /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#ports, 'client.lease.revoke', options, CALL_OPTIONS);
+    checkOptions(this.#deps, 'client.lease.revoke', options, CALL_OPTIONS);
     try {
       await this.#caller.call(leaseRevoke(id), options);
     } catch (error) {
@@ -242,7 +242,7 @@ export class Leases {
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
-    checkOptions(this.#ports, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
+    checkOptions(this.#deps, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
     const info = await this.#caller.call(leaseTimeToLive(this.#namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));
   }

@@ -1,19 +1,19 @@
 /** Tracks the watches of a client, so that `client.close` can end them. */
 import { checkCapacity, WATCHES_MAX } from '../core/capacity.js';
 import type { KeyRange } from '../wire/key-range.js';
-import { Watch, type WatchOptions, type WatchPorts } from './watch.js';
+import { Watch, type WatchOptions, type WatchDeps } from './watch.js';
 
 /** Whether a loop of the application reads a watch, or a recipe such as a mirror does. */
 export type WatchReader = 'application' | 'recipe';
 
-type WatchDeps = Omit<WatchPorts, 'onBegin' | 'onOver'>;
+type OpenWatchesDeps = Omit<WatchDeps, 'onBegin' | 'onOver'>;
 
 export class OpenWatches {
-  readonly #deps: WatchDeps;
+  readonly #deps: OpenWatchesDeps;
   readonly #readers = new Map<Watch, WatchReader>();
   #acceptsNew = true;
 
-  constructor(deps: WatchDeps) {
+  constructor(deps: OpenWatchesDeps) {
     this.#deps = deps;
   }
 

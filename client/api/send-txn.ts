@@ -8,7 +8,7 @@ import type { Condition, Guard, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
 import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.js';
 
-export interface TxnPorts extends OptionPolicy {
+export interface TxnDeps extends OptionPolicy {
   readonly caller: Caller;
   readonly requests: Requests;
   readonly expiring: ExpiringWrites;
@@ -34,25 +34,25 @@ interface SentTxn {
 const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'claim']);
 
 /** Resolves with undefined if a lock in `guards` is no longer held. */
-export function sendTxn(ports: TxnPorts, txn: SentTxn, options: CallOptions): Promise<TxnResponse> {
-  const { requests } = ports;
+export function sendTxn(deps: TxnDeps, txn: SentTxn, options: CallOptions): Promise<TxnResponse> {
+  const { requests } = deps;
   const encode: EncodeTxn = ({ guards, success, failure }) =>
     guards === undefined
       ? requests.txn(txn.conditions, success, failure)
       : requests.guardedTxn(guards, txn.conditions, success, failure);
-  if (!txn.success.some(isRelease) && !txn.failure.some(isRelease)) return send(ports, txn, options, encode);
-  if (!ports.isExactlyOnce) {
+  if (!txn.success.some(isRelease) && !txn.failure.some(isRelease)) return send(deps, txn, options, encode);
+  if (!deps.isExactlyOnce) {
     return Promise.reject(new QuorateError('UNSUPPORTED', { detail: 'etcd does not support the release operation' }));
   }
-  return ports.releases.commit(txn, options, encode, (encodeReleasing) => send(ports, txn, options, encodeReleasing));
+  return deps.releases.commit(txn, options, encode, (encodeReleasing) => send(deps, txn, options, encodeReleasing));
 }
 
 function isRelease({ wire }: SentOp): boolean {
   return wire.kind === 'release';
 }
 
-async function send(ports: TxnPorts, txn: SentTxn, options: CallOptions, encode: EncodeTxn): Promise<TxnResponse> {
-  const { caller, expiring, isExactlyOnce } = ports;
+async function send(deps: TxnDeps, txn: SentTxn, options: CallOptions, encode: EncodeTxn): Promise<TxnResponse> {
+  const { caller, expiring, isExactlyOnce } = deps;
   const { guards, conditions, success, failure } = txn;
   const ops = [...success, ...failure];
   const extension = extensionIn(conditions, ops);

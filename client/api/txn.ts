@@ -22,7 +22,7 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
 import type { PutFields, Sort } from '../wire/kv-requests.js';
 import type { AddResult, AppendResult, Condition as WireCondition, Guard, Relation, TxnOp } from '../wire/txn-wire.js';
-import { sendTxn, type TxnPorts } from './send-txn.js';
+import { sendTxn, type TxnDeps } from './send-txn.js';
 import type { Releasable } from './txn-releases.js';
 
 declare const resultType: unique symbol;
@@ -316,12 +316,12 @@ interface Parts {
  * ```
  */
 export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []> {
-  readonly #ports: TxnPorts;
+  readonly #deps: TxnDeps;
   readonly #parts: Parts;
 
   /** @internal */
-  constructor(ports: TxnPorts, parts: Parts = { required: [], conditions: [], success: [], failure: [] }) {
-    this.#ports = ports;
+  constructor(deps: TxnDeps, parts: Parts = { required: [], conditions: [], success: [], failure: [] }) {
+    this.#deps = deps;
     this.#parts = parts;
   }
 
@@ -356,13 +356,13 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 
   /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
-    checkOptions(this.#ports, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
+    checkOptions(this.#deps, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
     const { required, conditions, success, failure } = this.#parts;
-    for (const op of [...success, ...failure]) reportUnknownOptions(this.#ports, op.unknownOptions ?? []);
+    for (const op of [...success, ...failure]) reportUnknownOptions(this.#deps, op.unknownOptions ?? []);
     for (const grant of required) grant.assertHeld();
     const guards = required.length === 0 ? undefined : required.flatMap((grant) => grant.guards);
     const wired = conditions.map(({ wire }) => wire);
-    const answer = await sendTxn(this.#ports, { guards, conditions: wired, success, failure }, options);
+    const answer = await sendTxn(this.#deps, { guards, conditions: wired, success, failure }, options);
     if (answer === undefined) {
       throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
@@ -373,7 +373,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 
   #with<NewThen extends Ops, NewElse extends Ops>(parts: Partial<Parts>): Txn<NewThen, NewElse> {
-    return new Txn<NewThen, NewElse>(this.#ports, { ...this.#parts, ...parts });
+    return new Txn<NewThen, NewElse>(this.#deps, { ...this.#parts, ...parts });
   }
 }
 

@@ -63,7 +63,7 @@ export type WatchSource = Pick<WatchFeed, 'next' | 'end' | 'isInterrupted' | 're
 /** `client.watch`, as a dependency of the recipes. */
 export type OpenWatch = (range: KeyRange, options: WatchOptions) => Watch;
 
-export interface WatchPorts {
+export interface WatchDeps {
   /** Opens an event stream. `onBehind` receives the last fetched revision when a slow consumer pauses the stream. */
   readonly open: (spec: WatchSpec, onBehind: (revision: Revision) => void) => WatchSource;
   /** Reads one page of the range. */
@@ -95,7 +95,7 @@ let watchCount = 0;
 export class Watch implements AsyncIterable<WatchBatch> {
   readonly #range: KeyRange;
   readonly #options: WatchOptions;
-  readonly #ports: WatchPorts;
+  readonly #deps: WatchDeps;
   readonly #ending = new AbortController();
   #source: WatchSource | undefined;
   #pageSize = PAGE_SIZE;
@@ -107,10 +107,10 @@ export class Watch implements AsyncIterable<WatchBatch> {
   #isOpened = false;
 
   /** @internal */
-  constructor(range: KeyRange, options: WatchOptions, ports: WatchPorts) {
+  constructor(range: KeyRange, options: WatchOptions, deps: WatchDeps) {
     this.#range = range;
     this.#options = options;
-    this.#ports = ports;
+    this.#deps = deps;
   }
 
   /** @internal Whether the watch has lost its connection and is waiting for a new one. */
@@ -127,7 +127,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
   close(): void {
     this.#ending.abort();
     this.#source?.end();
-    this.#ports.onOver(this);
+    this.#deps.onOver(this);
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<WatchBatch> {
@@ -137,7 +137,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
       throw invalidArgument('the watch options initial and from cannot be combined');
     }
     const first = parseStartRevision(this.#options.from);
-    if (!this.#ports.onBegin(this)) this.close();
+    if (!this.#deps.onBegin(this)) this.close();
     return closableIterator(this.#batches(first), () => this.close());
   }
 
@@ -200,7 +200,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     let failures = 0;
     for (;;) {
       try {
-        const page = await this.#ports.read(range, { consistency, limit: this.#pageSize, signal });
+        const page = await this.#deps.read(range, { consistency, limit: this.#pageSize, signal });
         this.#pageSize = Math.min(this.#largestPage, 2 * this.#pageSize);
         return page;
       } catch (error) {
@@ -213,7 +213,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
         }
       }
       failures += 1;
-      await this.#ports.pause(failures, signal);
+      await this.#deps.pause(failures, signal);
     }
   }
 
@@ -224,7 +224,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
   ): AsyncGenerator<WatchBatch, Revision | undefined, undefined> {
     const { prevKv = false, allowFuture = false } = this.#options;
     const spec = { range: this.#range, from, prevKv, isKnown: followsSnapshot, allowFuture };
-    const source = this.#ports.open(spec, (revision) => this.#trace('behind', revision));
+    const source = this.#deps.open(spec, (revision) => this.#trace('behind', revision));
     this.#source = source;
     try {
       if (this.#ending.signal.aborted) return undefined;

@@ -33,7 +33,7 @@ const SECOND_MS = 1_000;
 /** Errors after which a lease is not reused. */
 const UNUSABLE: readonly ErrorCode[] = ['LEASE_NOT_FOUND', 'LEASE_TOO_LARGE'];
 
-export interface ExpiringWritesPorts {
+export interface ExpiringWritesDeps {
   readonly caller: Caller;
   readonly clock: Clock;
   readonly random: Random;
@@ -58,16 +58,16 @@ interface SharedLease {
 }
 
 export class ExpiringWrites {
-  readonly #ports: ExpiringWritesPorts;
+  readonly #deps: ExpiringWritesDeps;
   /** The leases by slack and deadline. See `formatSlotKey`. */
   readonly #leases = new BoundedMap<string, SharedLease>(LEASES_MAX);
 
-  constructor(ports: ExpiringWritesPorts) {
-    this.#ports = ports;
+  constructor(deps: ExpiringWritesDeps) {
+    this.#deps = deps;
   }
 
   async call<Result>(build: BuildWrite<Result>, options: CallOptions): Promise<Result> {
-    const { caller, clock, timeoutMs, isExactlyOnce } = this.#ports;
+    const { caller, clock, timeoutMs, isExactlyOnce } = this.#deps;
     const { signal, timeout = timeoutMs } = options;
     const left = timeLeft(clock, { signal, timeout });
     for (let isRetry = false; ; isRetry = true) {
@@ -96,7 +96,7 @@ export class ExpiringWrites {
 
   /** Returns a lease that lasts `ttl` and at most the slack and one second longer, and adds it to `taken`. */
   #take(ttl: number, taken: SharedLease[]): LeaseId {
-    const { clock, random } = this.#ports;
+    const { clock, random } = this.#deps;
     const at = momentOf(clock);
     const slack = slackOf(ttl);
     const fits = (lease: SharedLease | undefined): boolean => {
@@ -122,7 +122,7 @@ export class ExpiringWrites {
 
   async #grant(lease: SharedLease, timeout: number): Promise<QuorateError | undefined> {
     try {
-      await this.#ports.caller.call(leaseGrant(lease.ttlMs, lease.id), { timeout });
+      await this.#deps.caller.call(leaseGrant(lease.ttlMs, lease.id), { timeout });
       return undefined;
     } catch (error) {
       retire([lease]);

@@ -17,7 +17,7 @@ export interface View {
   readonly exit?: Exit;
 }
 
-export interface ListParts<Row> extends Pick<View, 'note' | 'exit'> {
+export interface ListDeps<Row> extends Pick<View, 'note' | 'exit'> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
   /** Returns a row's line for `-o raw`. */
@@ -30,7 +30,7 @@ export interface ListParts<Row> extends Pick<View, 'note' | 'exit'> {
   readonly document?: (items: readonly unknown[]) => unknown;
 }
 
-export function listView<Row>({ rows, columns, raw, json, none, document, note, exit = 'done' }: ListParts<Row>): View {
+export function listView<Row>({ rows, columns, raw, json, none, document, note, exit = 'done' }: ListDeps<Row>): View {
   const items = json === undefined ? rows : rows.map(json);
   return {
     json: document?.(items) ?? items,

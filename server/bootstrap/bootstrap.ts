@@ -1,13 +1,13 @@
 /** The identity and initial state of a member with an empty data directory, which bootstraps a cluster or joins one. */
 import { randomId } from '../rpc/admin/random-id.js';
 import type { ServerConfig } from '../config/config.js';
-import type { PeerParts } from './cluster-info.js';
-import { type DiscoveryParts, discoverOnce, withDiscovered } from './dns-discovery.js';
+import type { PeerDeps } from './cluster-info.js';
+import { type DiscoveryDeps, discoverOnce, withDiscovered } from './dns-discovery.js';
 import { guardIdentity } from './guarded-identity.js';
 import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster } from './join.js';
 import type { Joined } from './rules/join-rules.js';
-import { type RestoredParts, settleRestore } from './restored-cluster.js';
+import { type RestoredDeps, settleRestore } from './restored-cluster.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
@@ -31,7 +31,7 @@ export async function bootstrapOrJoin(
   config: ServerConfig,
   engine: EngineName,
   file: IdentityFile,
-  parts: DiscoveryParts & RestoredParts,
+  deps: DiscoveryDeps & RestoredDeps,
 ): Promise<InitialState> {
   const identityFile = await guardIdentity(file);
   const stored = await readIdentity(identityFile);
@@ -39,19 +39,19 @@ export async function bootstrapOrJoin(
   const restore = stored?.pendingRestore;
   const needsDns = config.discoverySrv !== '' && restore?.others.length === 0;
   const joined = await (needsDns && restore.waitsFor === 'majority'
-    ? withDiscovered(config, parts, (found, signal) => settleRestore(found, identityFile, { ...parts, signal }))
-    : settleRestore(needsDns ? await discoverOnce(config, parts) : config, identityFile, parts));
+    ? withDiscovered(config, deps, (found, signal) => settleRestore(found, identityFile, { ...deps, signal }))
+    : settleRestore(needsDns ? await discoverOnce(config, deps) : config, identityFile, deps));
   if (joined !== undefined) return joinedState(joined);
   const exists = stored?.phase === 'ready';
-  if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, parts);
-  return withDiscovered(config, parts, (found, signal) => begin(found, engine, identityFile, { ...parts, signal }));
+  if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, deps);
+  return withDiscovered(config, deps, (found, signal) => begin(found, engine, identityFile, { ...deps, signal }));
 }
 
 async function begin(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
-  parts: PeerParts,
+  deps: PeerDeps,
 ): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
   const isSingle = config.initialCluster.length === 1 && config.dataDir !== ':memory:';
@@ -62,17 +62,17 @@ async function begin(
   for (;;) {
     let callers: readonly string[] = [];
     if (config.initialClusterState === 'new') {
-      const agreed = await agreeOnBootstrap({ ...parts, config, engine, identityFile });
+      const agreed = await agreeOnBootstrap({ ...deps, config, engine, identityFile });
       if (agreed.kind === 'bootstrapped') {
         const { bootstrapDisks } = agreed;
         return isSingle
           ? bootstrapAlone(config, engine, identityFile, bootstrapDisks)
           : initialStateOf(config, bootstrapDisks);
       }
-      logLostData(config, parts.logger);
+      logLostData(config, deps.logger);
       ({ callers } = agreed);
     }
-    const joined = await joinCluster(config, parts, callers, () => identityFile.read());
+    const joined = await joinCluster(config, deps, callers, () => identityFile.read());
     if (joined === undefined) continue;
     await writeIdentity(identityFile, foundingIdentity(joined.identity, engine, new Map(), joined.guard));
     return joinedState(joined);

@@ -9,7 +9,7 @@ import type { Certificates } from '../tls/certificates.js';
 import type { WaitOptions } from './startup-wait.js';
 
 /** The parts of a startup step that contacts peers. */
-export interface PeerParts extends WaitOptions {
+export interface PeerDeps extends WaitOptions {
   /** Undefined if peer connections do not use TLS. */
   readonly certificates: Certificates | undefined;
 }
@@ -24,7 +24,7 @@ export class StartupPeerPort {
   /** `onPeerHello` is called when a peer tries to open a Raft stream. Rejects with ListenError if an address is in use. */
   async open(
     endpoints: readonly EndpointUrl[],
-    { certificates, logger }: Omit<PeerParts, 'signal'>,
+    { certificates, logger }: Omit<PeerDeps, 'signal'>,
     describe: Describe,
     onPeerHello?: (hello: Hello) => void,
   ): Promise<void> {
@@ -47,13 +47,13 @@ export class StartupPeerPort {
 /** Keeps a `StartupPeerPort` open while `work` runs. */
 export async function withDescriptionServer<T>(
   endpoints: readonly EndpointUrl[],
-  parts: Omit<PeerParts, 'signal'>,
+  deps: Omit<PeerDeps, 'signal'>,
   describe: Describe,
   work: () => Promise<T>,
   onPeerHello?: (hello: Hello) => void,
 ): Promise<T> {
   const port = new StartupPeerPort();
-  await port.open(endpoints, parts, describe, onPeerHello);
+  await port.open(endpoints, deps, describe, onPeerHello);
   try {
     return await work();
   } finally {

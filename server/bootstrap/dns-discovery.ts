@@ -20,7 +20,7 @@ const NOT_FOUND_CODES: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
 /** Resolves the SRV records of a name, like `resolveSrv` of `node:dns/promises`. */
 export type ResolveSrv = (name: string) => Promise<readonly { readonly name: string; readonly port: number }[]>;
 
-export interface DiscoveryParts extends WaitOptions {
+export interface DiscoveryDeps extends WaitOptions {
   readonly resolveSrv: ResolveSrv;
 }
 
@@ -30,12 +30,12 @@ export interface DiscoveryParts extends WaitOptions {
  */
 export async function withDiscovered<T>(
   config: ServerConfig,
-  parts: DiscoveryParts,
+  deps: DiscoveryDeps,
   begin: (config: ServerConfig, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const { resolveSrv, logger, signal } = parts;
+  const { resolveSrv, logger, signal } = deps;
   for (;;) {
-    const urls = await discover(config, parts);
+    const urls = await discover(config, deps);
     logger.info('members found in DNS', { peerUrls: urls.all.map(({ url }) => url) });
     const changed = new AbortController();
     const over = new AbortController();
@@ -58,7 +58,7 @@ export async function withDiscovered<T>(
 /** Returns `config` with the members that one DNS lookup finds, or unchanged if it finds no usable list. */
 export async function discoverOnce(
   config: ServerConfig,
-  { resolveSrv, logger, signal }: DiscoveryParts,
+  { resolveSrv, logger, signal }: DiscoveryDeps,
 ): Promise<ServerConfig> {
   const found = await new StartupWait(POLL_INTERVAL_MS, signal).orStopped(resolveMembers(config, resolveSrv));
   if ('all' in found) return withMembers(config, found);
@@ -78,7 +78,7 @@ interface Missing {
   readonly reasons: readonly string[];
 }
 
-async function discover(config: ServerConfig, { resolveSrv, logger, signal }: DiscoveryParts): Promise<Discovered> {
+async function discover(config: ServerConfig, { resolveSrv, logger, signal }: DiscoveryDeps): Promise<Discovered> {
   const wait = new StartupWait(POLL_INTERVAL_MS, signal);
   for (;;) {
     const found = await wait.orStopped(resolveMembers(config, resolveSrv));

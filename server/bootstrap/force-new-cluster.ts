@@ -13,7 +13,7 @@ import type { ChangeMemberCommand, Command } from '../state/model/command.js';
 import { type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 
-export interface ForceNewClusterParts {
+export interface ForceNewClusterDeps {
   readonly store: Pick<MemberStore, 'save'>;
   readonly identityFile: IdentityFile;
   /** The current content of the identity file. */
@@ -34,20 +34,20 @@ const HOW =
  * Applies `--force-new-cluster` once and records that in the identity file. If the flag is left in place, later starts
  * ignore it, because the cluster may have grown again and this member may merely be the first to start.
  */
-export async function forceNewCluster(parts: ForceNewClusterParts): Promise<LoadedMember> {
-  const { identityFile, identity, logger, loaded, isWanted } = parts;
+export async function forceNewCluster(deps: ForceNewClusterDeps): Promise<LoadedMember> {
+  const { identityFile, identity, logger, loaded, isWanted } = deps;
   if (identity.isAlone === isWanted) {
     if (isWanted) logger.warn('force-new-cluster is ignored: it was already set at an earlier start. Remove the flag');
     return loaded;
   }
-  const obstacle = isWanted ? await obstacleTo(parts) : undefined;
+  const obstacle = isWanted ? await obstacleTo(deps) : undefined;
   if (obstacle !== undefined) logger.error(`force-new-cluster is ignored: ${obstacle}`);
-  const next = isWanted && obstacle === undefined ? await removeOtherMembers(parts) : loaded;
+  const next = isWanted && obstacle === undefined ? await removeOtherMembers(deps) : loaded;
   await writeIdentity(identityFile, { ...identity, isAlone: isWanted });
   return next;
 }
 
-async function obstacleTo({ loaded, findLivePeer }: ForceNewClusterParts): Promise<string | undefined> {
+async function obstacleTo({ loaded, findLivePeer }: ForceNewClusterDeps): Promise<string | undefined> {
   if (isEmpty(loaded)) return 'this member has no data';
   const other = await findLivePeer();
   return other === undefined ? undefined : `${other} is running and may have writes that this member lacks. ${HOW}`;
@@ -58,7 +58,7 @@ function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boole
   return hardState.term === 0 && entries.length === 0 && applied.index === logStart.index;
 }
 
-async function removeOtherMembers({ store, loaded, members, logger }: ForceNewClusterParts): Promise<LoadedMember> {
+async function removeOtherMembers({ store, loaded, members, logger }: ForceNewClusterDeps): Promise<LoadedMember> {
   const { memberId, boot, entries, logStart } = loaded;
   const term = loaded.hardState.term + 1;
   // Log entries that are not applied yet may add further members, which must be removed too.

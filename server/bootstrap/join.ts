@@ -1,7 +1,7 @@
 /** Joins an existing cluster: a member with an empty data directory gets its id and the member list from its peers. */
 import type { ServerConfig } from '../config/config.js';
 import { messageOf } from '../lib/quorate-error.js';
-import { type PeerParts, withDescriptionServer } from './cluster-info.js';
+import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
 import { decide } from './rules/decide.js';
@@ -21,7 +21,7 @@ const WAITING_TO_JOIN = 'is waiting to join a cluster';
  */
 export async function joinCluster(
   config: ServerConfig,
-  parts: PeerParts,
+  deps: PeerDeps,
   extraPeerUrls: readonly string[] = [],
   beforePoll?: () => Promise<unknown>,
 ): Promise<Joined | undefined> {
@@ -29,13 +29,13 @@ export async function joinCluster(
   // Peers that are about to bootstrap, or to found a restored cluster, wait until this member has reported whether it
   // has data. So it must serve that query while it waits to be added.
   const isLaterPod = joinsByItself && initialClusterState === 'existing';
-  const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls, beforePoll);
+  const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, deps, extraPeerUrls, beforePoll);
   const nothing = { clusterId, members: [], bootstrapDisks: new Map() };
   // Only a restored peer always gets a description. A cluster's only initial member that has lost its
   // disk would conclude from it that no cluster exists, and bootstrap a second one. Older releases do so too.
   return withDescriptionServer(
     listenPeerUrls,
-    parts,
+    deps,
     ({ hasPendingRestore }) => (isLaterPod || hasPendingRestore ? nothing : WAITING_TO_JOIN),
     untilIn,
   );
@@ -43,7 +43,7 @@ export async function joinCluster(
 
 async function pollUntilAdded(
   config: ServerConfig,
-  { certificates, logger, signal }: PeerParts,
+  { certificates, logger, signal }: PeerDeps,
   extraPeerUrls: readonly string[],
   beforePoll: (() => Promise<unknown>) | undefined,
 ): Promise<Joined | undefined> {

@@ -3,12 +3,12 @@
  * later keep dialing it, so with an empty data directory it listens for them before it bootstraps.
  */
 import type { ServerConfig } from '../config/config.js';
-import { type PeerParts, withDescriptionServer } from './cluster-info.js';
+import { type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { CALLER_URLS_MAX, CALLERS_MAX, PeerProbes } from './peer-probes.js';
 import { listedAt } from './rules/guard-rules.js';
 import { StartupWait } from './startup-wait.js';
 
-export interface ListenParts extends PeerParts {
+export interface ListenDeps extends PeerDeps {
   readonly config: Pick<ServerConfig, 'clusterId' | 'memberId' | 'listenPeerUrls' | 'initialAdvertisePeerUrls'>;
 }
 
@@ -22,18 +22,18 @@ const URLS_MAX = CALLERS_MAX * CALLER_URLS_MAX;
  * undefined if none did.
  */
 export async function listenForPeers(
-  parts: ListenParts,
-  wait: () => Promise<void> = () => new StartupWait(LISTEN_MS, parts.signal).pause(),
+  deps: ListenDeps,
+  wait: () => Promise<void> = () => new StartupWait(LISTEN_MS, deps.signal).pause(),
 ): Promise<readonly string[] | undefined> {
-  const { clusterId, memberId, listenPeerUrls } = parts.config;
+  const { clusterId, memberId, listenPeerUrls } = deps.config;
   // Port 0 is assigned by the operating system, so no former peer can be dialing this member.
   if (listenPeerUrls.every(({ port }) => port === 0)) return undefined;
   const callers = new Set<string>();
   let isCalled = false;
-  const probes = new PeerProbes([], parts.certificates);
+  const probes = new PeerProbes([], deps.certificates);
   await withDescriptionServer(
     listenPeerUrls,
-    parts,
+    deps,
     () => ({ clusterId, members: [], bootstrapDisks: new Map() }),
     wait,
     (hello) => {
@@ -44,7 +44,7 @@ export async function listenForPeers(
   );
   // After a restore or a replacement, the IDs are random. Only the callers' member lists then identify this member.
   await probes.probeAll();
-  const own = parts.config.initialAdvertisePeerUrls.map(({ url }) => url);
+  const own = deps.config.initialAdvertisePeerUrls.map(({ url }) => url);
   for (const caller of probes.responses().callers)
     if (listedAt(caller, own).length > 0) for (const url of caller.peerUrls) callers.add(url);
   return isCalled || callers.size > 0 ? [...callers] : undefined;

@@ -1,6 +1,6 @@
 /** Checks at startup whether any peer is running. */
 import type { ServerConfig } from '../config/config.js';
-import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
+import { fetchDescriptionFrom, type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { memberName } from '../lib/member-name.js';
 import { choosePeerUrls } from '../membership/peers.js';
 import type { MemberInfo, MemberRecord } from '../state/model/result.js';
@@ -8,7 +8,7 @@ import type { Description } from '../storage/codec/description.js';
 import type { StoredIdentity } from '../storage/data-dir/identity.js';
 import { StartupWait } from './startup-wait.js';
 
-export interface LivePeerParts extends PeerParts {
+export interface LivePeerDeps extends PeerDeps {
   readonly config: Pick<ServerConfig, 'listenPeerUrls' | 'initialCluster'>;
   readonly identity: StoredIdentity;
   readonly members: readonly MemberRecord[];
@@ -22,16 +22,16 @@ const RETRY_MS = 200;
  * Returns the name of a running peer, if any. It serves the peer port meanwhile, so that two members that check at the
  * same time find each other.
  */
-export async function findLivePeer(parts: LivePeerParts): Promise<string | undefined> {
-  const { config, identity, members, signal } = parts;
+export async function findLivePeer(deps: LivePeerDeps): Promise<string | undefined> {
+  const { config, identity, members, signal } = deps;
   const { clusterId, memberId, bootstrapDisks } = identity;
   const others = members.filter(({ id, isRemoved }) => id !== memberId && isRemoved !== true);
   if (others.length === 0) return undefined;
   const describe = (): Description => ({ clusterId, members, bootstrapDisks });
-  return withDescriptionServer(config.listenPeerUrls, parts, describe, async () => {
+  return withDescriptionServer(config.listenPeerUrls, deps, describe, async () => {
     const wait = new StartupWait(RETRY_MS, signal);
     for (const endMs = performance.now() + CHECK_MS; performance.now() < endMs; await wait.pause()) {
-      const answers = await Promise.all(others.map((other) => isRunning(other, clusterId, parts)));
+      const answers = await Promise.all(others.map((other) => isRunning(other, clusterId, deps)));
       const there = others[answers.indexOf(true)];
       if (there !== undefined) return there.name === '' ? memberName(there.id) : there.name;
     }
@@ -43,7 +43,7 @@ export async function findLivePeer(parts: LivePeerParts): Promise<string | undef
 async function isRunning(
   member: MemberInfo,
   clusterId: bigint,
-  { config, certificates }: LivePeerParts,
+  { config, certificates }: LivePeerDeps,
 ): Promise<boolean> {
   for (const url of choosePeerUrls(member, config.initialCluster)) {
     const description = await fetchDescriptionFrom([url], certificates);

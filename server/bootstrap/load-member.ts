@@ -30,8 +30,8 @@ export async function loadMember(
 ): Promise<MemberState> {
   const identity = await readIdentity(identityFile);
   assert(identity !== undefined, 'an open store has an identity');
-  const peerParts = { certificates: certificates.peer, logger, signal };
-  const guard = new SplitGuard({ ...peerParts, config, identityFile, identity });
+  const peerDeps = { certificates: certificates.peer, logger, signal };
+  const guard = new SplitGuard({ ...peerDeps, config, identityFile, identity });
   // A service manager restarts a stopped member again and again, which should not load the state each time.
   const wasStopped = identity.guard?.conflict !== undefined;
   if (wasStopped) await guard.beforeServing([]);
@@ -54,7 +54,7 @@ export async function loadMember(
     loaded: found,
     members: machine.members().map(({ id }) => id),
     isWanted: config.forceNewCluster,
-    findLivePeer: () => findLivePeer({ ...peerParts, config, identity, members: machine.memberRecords() }),
+    findLivePeer: () => findLivePeer({ ...peerDeps, config, identity, members: machine.memberRecords() }),
     logger,
   });
   const { bootstrapDisks } = identity;
@@ -66,7 +66,7 @@ export async function loadMember(
   }
   const { initialCluster } = config;
   machine.discardData();
-  const loaded = await resyncState({ ...peerParts, store, loaded: found, members: machine.members(), initialCluster });
+  const loaded = await resyncState({ ...peerDeps, store, loaded: found, members: machine.members(), initialCluster });
   return { loaded, machine: await loadState(store, heap), bootstrapDisks, guard };
 }
 

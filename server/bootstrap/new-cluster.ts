@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { listenForPeers } from './listen-for-peers.js';
 import type { InitialMember, ServerConfig } from '../config/config.js';
-import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
+import { fetchDescriptionFrom, type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { type LaterResponses, LaterMembers } from './later-members.js';
 import { systemClock } from '../lib/clock.js';
 import type { Description } from '../storage/codec/description.js';
@@ -17,7 +17,7 @@ import { StartupWait, podAdvice } from './startup-wait.js';
 const RETRY_MS = 100;
 const NOT_POLLED: LaterResponses = { descriptions: [], reasons: [] };
 
-export interface BootstrapParts extends PeerParts {
+export interface BootstrapDeps extends PeerDeps {
   readonly config: ServerConfig;
   readonly engine: EngineName;
   readonly identityFile: IdentityFile;
@@ -34,8 +34,8 @@ export type Agreement =
 const LOST: Agreement = { kind: 'lost', callers: [] };
 
 /** Polls the other initial members until all agree to bootstrap or one reports an existing cluster. Never times out. */
-export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement> {
-  const { config, engine, identityFile, certificates, logger, signal } = parts;
+export async function agreeOnBootstrap(deps: BootstrapDeps): Promise<Agreement> {
+  const { config, engine, identityFile, certificates, logger, signal } = deps;
   const { clusterId, memberId, name, initialCluster, initialAdvertisePeerUrls, joinsByItself } = config;
   const others = initialCluster.filter(({ id }) => id !== memberId);
   const stored = await readIdentity(identityFile);
@@ -43,7 +43,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   if (stored !== undefined && initialCluster.every(({ id }) => stored.bootstrapDisks.has(id)))
     return { kind: 'bootstrapped', bootstrapDisks: stored.bootstrapDisks };
   if (others.length === 0) {
-    const callers = await listenForPeers(parts);
+    const callers = await listenForPeers(deps);
     if (callers !== undefined) return { kind: 'lost', callers };
     if (!joinsByItself) return { kind: 'bootstrapped', bootstrapDisks: new Map() };
   }
@@ -57,7 +57,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   const question: Question = { clusterId, memberId, name, peerUrls, disk, others, joinsByItself };
   const later = new LaterMembers(config.laterPeerUrls, certificates);
   const describe = (): Description => ({ clusterId, members: [], bootstrapDisks: reported });
-  return withDescriptionServer(config.listenPeerUrls, parts, describe, async () => {
+  return withDescriptionServer(config.listenPeerUrls, deps, describe, async () => {
     const wait = new StartupWait(RETRY_MS, signal);
     for (;;) {
       const verdict = decide({ kind: 'empty', question, reported, responses: await pollPeers(others, certificates) });

@@ -36,8 +36,8 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   const { clock, logger, stats, diskCalls, diskSpace } = context;
   const isInMemory = config.dataDir === ':memory:';
   const { discardData, ...disk } = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
-  const parts = { ...context, certificates: context.certificates.peer, discardData };
-  const { identity, bootstrap } = await bootstrapOrJoin(config, disk.engine.name, disk.identityFile, parts);
+  const deps = { ...context, certificates: context.certificates.peer, discardData };
+  const { identity, bootstrap } = await bootstrapOrJoin(config, disk.engine.name, disk.identityFile, deps);
   const corruption = createDeferred<Error>();
   const host: StateHost = {
     pause: () => new Promise((resolve) => systemClock.defer(resolve)),

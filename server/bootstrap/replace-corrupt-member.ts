@@ -7,7 +7,7 @@ import { messageOf } from '../lib/quorate-error.js';
 import { requestAdmission } from '../rpc/peer/describe.js';
 import { canSetDataAside, setDataAside } from '../storage/data-dir/former-data.js';
 import { DataDirectoryError, type DataDirectoryErrorCode, isCorruption } from '../storage/storage-errors.js';
-import type { PeerParts } from './cluster-info.js';
+import type { PeerDeps } from './cluster-info.js';
 
 /** The data directory errors that a failing disk can cause. The other error codes result from wrong flags. */
 const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_MISSING', 'IDENTITY_UNREADABLE'];
@@ -20,7 +20,7 @@ const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_M
 export async function replaceIfCorrupt(
   error: unknown,
   config: ServerConfig,
-  { certificates, logger }: Omit<PeerParts, 'signal'>,
+  { certificates, logger }: Omit<PeerDeps, 'signal'>,
 ): Promise<boolean> {
   const isLost = isCorruption(error) || (error instanceof DataDirectoryError && LOSSES.includes(error.code));
   if (!isLost || !config.joinsByItself || config.dataDir === ':memory:') return false;

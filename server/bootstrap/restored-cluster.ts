@@ -17,7 +17,7 @@ import {
   writeIdentity,
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
-import { fetchDescriptionFrom, type PeerParts, type StartupPeerPort } from './cluster-info.js';
+import { fetchDescriptionFrom, type PeerDeps, type StartupPeerPort } from './cluster-info.js';
 import { decide } from './rules/decide.js';
 import { type Joined, joinedAs } from './rules/join-rules.js';
 import { type DescribedPeer, isSameMember } from './rules/other-clusters.js';
@@ -30,7 +30,7 @@ const ABSENT_MS = 3_000;
 const ADVICE =
   'restore the same backup on the other members and start them, and stop all members of other clusters. To join a running cluster instead, start this member with an empty data directory';
 
-export interface RestoredParts extends PeerParts {
+export interface RestoredDeps extends PeerDeps {
   /** Deletes the engine's files. */
   readonly discardData: () => Promise<void>;
   /** Stays open while a provisional member loads its data, or restored peers would count it as stopped. */
@@ -45,12 +45,12 @@ export interface RestoredParts extends PeerParts {
 export async function settleRestore(
   config: ServerConfig,
   identityFile: IdentityFile,
-  parts: RestoredParts,
+  deps: RestoredDeps,
 ): Promise<Joined | undefined> {
   const found = await readIdentity(identityFile);
-  if (found?.pendingRestore !== undefined) return foundOrJoin(found, found.pendingRestore, config, identityFile, parts);
+  if (found?.pendingRestore !== undefined) return foundOrJoin(found, found.pendingRestore, config, identityFile, deps);
   if (found?.phase === 'ready' && found.guard !== undefined && found.guard.members.length > 0) {
-    await parts.peerPort.open(config.listenPeerUrls, parts, ({ hasPendingRestore }) =>
+    await deps.peerPort.open(config.listenPeerUrls, deps, ({ hasPendingRestore }) =>
       hasPendingRestore ? descriptionOf(found) : 'is starting',
     );
   }
@@ -62,13 +62,13 @@ async function foundOrJoin(
   pendingRestore: PendingRestore,
   config: ServerConfig,
   identityFile: IdentityFile,
-  parts: RestoredParts,
+  deps: RestoredDeps,
 ): Promise<Joined | undefined> {
   if (config.name !== pendingRestore.name) {
     const message = `the data directory was restored for "${pendingRestore.name}"; this start is for "${config.name}": check --data-dir and --name`;
     throw new DataDirectoryError('WRONG_MEMBER', message);
   }
-  const { certificates, logger, signal, discardData, peerPort } = parts;
+  const { certificates, logger, signal, discardData, peerPort } = deps;
   const { initialCluster, initialClusterState } = config;
   const named = withMembersOfFlags(pendingRestore, config);
   const wait = new StartupWait(RETRY_MS, signal);
@@ -83,9 +83,9 @@ async function foundOrJoin(
     return result;
   };
   const polls = named.others.map((other) =>
-    pollerOf({ ...other, peerUrls: choosePeerUrls(other, initialCluster) }, parts),
+    pollerOf({ ...other, peerUrls: choosePeerUrls(other, initialCluster) }, deps),
   );
-  if (polls.length > 0) await peerPort.open(config.listenPeerUrls, parts, () => descriptionOf(stored));
+  if (polls.length > 0) await peerPort.open(config.listenPeerUrls, deps, () => descriptionOf(stored));
   else if (named.waitsFor === 'majority')
     logger.warn('--wait-for-majority has no effect: neither the restore nor this start names another member');
   for (;;) {
@@ -154,7 +154,7 @@ export function descriptionOf({
 }
 
 /** Returns a function that polls the peer once, and tracks for how long the peer has been absent in the same way. */
-function pollerOf(peer: NamedPeer, { certificates }: PeerParts): () => Promise<DescribedPeer | AbsentPeer> {
+function pollerOf(peer: NamedPeer, { certificates }: PeerDeps): () => Promise<DescribedPeer | AbsentPeer> {
   let absence: { readonly connection: AbsentPeer['connection']; readonly since: number } | undefined;
   return async () => {
     const startedAt = performance.now();

@@ -11,10 +11,10 @@ import { fetchState } from '../rpc/peer/state-fetch.js';
 import type { MemberInfo } from '../state/model/result.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { SnapshotError } from '../storage/storage-errors.js';
-import type { PeerParts } from './cluster-info.js';
+import type { PeerDeps } from './cluster-info.js';
 import { StartupWait } from './startup-wait.js';
 
-export interface ResyncParts extends PeerParts {
+export interface ResyncDeps extends PeerDeps {
   readonly store: Pick<MemberStore, 'receiveSnapshot' | 'replaceState'>;
   readonly loaded: LoadedMember;
   /** The members according to the diverged local state. */
@@ -27,8 +27,8 @@ const ADVICE = `this member's state has diverged: waiting for a snapshot from th
 choose a member whose data you trust and start it with --force-new-cluster`;
 
 /** Requests a snapshot from each peer until the leader sends one. Never times out, because the peers may be down. */
-export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
-  const { loaded, members, initialCluster, logger, signal } = parts;
+export async function resyncState(deps: ResyncDeps): Promise<LoadedMember> {
+  const { loaded, members, initialCluster, logger, signal } = deps;
   const wait = new StartupWait(RETRY_MS, signal);
   for (;;) {
     const reasons: string[] = [];
@@ -36,7 +36,7 @@ export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
       if (member.id === loaded.memberId) continue;
       for (const url of choosePeerUrls(member, initialCluster)) {
         try {
-          const next = await wait.orStopped(stateFrom(member, url, parts));
+          const next = await wait.orStopped(stateFrom(member, url, deps));
           const { index, revision } = next.applied;
           logger.warn('the state was replaced by that of the leader', {
             refuted: loaded.divergedIndex,
@@ -53,8 +53,8 @@ export async function resyncState(parts: ResyncParts): Promise<LoadedMember> {
   }
 }
 
-async function stateFrom({ id }: MemberInfo, url: string, parts: ResyncParts): Promise<LoadedMember> {
-  const { store, loaded, certificates } = parts;
+async function stateFrom({ id }: MemberInfo, url: string, deps: ResyncDeps): Promise<LoadedMember> {
+  const { store, loaded, certificates } = deps;
   const writer = await store.receiveSnapshot();
   try {
     const take = (chunk: Buffer): Promise<void> => writer.writeChunk(chunk);

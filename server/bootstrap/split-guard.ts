@@ -19,7 +19,7 @@ import {
   type StoredIdentity,
   writeIdentity,
 } from '../storage/data-dir/identity.js';
-import type { PeerParts } from './cluster-info.js';
+import type { PeerDeps } from './cluster-info.js';
 import { PeerProbes } from './peer-probes.js';
 import { decide } from './rules/decide.js';
 import { isSameMember } from './rules/other-clusters.js';
@@ -27,14 +27,14 @@ import { isSameMember } from './rules/other-clusters.js';
 /** The interval of the regular probes. A member of another cluster that dials this member is probed at once. */
 const PROBE_INTERVAL_MS = 1_000;
 
-export interface SplitGuardParts extends Omit<PeerParts, 'signal'> {
+export interface SplitGuardDeps extends Omit<PeerDeps, 'signal'> {
   readonly config: ServerConfig;
   readonly identityFile: IdentityFile;
   readonly identity: StoredIdentity;
 }
 
 export class SplitGuard {
-  readonly #parts: SplitGuardParts;
+  readonly #deps: SplitGuardDeps;
   readonly #own: NamedPeer;
   readonly #probes: PeerProbes;
   readonly #conflict = createDeferred<FatalError>();
@@ -45,10 +45,10 @@ export class SplitGuard {
   #timer: Timer | undefined;
   #stored: Promise<void> = Promise.resolve();
 
-  constructor(parts: SplitGuardParts) {
-    const { config, identity, certificates } = parts;
+  constructor(deps: SplitGuardDeps) {
+    const { config, identity, certificates } = deps;
     const { members = [], conflict } = identity.guard ?? {};
-    this.#parts = parts;
+    this.#deps = deps;
     this.#guard = identity.guard;
     this.#own = { name: config.name, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) };
     const named = members
@@ -65,7 +65,7 @@ export class SplitGuard {
 
   /** The identity from the start of this member, with the guard's latest decision. */
   get identity(): StoredIdentity {
-    return { ...this.#parts.identity, guard: this.#guard };
+    return { ...this.#deps.identity, guard: this.#guard };
   }
 
   /** The members of which a majority has yet to join. Empty unless the cluster is provisional. */
@@ -97,7 +97,7 @@ export class SplitGuard {
 
   /** Probes the named members once before this member serves. Rejects with FatalError if it must not. */
   async beforeServing(members: readonly MemberInfo[]): Promise<void> {
-    const { config, identity, logger } = this.#parts;
+    const { config, identity, logger } = this.#deps;
     if (config.confirmCluster !== undefined && config.confirmCluster !== identity.clusterId) {
       const ids = `it names ${hexId(config.confirmCluster)}, but this member belongs to ${hexId(identity.clusterId)}`;
       logger.warn(`confirm-cluster is ignored: ${ids}`);
@@ -110,7 +110,7 @@ export class SplitGuard {
   }
 
   start(members: () => readonly MemberInfo[]): void {
-    if (this.#parts.config.dataDir === ':memory:') return;
+    if (this.#deps.config.dataDir === ':memory:') return;
     this.#members = members;
     const tick = (): void => {
       this.#timer = systemClock.setTimer(tick, PROBE_INTERVAL_MS);
@@ -136,7 +136,7 @@ export class SplitGuard {
   }
 
   get #flag(): string {
-    return `--confirm-cluster=${hexId(this.#parts.identity.clusterId)}`;
+    return `--confirm-cluster=${hexId(this.#deps.identity.clusterId)}`;
   }
 
   #check(): void {
@@ -147,7 +147,7 @@ export class SplitGuard {
   /** Applies the guard's rules to the latest responses, and returns an error if the member must stop. */
   #decide(members: readonly MemberInfo[]): FatalError | undefined {
     const guard = this.#guard;
-    const { config, identity, logger } = this.#parts;
+    const { config, identity, logger } = this.#deps;
     const { clusterId } = identity;
     const own = {
       clusterId,
@@ -171,12 +171,12 @@ export class SplitGuard {
   }
 
   async #store(): Promise<void> {
-    const { identityFile, identity } = this.#parts;
+    const { identityFile, identity } = this.#deps;
     await writeIdentity(identityFile, { ...identity, ...(await readIdentity(identityFile)), guard: this.#guard });
   }
 
   #errorOf({ origin }: ClusterGuard, { clusterId, peerUrls }: ClusterConflict): FatalError {
-    const { config, identity } = this.#parts;
+    const { config, identity } = this.#deps;
     const own = hexId(identity.clusterId);
     const other = hexId(clusterId);
     const cause = origin === 'restore' ? 'was restored from a backup' : 'was bootstrapped on an empty disk';

@@ -12,7 +12,7 @@ import { LearnerPromotion } from '../membership/learner-promotion.js';
 import { MissingMembers } from '../membership/missing-members.js';
 import { Peers } from '../membership/peers.js';
 import { ScaleDown } from '../membership/scale-down.js';
-import type { NodeParts } from '../node/node-parts.js';
+import type { NodeDeps } from '../node/node-deps.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
@@ -55,8 +55,8 @@ export async function startServices(
   const peers = await openPeerPort(opened, state, config, context);
   const { transport } = peers;
   const transportTap = new TransportTap(transport);
-  const parts = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
-  const node = nodeOf(parts, config, heap);
+  const deps = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
+  const node = nodeOf(deps, config, heap);
   heap.track(
     () => node.machine,
     () => node.isDeletingMany,
@@ -78,10 +78,10 @@ export async function startServices(
   let clients: ClientServer;
   try {
     gate = createInitialRoot(config, { node, clock, clusterId, logger });
-    const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
+    const deps = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
     const peerReports = transport.reports;
     const measured = { heap, grantStats: page.grants };
-    clients = await openClientPort({ ...parts, ...measured, peerReports, clock, random, logger }, config);
+    clients = await openClientPort({ ...deps, ...measured, peerReports, clock, random, logger }, config);
   } catch (error) {
     await transport.stop();
     throw error;
@@ -128,11 +128,11 @@ async function openPeerPort(
   return peers;
 }
 
-function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, heap: HeapAccount): RaftNode {
+function nodeOf(deps: Omit<NodeDeps, 'rebuild' | 'options'>, config: ServerConfig, heap: HeapAccount): RaftNode {
   return new RaftNode({
-    ...parts,
+    ...deps,
     heap,
-    rebuild: () => loadState(parts.store, heap),
+    rebuild: () => loadState(deps.store, heap),
     options: {
       heartbeatMs: config.heartbeatMs,
       electionMs: config.electionTimeoutMs,

@@ -17,7 +17,7 @@ export interface LeaderReport {
   readonly term: number;
 }
 
-export interface DevClusterParts {
+export interface DevClusterDeps {
   /** The arguments of Node.js that start a member, before the member's flags. */
   readonly command: readonly string[];
   /** Members that still run this long after `stop` are killed. */
@@ -29,7 +29,7 @@ export interface DevClusterParts {
 
 export class DevCluster {
   readonly #plan: DevPlan;
-  readonly #parts: DevClusterParts;
+  readonly #deps: DevClusterDeps;
   readonly #running = new Map<DevMember, ChildProcess>();
   /** The members that have reported a leader. */
   readonly #serving = new Set<DevMember>();
@@ -40,10 +40,10 @@ export class DevCluster {
   #reason: ExitReason = 'stopped';
   #highestTerm = 0;
 
-  constructor(plan: DevPlan, parts: DevClusterParts) {
+  constructor(plan: DevPlan, deps: DevClusterDeps) {
     const { dataDir, members } = plan;
     this.#plan = plan;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#isNew = dataDir === undefined || !members.some(({ name }) => holdsMember(join(dataDir, name)));
   }
 
@@ -59,12 +59,12 @@ export class DevCluster {
     this.#state = 'stopping';
     // Windows has no signal for a graceful stop. Sending fails only if the member is already exiting.
     for (const child of this.#running.values()) child.send('stop', () => undefined);
-    this.#parts.clock.setTimer(() => this.#running.forEach((child) => child.kill('SIGKILL')), this.#parts.killAfterMs);
+    this.#deps.clock.setTimer(() => this.#running.forEach((child) => child.kill('SIGKILL')), this.#deps.killAfterMs);
   }
 
   #start(member: DevMember): void {
-    const parts = this.#parts;
-    const child = spawn(process.execPath, [...parts.command, ...member.args], {
+    const deps = this.#deps;
+    const child = spawn(process.execPath, [...deps.command, ...member.args], {
       env: this.#plan.environment,
       // A separate process group keeps Ctrl-C from the members, which would treat it as a second request and exit at once.
       detached: true,
@@ -75,10 +75,10 @@ export class DevCluster {
     const copyLines = (input: NodeJS.ReadableStream | null, print: (text: string) => void): void => {
       if (input) createInterface({ input }).on('line', (line) => print(`${member.name} | ${line}\n`));
     };
-    copyLines(child.stdout, (text) => parts.printOut(text));
-    copyLines(child.stderr, (text) => parts.printError(text));
+    copyLines(child.stdout, (text) => deps.printOut(text));
+    copyLines(child.stderr, (text) => deps.printError(text));
     child.on('spawn', () => this.#print(member, `starting on ${endpointOf(member)}, pid ${child.pid}`));
-    child.on('error', (error) => parts.printError(`${member.name} | ${error.message}\n`));
+    child.on('error', (error) => deps.printError(`${member.name} | ${error.message}\n`));
     child.on('message', (report: LeaderReport) => this.#onLeader(member, report));
     child.on('close', (code, signal) => this.#onExit(member, code, signal));
   }
@@ -104,11 +104,11 @@ export class DevCluster {
   #announceIfReady(): void {
     if (this.#state !== 'starting' || ![...this.#running.keys()].every((member) => this.#serving.has(member))) return;
     this.#state = 'ready';
-    this.#parts.printOut(readyText(this.#plan));
+    this.#deps.printOut(readyText(this.#plan));
   }
 
   #print({ name }: DevMember, text: string): void {
-    this.#parts.printOut(`${name} | ${text}\n`);
+    this.#deps.printOut(`${name} | ${text}\n`);
   }
 }
 

@@ -10,7 +10,7 @@ const BODY_MS = 300_000;
 /** Longest wait for the PING round trip that checks that an HTTP/2 body without content-length was not canceled. */
 const ROUND_TRIP_MS_MAX = 1_000;
 
-interface BodyParts {
+interface BodyDeps {
   readonly clock: Pick<Clock, 'setTimer'>;
   readonly heap: HeapAccount;
 }
@@ -31,7 +31,7 @@ export class BadBody extends Error {
  * Resolves only if the request ends cleanly. Rejects with BadBody if it is aborted, too large or too slow. The body
  * counts against the heap while it arrives, because it is about to become strings: it can reject with TOO_MANY_REQUESTS.
  */
-export function readBody(request: IncomingMessage, bytesMax: number, { clock, heap }: BodyParts): Promise<Buffer> {
+export function readBody(request: IncomingMessage, bytesMax: number, { clock, heap }: BodyDeps): Promise<Buffer> {
   const memory = new RequestMemory(heap);
   return receive(request, bytesMax, clock, memory).finally(() => memory.close());
 }
@@ -39,7 +39,7 @@ export function readBody(request: IncomingMessage, bytesMax: number, { clock, he
 function receive(
   request: IncomingMessage,
   bytesMax: number,
-  clock: BodyParts['clock'],
+  clock: BodyDeps['clock'],
   memory: RequestMemory,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {

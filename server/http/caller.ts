@@ -6,7 +6,7 @@ import type { HeapAccount } from '../lib/heap-account.js';
 import type { InProcessTransport } from '../rpc/call/in-process.js';
 
 /** The dependencies that the JSON gateway and the REST API share. */
-export interface ApiParts {
+export interface ApiDeps {
   readonly inProcess: InProcessTransport;
   readonly clock: Clock;
   readonly heap: HeapAccount;

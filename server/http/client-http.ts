@@ -12,22 +12,22 @@ import { LogThrottle } from '../lib/log-throttle.js';
 import { GATEWAY_CODE_BYTES } from '../lib/memory-budget.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
 import type { OriginCheck } from './origin-check.js';
-import { ConsoleHttp, type ConsoleParts } from './console/console-http.js';
+import { ConsoleHttp, type ConsoleDeps } from './console/console-http.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
-import { restApi, type RestApiParts } from './rest/rest-api.js';
+import { restApi, type RestApiDeps } from './rest/rest-api.js';
 import { type Exchange, createExchange, reply, replyInternalError, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
 import { pipelined } from './pipelining.js';
 import { exchangeOn, putBack } from './upgrades.js';
 
-export interface ClientHttpParts extends RestApiParts {
+export interface ClientHttpDeps extends RestApiDeps {
   /** The probe and metrics routes, which every HTTP port serves. */
   readonly routes: Routes;
   readonly originCheck: OriginCheck;
   readonly logger: Logger;
   /** Default: the web console is not served. */
-  readonly webConsole?: ConsoleParts | undefined;
+  readonly webConsole?: ConsoleDeps | undefined;
 }
 
 /** The maximum size of the request headers, the same as for gRPC clients. */
@@ -41,7 +41,7 @@ const CHECK_MS = 1_000;
 const LOG_INTERVAL_MS = 60_000;
 
 export class ClientHttp {
-  readonly #parts: ClientHttpParts;
+  readonly #deps: ClientHttpDeps;
   readonly #log: LogThrottle;
   readonly #closeLog: CloseLog;
   /** The routes that only the client port serves. */
@@ -56,15 +56,15 @@ export class ClientHttp {
   readonly #console: ConsoleHttp | undefined;
   #isDraining = false;
 
-  constructor(parts: ClientHttpParts) {
-    this.#parts = parts;
-    this.#restApi = restApi(parts);
-    this.#onGatewayLoaded = parts.heap.expectCode(GATEWAY_CODE_BYTES);
-    this.#console = parts.webConsole && new ConsoleHttp({ ...parts, ...parts.webConsole });
+  constructor(deps: ClientHttpDeps) {
+    this.#deps = deps;
+    this.#restApi = restApi(deps);
+    this.#onGatewayLoaded = deps.heap.expectCode(GATEWAY_CODE_BYTES);
+    this.#console = deps.webConsole && new ConsoleHttp({ ...deps, ...deps.webConsole });
     const more = this.#console === undefined ? [] : ['/console/               the web console'];
-    this.#ownRoutes.add('/', () => text(200, overview([...more, ...parts.routes.paths])));
-    this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
-    this.#closeLog = new CloseLog(parts.clock, parts.logger);
+    this.#ownRoutes.add('/', () => text(200, overview([...more, ...deps.routes.paths])));
+    this.#log = new LogThrottle(deps.clock, LOG_INTERVAL_MS);
+    this.#closeLog = new CloseLog(deps.clock, deps.logger);
     this.#server = createServer({
       ...LIMITS,
       // No overall timeout, because streams last indefinitely. `bodyOf` times out non-streaming bodies.
@@ -74,7 +74,7 @@ export class ClientHttp {
     const take = pipelined(
       (exchange) => this.#take(exchange),
       (exchange, refusal) => this.#refuse(exchange, refusal),
-      parts.heap,
+      deps.heap,
       this.#closeLog,
     );
     this.#server.on('request', (request, response) => take(createExchange(request, response)));
@@ -115,10 +115,10 @@ export class ClientHttp {
       return;
     }
     const { headers, method } = request;
-    for (const [name, value] of Object.entries(this.#parts.originCheck.corsHeaders(headers)))
+    for (const [name, value] of Object.entries(this.#deps.originCheck.corsHeaders(headers)))
       if (value !== undefined) response.setHeader(name, value);
     if (method === 'OPTIONS') reply(exchange, text(200, ''));
-    else void this.#route(exchange).catch((error: unknown) => replyInternalError(exchange, error, this.#parts.logger));
+    else void this.#route(exchange).catch((error: unknown) => replyInternalError(exchange, error, this.#deps.logger));
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
@@ -140,11 +140,11 @@ export class ClientHttp {
           text(404, 'WebSockets are supported only for the streaming methods under /v3\n'),
         );
       })
-      .catch((error: unknown) => replyInternalError(exchangeOn(request, socket), error, this.#parts.logger));
+      .catch((error: unknown) => replyInternalError(exchangeOn(request, socket), error, this.#deps.logger));
   }
 
   #refusalOf({ headers, socket, url = '' }: IncomingMessage): Answer | undefined {
-    const { originCheck, routes } = this.#parts;
+    const { originCheck, routes } = this.#deps;
     const refusal = originCheck.checkOrigin(headers);
     // Skip the Host check (against DNS rebinding) for probe routes, and for TLS, which verifies the host name.
     if (refusal !== undefined || routes.has(url) || socket instanceof TLSSocket) return refusal;
@@ -160,13 +160,13 @@ export class ClientHttp {
     }
     if (this.#console !== undefined && /^\/console(?:[/?]|$)/.test(url)) return this.#console.answer(exchange);
     if (await this.#restApi(exchange)) return;
-    const answer = this.#parts.routes.respondTo(method, url) ?? this.#ownRoutes.respondTo(method, url);
+    const answer = this.#deps.routes.respondTo(method, url) ?? this.#ownRoutes.respondTo(method, url);
     reply(exchange, (await answer) ?? text(404, 'not found: GET / lists the available paths\n'));
   }
 
   #loadGateway(): Promise<Gateway> {
     this.#gateway ??= import('./gateway/gateway.js')
-      .then(({ Gateway }) => new Gateway(this.#parts, this.#closeLog))
+      .then(({ Gateway }) => new Gateway(this.#deps, this.#closeLog))
       .finally(this.#onGatewayLoaded);
     return this.#gateway;
   }
@@ -174,7 +174,7 @@ export class ClientHttp {
   #refuse(exchange: Exchange, refusal: Answer): void {
     const { remoteAddress: address = '' } = exchange.request.socket;
     const reason = refusal.body.trim();
-    if (this.#log.isDue(`${address} ${reason}`)) this.#parts.logger.warn('caller refused', { caller: address, reason });
+    if (this.#log.isDue(`${address} ${reason}`)) this.#deps.logger.warn('caller refused', { caller: address, reason });
     replyAndDiscardRequest(exchange, refusal);
   }
 }

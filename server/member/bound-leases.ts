@@ -2,7 +2,7 @@
 import { QuorateError } from '../lib/quorate-error.js';
 import { LIMITS } from '../node/limits.js';
 import type { LeaseBinding } from '../node/ports.js';
-import type { MemberParts } from './requests.js';
+import type { MemberDeps } from './requests.js';
 
 const GRACE_MS = { min: 100, max: 60_000 } as const;
 /** An epoch consists of two safe integers and a dot. */
@@ -24,7 +24,7 @@ export interface MemberBindings {
   prunedAt: number;
 }
 
-export interface BoundLeasesParts extends Pick<MemberParts, 'node' | 'clock'> {
+export interface BoundLeasesDeps extends Pick<MemberDeps, 'node' | 'clock'> {
   readonly total: MemberBindings;
   readonly reportDisconnect: (id: bigint, binding: LeaseBinding) => void;
   /** Called when another leader takes over, which knows none of the bindings. */
@@ -32,14 +32,14 @@ export interface BoundLeasesParts extends Pick<MemberParts, 'node' | 'clock'> {
 }
 
 export class NodeBoundLeases implements BoundLeases {
-  readonly #parts: BoundLeasesParts;
+  readonly #deps: BoundLeasesDeps;
   readonly #bindings = new Map<bigint, { readonly binding: LeaseBinding; readonly at: number }>();
   readonly #unsubscribe: () => void;
 
-  constructor(parts: BoundLeasesParts) {
-    const { node, onNewLeader } = parts;
-    this.#parts = parts;
-    parts.total.streams.add(this);
+  constructor(deps: BoundLeasesDeps) {
+    const { node, onNewLeader } = deps;
+    this.#deps = deps;
+    deps.total.streams.add(this);
     let knownTerm = node.leader === 0n ? 0 : node.core.term;
     this.#unsubscribe = node.onLeadershipChange(({ leader, term }) => {
       if (leader === 0n || term === knownTerm) return;
@@ -50,7 +50,7 @@ export class NodeBoundLeases implements BoundLeases {
 
   bind(id: bigint, binding: LeaseBinding): boolean {
     checkBinding(binding);
-    const { total, clock } = this.#parts;
+    const { total, clock } = this.#deps;
     const at = clock.now();
     if (at - total.prunedAt >= PRUNE_EVERY_MS) {
       total.prunedAt = at;
@@ -66,15 +66,15 @@ export class NodeBoundLeases implements BoundLeases {
 
   close(isDisconnect: boolean): void {
     this.#unsubscribe();
-    this.#parts.total.streams.delete(this);
-    if (isDisconnect) for (const [id, { binding }] of this.#bindings) this.#parts.reportDisconnect(id, binding);
-    this.#parts.total.count -= this.#bindings.size;
+    this.#deps.total.streams.delete(this);
+    if (isDisconnect) for (const [id, { binding }] of this.#bindings) this.#deps.reportDisconnect(id, binding);
+    this.#deps.total.count -= this.#bindings.size;
     this.#bindings.clear();
   }
 
   /** Spares recent bindings, because this member may not have applied the grants of their leases yet. */
   #prune(now: number): void {
-    const { node, total } = this.#parts;
+    const { node, total } = this.#deps;
     if (!node.isServing) return;
     for (const [id, { at }] of this.#bindings) {
       if (now - at < PRUNE_EVERY_MS || node.machine.leases.get(id) !== undefined) continue;

@@ -22,7 +22,7 @@ import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { type MemberParts, Requests, unwrapResult } from './requests.js';
+import { type MemberDeps, Requests, unwrapResult } from './requests.js';
 
 export interface GrantReply {
   readonly header: Header;
@@ -104,7 +104,7 @@ export class NodeGrantMember {
   readonly #clock: Clock;
   readonly #requests: Requests;
 
-  constructor({ node, clock, clusterId }: MemberParts) {
+  constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
     this.#clock = clock;
     this.#requests = new Requests({ node, clock, clusterId });

@@ -14,7 +14,7 @@ import type { LeaseBinding, LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
 import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
-import { type MemberParts, Requests, unwrapResult } from './requests.js';
+import { type MemberDeps, Requests, unwrapResult } from './requests.js';
 
 export interface LeaseGrantReply {
   readonly header: Header;
@@ -67,7 +67,7 @@ const TTL_MAX = BigInt(LEASE_TTL_MS_MAX / SECOND_MS);
 /** The minimum TTL in election timeouts, as in etcd. A lease must outlast a leader election. */
 const TTL_MIN_ELECTIONS = 1.5;
 
-export interface LeaseMemberParts extends MemberParts {
+export interface LeaseMemberDeps extends MemberDeps {
   readonly random: Random;
   readonly electionMs: number;
 }
@@ -76,15 +76,15 @@ export interface LeaseMemberParts extends MemberParts {
 export type LeaseMember = Omit<NodeLeaseMember, 'grantCommand'>;
 
 export class NodeLeaseMember {
-  readonly #parts: LeaseMemberParts;
+  readonly #deps: LeaseMemberDeps;
   readonly #requests: Requests;
   readonly #ttlMin: bigint;
   readonly #boundLeases: MemberBindings = { streams: new Set(), count: 0, prunedAt: -Infinity };
 
-  constructor(parts: LeaseMemberParts) {
-    this.#parts = parts;
-    this.#requests = new Requests(parts);
-    this.#ttlMin = BigInt(Math.ceil((TTL_MIN_ELECTIONS * parts.electionMs) / SECOND_MS));
+  constructor(deps: LeaseMemberDeps) {
+    this.#deps = deps;
+    this.#requests = new Requests(deps);
+    this.#ttlMin = BigInt(Math.ceil((TTL_MIN_ELECTIONS * deps.electionMs) / SECOND_MS));
   }
 
   /**
@@ -105,7 +105,7 @@ export class NodeLeaseMember {
   /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
   grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
     if (ttl > TTL_MAX) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most ${TTL_MAX}`);
-    if (this.#parts.node.machine.leases.size >= LEASES_MAX)
+    if (this.#deps.node.machine.leases.size >= LEASES_MAX)
       throw new QuorateError('TOO_MANY_LEASES', `there are ${LEASES_MAX} already`);
     const granted = ttl < this.#ttlMin ? this.#ttlMin : ttl;
     return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
@@ -132,7 +132,7 @@ export class NodeLeaseMember {
   boundLeases(caller: Caller, onNewLeader: () => void): BoundLeases {
     const reportDisconnect = (id: bigint, binding: LeaseBinding): void => {
       // The caller's permissions and the lease's keys may have changed since the renewal.
-      const consistency = this.#parts.node.machine.auth.isEnabled ? LINEARIZABLE : SERIALIZABLE;
+      const consistency = this.#deps.node.machine.auth.isEnabled ? LINEARIZABLE : SERIALIZABLE;
       this.#requests
         .read({ kind: 'leaseRevoke', id }, consistency, { caller }, () => undefined)
         .then(() => this.#requestFromLeader(id, false, undefined, binding))
@@ -141,7 +141,7 @@ export class NodeLeaseMember {
           if (!(error instanceof QuorateError)) throw error;
         });
     };
-    return new NodeBoundLeases({ ...this.#parts, total: this.#boundLeases, reportDisconnect, onNewLeader });
+    return new NodeBoundLeases({ ...this.#deps, total: this.#boundLeases, reportDisconnect, onNewLeader });
   }
 
   async timeToLive(
@@ -162,7 +162,7 @@ export class NodeLeaseMember {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);
         if (grant !== before) return undefined;
-        const { leases } = this.#parts.node.machine;
+        const { leases } = this.#deps.node.machine;
         options?.memory?.reserve(leases.keyCount(id) * LISTED_KEY_BYTES);
         return { header: this.#requests.header(), ...time, keys: leases.keysOf(id) };
       });
@@ -173,14 +173,14 @@ export class NodeLeaseMember {
   /** Lists leases from this member's local state. */
   leases(options?: RequestOptions): Promise<LeaseListReply> {
     return this.#requests.read(ANY_USER, SERIALIZABLE, options, () => {
-      options?.memory?.reserve(this.#parts.node.machine.leases.size * LISTED_LEASE_BYTES);
+      options?.memory?.reserve(this.#deps.node.machine.leases.size * LISTED_LEASE_BYTES);
       return this.#list(options?.caller ?? NOBODY);
     });
   }
 
   /** Lists the leases, omitting those with keys that the caller may not read. */
   async #list(caller: Caller): Promise<LeaseListReply> {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const header = this.#requests.header();
     const { machine } = node;
     const leases = [...machine.leases.all()]
@@ -217,13 +217,13 @@ export class NodeLeaseMember {
     const deadline = this.#requests.deadline(options);
     return new Promise((resolve, reject) => {
       const request = { id, renew, caller: options?.address, binding };
-      this.#parts.node.requestLease(request, deadline, { answered: resolve, failed: reject });
+      this.#deps.node.requestLease(request, deadline, { answered: resolve, failed: reject });
     });
   }
 
   /** Returns the index of the log entry that created the lease, which distinguishes leases that reuse an id. */
   #grantOf(id: bigint): LogIndex | undefined {
-    return this.#parts.node.machine.leases.get(id)?.grantedIndex;
+    return this.#deps.node.machine.leases.get(id)?.grantedIndex;
   }
 
   #noLease(id: bigint): LeaseTimeToLiveReply {
@@ -232,7 +232,7 @@ export class NodeLeaseMember {
 
   /** Returns a positive 63-bit id. */
   #randomId(): bigint {
-    const { random } = this.#parts;
+    const { random } = this.#deps;
     const id = (BigInt(random.below(2 ** 31)) << 32n) | BigInt(random.below(2 ** 32));
     return id === 0n ? 1n : id;
   }

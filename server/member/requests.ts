@@ -36,7 +36,7 @@ export interface PendingWrite<T> {
 }
 
 /** The parts that every service of a member needs. */
-export interface MemberParts {
+export interface MemberDeps {
   readonly node: RaftNode;
   readonly clock: Clock;
   readonly clusterId: bigint;
@@ -47,7 +47,7 @@ export class Requests {
   readonly #clock: Clock;
   readonly #clusterId: bigint;
 
-  constructor({ node, clock, clusterId }: MemberParts) {
+  constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
     this.#clock = clock;
     this.#clusterId = clusterId;

@@ -29,7 +29,7 @@ import {
   type RequestOptions,
   type TxnReply,
 } from './member.js';
-import { outcomeToError, type Maybe, type MemberParts, type PendingWrite, Requests, unwrapResult } from './requests.js';
+import { outcomeToError, type Maybe, type MemberDeps, type PendingWrite, Requests, unwrapResult } from './requests.js';
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
@@ -57,7 +57,7 @@ export interface SessionWriteRequest {
   readonly physical?: boolean;
 }
 
-export interface SessionMemberParts extends MemberParts {
+export interface SessionMemberDeps extends MemberDeps {
   readonly kv: KvMember;
   readonly leases: NodeLeaseMember;
   /** How long a session registered through this member survives without a write. Default: 5 minutes. */
@@ -70,14 +70,14 @@ const SESSION_TTL_MS = 5 * 60_000;
 export type SessionMember = Pick<NodeSessionMember, keyof NodeSessionMember>;
 
 export class NodeSessionMember {
-  readonly #parts: SessionMemberParts;
+  readonly #deps: SessionMemberDeps;
   readonly #requests: Requests;
   /** Limits on the stored replies that a session's client has not yet acknowledged. */
   readonly window = { replies: WINDOW_REPLIES, bytes: WINDOW_BYTES };
 
-  constructor(parts: SessionMemberParts) {
-    this.#parts = parts;
-    this.#requests = new Requests(parts);
+  constructor(deps: SessionMemberDeps) {
+    this.#deps = deps;
+    this.#requests = new Requests(deps);
   }
 
   /** Registers a session through the log. Rejects with INVALID_SESSION or TOO_MANY_SESSIONS. */
@@ -86,10 +86,10 @@ export class NodeSessionMember {
     if (nameBytes > CLIENT_NAME_LENGTH_MAX) {
       throw new QuorateError('INVALID_SESSION', `a name of ${nameBytes} bytes, at most ${CLIENT_NAME_LENGTH_MAX}`);
     }
-    const ttlMs = this.#parts.sessionTtlMs ?? SESSION_TTL_MS;
+    const ttlMs = this.#deps.sessionTtlMs ?? SESSION_TTL_MS;
     return this.#requests.propose({ kind: 'sessionOpen', clientName, ttlMs }, options, (applied) => {
       const { id } = unwrapResult(applied, 'sessionOpen');
-      const session = this.#parts.node.machine.sessions.get(id);
+      const session = this.#deps.node.machine.sessions.get(id);
       assert(session !== undefined, 'a session that was just opened does not exist', { id });
       return session;
     });
@@ -98,7 +98,7 @@ export class NodeSessionMember {
   /** Finds a session with a linearizable read. Resolves with undefined if the caller has no such open session. */
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined> {
     return this.#requests.read({ kind: 'anyUser' }, LINEARIZABLE, options, () => {
-      const { machine } = this.#parts.node;
+      const { machine } = this.#deps.node;
       const session = machine.ownsSession(options?.caller ?? NOBODY, id) ? machine.sessions.get(id) : undefined;
       return session?.settled === SETTLED_WHEN_CLOSED ? undefined : session;
     });
@@ -106,11 +106,11 @@ export class NodeSessionMember {
 
   /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */
   write({ command, stamp, physical = false }: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteReply> {
-    this.#parts.kv.countRequest(command);
+    this.#deps.kv.countRequest(command);
     const removed = physical && command.kind === 'compact' ? command.revision : undefined;
     return this.#requests.submit({ command, stamp, options }, (applied) => {
       const answer = this.#answer(applied, options?.memory);
-      return removed === undefined ? answer : this.#parts.node.compacted(removed).then(() => answer);
+      return removed === undefined ? answer : this.#deps.node.compacted(removed).then(() => answer);
     });
   }
 
@@ -119,34 +119,34 @@ export class NodeSessionMember {
    * TOO_MANY_LEASES.
    */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand {
-    return this.#parts.leases.grantCommand(request);
+    return this.#deps.leases.grantCommand(request);
   }
 
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
-    return this.#parts.kv.read(query, consistency, options);
+    return this.#deps.kv.read(query, consistency, options);
   }
 
   get clusterId(): bigint {
-    return this.#parts.clusterId;
+    return this.#deps.clusterId;
   }
 
   get memberId(): bigint {
-    return this.#parts.node.id;
+    return this.#deps.node.id;
   }
 
   /** The revision of this member's local state. */
   get revision(): number {
-    return this.#parts.node.machine.revision;
+    return this.#deps.node.machine.revision;
   }
 
   get leadership(): Leadership {
-    const { leader, core, machine } = this.#parts.node;
+    const { leader, core, machine } = this.#deps.node;
     return { leader, term: core.term, members: machine.members() };
   }
 
   /** Subscribes to leadership changes. Returns a function that unsubscribes. */
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
-    return this.#parts.node.onLeadershipChange(listener);
+    return this.#deps.node.onLeadershipChange(listener);
   }
 
   #answer(applied: Applied, memory: RequestMemory | undefined): Maybe<WriteReply> {
@@ -154,7 +154,7 @@ export class NodeSessionMember {
     if (!outcome.ok) throw outcomeToError(outcome);
     assert(isSessionOutcome(outcome), 'a session write has the result of a non-session command');
     const { result } = outcome;
-    const { replies } = this.#parts.kv;
+    const { replies } = this.#deps.kv;
     switch (result.kind) {
       case 'put':
         return { kind: result.kind, answer: replies.put(applied, memory) };

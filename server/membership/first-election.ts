@@ -8,7 +8,7 @@ import type { Random } from '../lib/random.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { RaftNode } from '../node/raft-node.js';
 
-export interface FirstElectionParts {
+export interface FirstElectionDeps {
   readonly node: Pick<RaftNode, 'campaign' | 'core' | 'id' | 'leader'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly clock: Clock;
@@ -22,17 +22,17 @@ const POLLS_PER_HEARTBEAT = 4;
 const POLLS_RANGE = 12;
 
 export class FirstElection {
-  readonly #parts: FirstElectionParts;
+  readonly #deps: FirstElectionDeps;
   #timer: Timer | undefined;
   #endMs = 0;
   #pollsLeft = 0;
 
-  constructor(parts: FirstElectionParts) {
-    this.#parts = parts;
+  constructor(deps: FirstElectionDeps) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { clock, electionMs } = this.#parts;
+    const { clock, electionMs } = this.#deps;
     // Campaign early only during the first election timeout. After that, Raft's normal election timer takes over.
     this.#endMs = clock.now() + electionMs;
     this.#wait();
@@ -43,17 +43,17 @@ export class FirstElection {
   }
 
   #wait(): void {
-    this.#pollsLeft = 1 + this.#parts.random.below(POLLS_RANGE);
+    this.#pollsLeft = 1 + this.#deps.random.below(POLLS_RANGE);
     this.#arm();
   }
 
   #arm(): void {
-    const { clock, heartbeatMs } = this.#parts;
+    const { clock, heartbeatMs } = this.#deps;
     this.#timer = clock.setTimer(() => this.#poll(), heartbeatMs / POLLS_PER_HEARTBEAT);
   }
 
   #poll(): void {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     if (node.leader !== 0n || clock.now() >= this.#endMs) return;
     if (!this.#isQuorumConnected()) return this.#wait();
     this.#pollsLeft -= 1;
@@ -63,7 +63,7 @@ export class FirstElection {
   }
 
   #isQuorumConnected(): boolean {
-    const { node, transport } = this.#parts;
+    const { node, transport } = this.#deps;
     const { voters } = node.core.conf;
     const there = voters.filter((id) => id === node.id || transport.levelOf(id) !== undefined).length;
     return there > voters.length / 2;

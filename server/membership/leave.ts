@@ -11,7 +11,7 @@ import { type Admin, AS_MEMBER } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { ReadScale, Scale } from './stateful-set.js';
 
-export interface LeavingParts {
+export interface LeavingDeps {
   /** The pod's name, which is also the member's name. */
   readonly name: string;
   readonly node: Pick<RaftNode, 'id' | 'handOver'>;
@@ -43,12 +43,12 @@ export function isSurplus(name: string, { firstNumber, replicas, isDeleted }: Sc
  * Leaves the cluster if a scale-down is removing this pod, and resolves with whether it left. Never rejects. The member
  * votes until its removal is committed.
  */
-export async function leaveIfSurplus(parts: LeavingParts): Promise<boolean> {
-  const { name, node, member, clock, logger } = parts;
+export async function leaveIfSurplus(deps: LeavingDeps): Promise<boolean> {
+  const { name, node, member, clock, logger } = deps;
   const endMs = clock.now() + leaveMsMax;
   const advice = `if the StatefulSet is scaling down, remove it with \`etcdctl member remove ${node.id.toString(16)}\``;
   for (let reason = ''; clock.now() < endMs; await pause(clock)) {
-    const scale = await scaleOf(parts);
+    const scale = await scaleOf(deps);
     if (scale === undefined) {
       logger.error(`this member stays in its cluster: ${advice}`);
       return false;
@@ -74,7 +74,7 @@ export async function leaveIfSurplus(parts: LeavingParts): Promise<boolean> {
   return false;
 }
 
-async function scaleOf({ readScale, clock, logger }: LeavingParts): Promise<Scale | undefined> {
+async function scaleOf({ readScale, clock, logger }: LeavingDeps): Promise<Scale | undefined> {
   for (let attempts = 1; ; attempts += 1) {
     try {
       return await readScale();

@@ -18,7 +18,7 @@ import type { MemberInfo } from '../state/model/result.js';
 import { isSurplus } from './leave.js';
 import type { ReadScale, Scale } from './stateful-set.js';
 
-export interface MissingMembersParts {
+export interface MissingMembersDeps {
   readonly config: Pick<ServerConfig, 'name' | 'initialAdvertisePeerUrls' | 'leavesOnScaleDown'>;
   readonly node: {
     readonly id: bigint;
@@ -45,7 +45,7 @@ const FOLLOWER_WAIT_MS = 15_000;
 const READ_INTERVAL_MS = 5_000;
 
 export class MissingMembers extends PeriodicTask {
-  readonly #parts: MissingMembersParts;
+  readonly #deps: MissingMembersDeps;
   /** The time since which each pod of this StatefulSet has been unreachable, by member ID. */
   #missingSince: ReadonlyMap<bigint, number> = new Map();
   /** The result of the last request to the Kubernetes API. */
@@ -54,18 +54,18 @@ export class MissingMembers extends PeriodicTask {
   #hasBeenReady = false;
   #lastWarning = '';
 
-  constructor(parts: MissingMembersParts) {
-    super(parts.clock, () => POLL_MS);
-    this.#parts = parts;
+  constructor(deps: MissingMembersDeps) {
+    super(deps.clock, () => POLL_MS);
+    this.#deps = deps;
   }
 
   override start(): void {
-    if (this.#parts.config.leavesOnScaleDown) super.start();
+    if (this.#deps.config.leavesOnScaleDown) super.start();
   }
 
   /** Returns the readiness check `members`. It fails for surplus voters, but only until the member is first ready. */
   readiness(isOtherwiseReady: boolean): Check {
-    const voters = this.#unreachable().filter(({ id }) => this.#parts.node.core.conf.voters.includes(id));
+    const voters = this.#unreachable().filter(({ id }) => this.#deps.node.core.conf.voters.includes(id));
     const problem = this.#hasBeenReady ? undefined : this.#surplusProblem(voters);
     if (isOtherwiseReady && problem === undefined) this.#hasBeenReady = true;
     return {
@@ -77,7 +77,7 @@ export class MissingMembers extends PeriodicTask {
 
   #surplusProblem(voters: readonly MemberInfo[]): string | undefined {
     const pods = voters.filter((voter) => this.#podOf(voter) !== undefined);
-    if (!this.#parts.config.leavesOnScaleDown || pods.length === 0) return undefined;
+    if (!this.#deps.config.leavesOnScaleDown || pods.length === 0) return undefined;
     if (this.#scale === 'unread')
       return `reading the StatefulSet, because voters are unreachable: ${formatMemberNames(pods)}`;
     const surplus = pods.filter((pod) => this.#isSurplus(pod));
@@ -87,7 +87,7 @@ export class MissingMembers extends PeriodicTask {
   }
 
   protected async check(): Promise<void> {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const now = clock.now();
     const pods = this.#unreachable().filter((member) => this.#podOf(member) !== undefined);
     this.#missingSince = new Map(pods.map(({ id }) => [id, this.#missingSince.get(id) ?? now]));
@@ -104,7 +104,7 @@ export class MissingMembers extends PeriodicTask {
 
   async #readScale(): Promise<void> {
     try {
-      this.#scale = await this.#parts.readScale();
+      this.#scale = await this.#deps.readScale();
     } catch (error) {
       this.#scale = 'unreadable';
       this.#warn('cannot read the replica count of the StatefulSet: unreachable members are not removed', error);
@@ -112,7 +112,7 @@ export class MissingMembers extends PeriodicTask {
   }
 
   async #remove(surplus: MemberInfo): Promise<void> {
-    const { member, logger } = this.#parts;
+    const { member, logger } = this.#deps;
     const { id } = surplus;
     try {
       await member.changeMember({ change: 'remove', id, peerUrls: [] }, AS_MEMBER);
@@ -129,18 +129,18 @@ export class MissingMembers extends PeriodicTask {
   /** Logs a warning unless it repeats the previous one. */
   #warn(message: string, error: unknown): void {
     const warning = `${message}: ${messageOf(error)}`;
-    if (warning !== this.#lastWarning) this.#parts.logger.warn(message, { reason: messageOf(error) });
+    if (warning !== this.#lastWarning) this.#deps.logger.warn(message, { reason: messageOf(error) });
     this.#lastWarning = warning;
   }
 
   #unreachable(): readonly MemberInfo[] {
-    const { node, transport } = this.#parts;
+    const { node, transport } = this.#deps;
     return node.machine.members().filter(({ id }) => id !== node.id && transport.levelOf(id) === undefined);
   }
 
   /** Returns the members that have been unreachable for so long that this member may remove them. */
   #overdue(): readonly MemberInfo[] {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const isLeader = node.leader === node.id;
     if (node.leader === 0n || (!isLeader && this.#hasBeenReady)) return [];
     const latest = clock.now() - (isLeader ? LEADER_WAIT_MS : FOLLOWER_WAIT_MS);
@@ -157,7 +157,7 @@ export class MissingMembers extends PeriodicTask {
    * StatefulSet in another namespace or Kubernetes cluster can have the same name.
    */
   #podOf({ name, peerUrls }: MemberInfo): string | undefined {
-    const { name: ownName, initialAdvertisePeerUrls } = this.#parts.config;
+    const { name: ownName, initialAdvertisePeerUrls } = this.#deps.config;
     const hosts = peerUrls.map((url) => parseEndpointUrl(url).host);
     // A member that has never started has no name yet.
     const pod = name === '' ? (hosts[0]?.split('.')[0] ?? '') : name;

@@ -19,7 +19,7 @@ import type { MemberStore } from '../storage/member-store.js';
 import type { MemberIdentity, NamedPeer } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 
-export interface PeersParts {
+export interface PeersDeps {
   readonly identity: MemberIdentity;
   readonly bootstrapDisks: BootstrapDisks;
   /** The guard against a second cluster. */
@@ -36,19 +36,19 @@ export interface PeersParts {
 
 export class Peers {
   readonly transport: GrpcPeerTransport;
-  readonly #parts: PeersParts;
+  readonly #deps: PeersDeps;
   readonly #removed = createDeferred<void>();
   #machine: () => StateMachine;
   #admit: (applicant: Applicant) => Promise<void> = () => Promise.reject(new QuorateError('NO_LEADER'));
   #hasLeader: () => boolean = () => false;
   #leads: () => boolean = () => false;
 
-  constructor(parts: PeersParts) {
-    const { identity, bootstrapDisks, guard, machine, config, certificates, clock, logger, stats } = parts;
+  constructor(deps: PeersDeps) {
+    const { identity, bootstrapDisks, guard, machine, config, certificates, clock, logger, stats } = deps;
     const { clusterId, memberId } = identity;
     // Only `--peer-service` implies that all members run in one namespace.
     const namespace = config.joinsByItself ? process.env['POD_NAMESPACE'] : undefined;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#machine = () => machine;
     this.transport = new GrpcPeerTransport({
       identity: { clusterId, memberId, namespace, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) },
@@ -56,7 +56,7 @@ export class Peers {
       grpcServer: config.grpcServer,
       certificates,
       peers: this.#urls(machine.members()),
-      hints: parts.hints,
+      hints: deps.hints,
       describe: () =>
         encodeDescription({
           clusterId,
@@ -69,7 +69,7 @@ export class Peers {
       admit: (applicant) => this.#admit(applicant),
       openState: async () => {
         if (!this.#leads()) throw new QuorateError('NO_LEADER', 'this member does not lead');
-        return parts.store.openSnapshot();
+        return deps.store.openSnapshot();
       },
       onRemoved: this.#removed.resolve,
       clock,
@@ -86,7 +86,7 @@ export class Peers {
   /** Updates the peer connections on each change of leader or membership. Call it before the Raft node starts. */
   follow(node: RaftNode, member: Admin): void {
     this.#admit = (applicant) => admit(member, applicant, randomId());
-    const { identity, config, clock } = this.#parts;
+    const { identity, config, clock } = this.#deps;
     this.#machine = () => node.machine;
     this.#hasLeader = () => node.leader !== 0n;
     this.#leads = () => node.core.role === 'leader' && node.isServing;
@@ -104,7 +104,7 @@ export class Peers {
    * Service. Members that joined after the bootstrap are in no peer's flags, so peers find them only in that list.
    */
   #announceMove(member: Admin, members: readonly MemberInfo[]): void {
-    const { identity, config, logger } = this.#parts;
+    const { identity, config, logger } = this.#deps;
     const id = identity.memberId;
     const known = members.find((one) => one.id === id)?.peerUrls;
     const peerUrls = config.initialAdvertisePeerUrls.map(({ url }) => url);
@@ -116,7 +116,7 @@ export class Peers {
   }
 
   #urls(members: readonly MemberInfo[]): PeerUrls {
-    const { identity, config } = this.#parts;
+    const { identity, config } = this.#deps;
     const others = members.filter(({ id }) => id !== identity.memberId);
     return new Map(others.map((member) => [member.id, choosePeerUrls(member, config.initialCluster)]));
   }

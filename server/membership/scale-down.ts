@@ -4,28 +4,28 @@
  * new member is a voter.
  */
 import type { ServerConfig } from '../config/config.js';
-import { leaveIfSurplus, type LeavingParts } from './leave.js';
+import { leaveIfSurplus, type LeavingDeps } from './leave.js';
 import { isVoter } from '../raft/membership.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { deleteFormerData, setDataAside } from '../storage/data-dir/former-data.js';
 
-export interface ScaleDownParts extends Omit<LeavingParts, 'name' | 'node'> {
+export interface ScaleDownDeps extends Omit<LeavingDeps, 'name' | 'node'> {
   readonly config: Pick<ServerConfig, 'name' | 'dataDir' | 'joinsByItself' | 'leavesOnScaleDown'>;
   readonly node: Pick<RaftNode, 'id' | 'core' | 'handOver' | 'onLeadershipChange'>;
 }
 
 export class ScaleDown {
-  readonly #parts: ScaleDownParts;
+  readonly #deps: ScaleDownDeps;
 
-  constructor(parts: ScaleDownParts) {
-    this.#parts = parts;
+  constructor(deps: ScaleDownDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Checks access to the Kubernetes API and schedules the deletion of a former member's data. Call it after startup.
    */
   begin(): void {
-    const { config, node, readScale, logger } = this.#parts;
+    const { config, node, readScale, logger } = this.#deps;
     if (!config.joinsByItself) return;
     if (config.leavesOnScaleDown) {
       // Report missing API permissions now, rather than at the first scale-down.
@@ -47,8 +47,8 @@ export class ScaleDown {
 
   /** Leaves the cluster if a scale-down is removing this pod, and resolves with whether it left. Never rejects. */
   async leave(): Promise<boolean> {
-    const { config } = this.#parts;
-    return config.leavesOnScaleDown && (await leaveIfSurplus({ ...this.#parts, name: config.name }));
+    const { config } = this.#deps;
+    return config.leavesOnScaleDown && (await leaveIfSurplus({ ...this.#deps, name: config.name }));
   }
 
   /**
@@ -56,7 +56,7 @@ export class ScaleDown {
    * member has stopped. Never rejects.
    */
   async moveDataAside(): Promise<void> {
-    const { config, logger } = this.#parts;
+    const { config, logger } = this.#deps;
     if (!config.leavesOnScaleDown || config.dataDir === ':memory:') return;
     try {
       logger.info('the next start joins as a new member', { formerData: await setDataAside(config.dataDir) });

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../lib/clock.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
-import type { NodeObserver } from '../node/node-parts.js';
+import type { NodeObserver } from '../node/node-deps.js';
 import type { Command, Stamp } from '../state/model/command.js';
 import type { Applied } from '../state/model/result.js';
 import { WINDOW_REPLIES } from '../state/session/session-limits.js';

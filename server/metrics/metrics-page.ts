@@ -1,7 +1,7 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
 import type { Logger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
-import type { NodeObserver } from '../node/node-parts.js';
+import type { NodeObserver } from '../node/node-deps.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { addCallMetrics } from './call-metrics.js';
 import { GcStats } from './gc-stats.js';
@@ -17,7 +17,7 @@ import { addProcessMetrics } from './process-metrics.js';
 import type { MemberSources, ProcessSources } from './sources.js';
 import { addStoreMetrics } from './store-metrics.js';
 
-export interface MetricsPageParts extends ProcessSources {
+export interface MetricsPageDeps extends ProcessSources {
   readonly certificates: CertificateExpiries;
   readonly logger: Logger;
 }
@@ -33,20 +33,20 @@ export class MetricsPage {
   /** The metrics that need a running member. Replaced on each attempt to start the member. */
   #ofMember = new MetricSet();
   readonly #gc: GcStats;
-  readonly #parts: MetricsPageParts;
+  readonly #deps: MetricsPageDeps;
   readonly grants: GrantStats;
   readonly #cluster: ClusterStats;
   #node: RaftNode | undefined;
   #hasConflict = (): boolean => false;
   #building: Promise<HttpResponse> | undefined;
 
-  constructor(parts: MetricsPageParts) {
-    const { stats, certificates, clock } = parts;
-    this.#parts = parts;
-    this.#gc = new GcStats(parts.heap);
+  constructor(deps: MetricsPageDeps) {
+    const { stats, certificates, clock } = deps;
+    this.#deps = deps;
+    this.#gc = new GcStats(deps.heap);
     this.grants = new GrantStats(clock);
     this.#cluster = new ClusterStats(clock, this.grants, () => this.#node?.core.role === 'leader');
-    addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc, parts.heap.limitBytes);
+    addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc, deps.heap.limitBytes);
     this.#gc.start();
     addCertificateMetrics(this.#ofProcess, certificates);
     this.#ofProcess.gauge(
@@ -76,8 +76,8 @@ export class MetricsPage {
   /** Registers the metrics of a member. Call it before the node starts. */
   attach(member: MemberSources): void {
     const { node } = member;
-    const { calls, traffic } = this.#parts.stats;
-    const sources = { ...this.#parts, ...member, cluster: this.#cluster, grants: this.grants };
+    const { calls, traffic } = this.#deps.stats;
+    const sources = { ...this.#deps, ...member, cluster: this.#cluster, grants: this.grants };
     const metrics = new MetricSet();
     this.#ofMember = metrics;
     this.#node = node;
@@ -108,7 +108,7 @@ export class MetricsPage {
       const body = (await this.#ofProcess.text()) + (await this.#ofMember.text());
       return { status: 200, type: this.#ofProcess.contentType, body };
     } catch (error) {
-      this.#parts.logger.error('failed to collect metrics', { error });
+      this.#deps.logger.error('failed to collect metrics', { error });
       return { status: 500, type: 'text/plain; charset=utf-8', body: 'failed to collect metrics: see the log\n' };
     }
   }

@@ -8,7 +8,7 @@ import type { Raft } from '../raft/raft.js';
 import type { LogIndex } from '../raft/types.js';
 import { LIMITS } from './limits.js';
 
-export interface CommitNotifierParts {
+export interface CommitNotifierDeps {
   readonly raft: Pick<Raft, 'commitIndex' | 'hasCommitUpdates'>;
   readonly clock: Pick<Clock, 'setTimer'>;
   /** Schedules an iteration of the node's loop, which sends the pending Raft messages. */
@@ -16,13 +16,13 @@ export interface CommitNotifierParts {
 }
 
 export class CommitNotifier {
-  readonly #parts: CommitNotifierParts;
+  readonly #deps: CommitNotifierDeps;
   #commitIndex: LogIndex = 0;
   #timer: Timer | undefined;
   #isDue = false;
 
-  constructor(parts: CommitNotifierParts) {
-    this.#parts = parts;
+  constructor(deps: CommitNotifierDeps) {
+    this.#deps = deps;
   }
 
   /** Whether the Raft core may still defer sending a new commit index to the followers. */
@@ -32,7 +32,7 @@ export class CommitNotifier {
 
   /** Starts the timer that limits how long a new commit index stays unsent. Called after each loop iteration. */
   update(): void {
-    const { raft, clock, schedule } = this.#parts;
+    const { raft, clock, schedule } = this.#deps;
     this.#isDue = false;
     if (raft.commitIndex !== this.#commitIndex) {
       this.#commitIndex = raft.commitIndex;

@@ -1,7 +1,7 @@
 /** Transfers leadership to the most up-to-date voter, for example before the leader shuts down. */
 import type { Raft } from '../raft/raft.js';
 import type { NodeId } from '../raft/types.js';
-import type { NodeParts } from './node-parts.js';
+import type { NodeDeps } from './node-deps.js';
 
 export interface HandOverSteps {
   readonly transfer: (to: NodeId) => void;
@@ -12,7 +12,7 @@ export interface HandOverSteps {
 /** If this member leads, transfers leadership. Resolves when another member leads, or after a timeout. */
 export async function handOver(
   raft: Raft,
-  { options, logger }: Pick<NodeParts, 'options' | 'logger'>,
+  { options, logger }: Pick<NodeDeps, 'options' | 'logger'>,
   { transfer, until }: HandOverSteps,
 ): Promise<void> {
   if (raft.role !== 'leader' || raft.conf.voters.length === 1) return;

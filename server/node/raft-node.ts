@@ -28,7 +28,7 @@ import type { LeaseWaiter } from './lease/lease-requests.js';
 import type { TimedLease } from './lease/lease-deadlines.js';
 import { Leases } from './lease/leases.js';
 import { LIMITS } from './limits.js';
-import type { NodeParts } from './node-parts.js';
+import type { NodeDeps } from './node-deps.js';
 import { type Features, FEATURES, raftConfig, requestTimeoutMs, tickMs } from './options.js';
 import { ProposalRouter } from './propose/router.js';
 import type { IncomingSnapshot, LeaseRequest, PeerMessage, PeerReceiver } from './ports.js';
@@ -45,7 +45,7 @@ import type { ReadWaiter } from './read/revision-waits.js';
 import { type Leadership, StatusNotifier } from './status-notifier.js';
 
 export class RaftNode implements PeerReceiver {
-  readonly #parts: NodeParts;
+  readonly #deps: NodeDeps;
   readonly #raft: Raft;
   readonly #budget: MemoryBudget;
   readonly #features: Features;
@@ -74,13 +74,13 @@ export class RaftNode implements PeerReceiver {
   #isStopped = false;
   readonly #ticker: Ticker;
 
-  constructor(parts: NodeParts) {
-    const { loaded, options, store, transport, logger, heap } = parts;
-    this.#parts = parts;
+  constructor(deps: NodeDeps) {
+    const { loaded, options, store, transport, logger, heap } = deps;
+    this.#deps = deps;
     this.#budget = heap?.budget ?? USUAL_BUDGET;
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
-    this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, parts.random);
+    this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, deps.random);
     this.#saveQueue = new SaveQueue(
       store,
       loaded,
@@ -90,10 +90,10 @@ export class RaftNode implements PeerReceiver {
       },
       this.#budget,
     );
-    this.#scheduler = new Scheduler(parts.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
+    this.#scheduler = new Scheduler(deps.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
     this.#leases = new Leases({
-      ...parts,
+      ...deps,
       raft: this.#raft,
       boot: loaded.boot,
       state: () => ({ leases: this.machine.leases, appliedTerm: this.#applier.point.term }),
@@ -103,8 +103,8 @@ export class RaftNode implements PeerReceiver {
     const state = () => ({ machine: this.machine, applied: this.#applier.point });
     this.#features = options.features ?? FEATURES;
     this.#clusterTime = new ClusterTime({ raft: this.#raft, state, encode });
-    this.#applier = new Applier(parts.machine, applied, {
-      ...parts,
+    this.#applier = new Applier(deps.machine, applied, {
+      ...deps,
       raft: this.#raft,
       saveQueue: this.#saveQueue,
       proposals: this.#proposals,
@@ -130,16 +130,16 @@ export class RaftNode implements PeerReceiver {
       learnersMax: options.learnersMax,
     });
     const schedule = (): void => this.#scheduler.schedule();
-    this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: parts.clock, schedule });
+    this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: deps.clock, schedule });
     this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
-    this.#conditions = new Conditions(parts.clock);
+    this.#conditions = new Conditions(deps.clock);
     const snapshots = new Snapshots(store, transport, logger, (error) => this.#stopFor(diskFailure(error)));
     this.#snapshots = snapshots;
-    this.#housekeeping = new Housekeeping({ ...parts, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
+    this.#housekeeping = new Housekeeping({ ...deps, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
     const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
-    this.#hashCheck = new HashCheck({ ...parts, ...compared });
+    this.#hashCheck = new HashCheck({ ...deps, ...compared });
     const due = (ticks: number, now: number): void => this.#guard(() => this.#tick(ticks, now));
-    this.#ticker = new Ticker(parts.clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
+    this.#ticker = new Ticker(deps.clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
   }
 
   /** Resolves when the node stops itself because of a fatal error. Never rejects. */
@@ -164,7 +164,7 @@ export class RaftNode implements PeerReceiver {
     return this.#raft.leader !== 0n && this.isServing;
   }
   get requestTimeoutMs(): number {
-    return requestTimeoutMs(this.#parts.options);
+    return requestTimeoutMs(this.#deps.options);
   }
   status(): RaftStatus {
     return this.#raft.status();
@@ -199,7 +199,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   async start(): Promise<void> {
-    await this.#parts.transport.start(this);
+    await this.#deps.transport.start(this);
     // A single voter can elect itself without waiting for the election timeout.
     if (this.#raft.conf.voters.length === 1) this.#raft.campaign();
     this.#ticker.start();
@@ -290,7 +290,7 @@ export class RaftNode implements PeerReceiver {
   /** If this member leads, transfers leadership to the best voter. Resolves when done, or after an election timeout. */
   async handOver(): Promise<void> {
     if (this.#isStopped) return;
-    await handOver(this.#raft, this.#parts, {
+    await handOver(this.#raft, this.#deps, {
       transfer: (to) => this.transferLeadership(to),
       until: (holds, timeoutMs) => this.#until(holds, timeoutMs),
     });
@@ -305,12 +305,12 @@ export class RaftNode implements PeerReceiver {
   async #stop(): Promise<void> {
     if (!this.#isStopped) {
       await this.handOver();
-      await this.#until(() => this.#proposals.size === 0 && this.#reads.size === 0, this.#parts.options.electionMs);
+      await this.#until(() => this.#proposals.size === 0 && this.#reads.size === 0, this.#deps.options.electionMs);
     }
     this.#halt();
     await this.#saveQueue.drained();
-    await this.#parts.transport.stop();
-    await this.#parts.store.close();
+    await this.#deps.transport.stop();
+    await this.#deps.store.close();
   }
 
   /** Wakes the node for a request. Throws STOPPED if it accepts no more requests. */
@@ -320,7 +320,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   #proposalId(seq: number): ProposalId {
-    return { member: this.#raft.id, boot: this.#parts.loaded.boot, seq };
+    return { member: this.#raft.id, boot: this.#deps.loaded.boot, seq };
   }
 
   receive(from: NodeId, message: PeerMessage): void {
@@ -328,7 +328,7 @@ export class RaftNode implements PeerReceiver {
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
-      if (message.kind === 'heapReport') return this.#admission?.receive(from, message, this.#parts.clock.now());
+      if (message.kind === 'heapReport') return this.#admission?.receive(from, message, this.#deps.clock.now());
       // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
       // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
@@ -372,7 +372,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   #iterate(): void {
-    const { clock, options } = this.#parts;
+    const { clock, options } = this.#deps;
     const startedAt = clock.now();
     let hasAppended = false;
     this.#router.placeWaiting(startedAt);
@@ -411,7 +411,7 @@ export class RaftNode implements PeerReceiver {
     if (ready.snapshot !== undefined) this.#isReloading = true;
     this.#save(ready);
     // A follower starts its disk write before it applies entries, because the leader is waiting for that write.
-    if (this.#raft.role !== 'leader') this.#saveQueue.flush(this.#parts.clock.now());
+    if (this.#raft.role !== 'leader') this.#saveQueue.flush(this.#deps.clock.now());
     if (ready.committed.length > 0) this.#applier.apply(ready.committed);
     for (const token of ready.droppedReads) this.#reads.dropped(token);
     for (const read of ready.reads) this.#reads.confirmed(read);
@@ -446,7 +446,7 @@ export class RaftNode implements PeerReceiver {
 
   #send(message: Message): void {
     const { to } = message;
-    if (message.type !== 'installSnapshot') this.#parts.transport.send(to, { kind: 'raft', message });
+    if (message.type !== 'installSnapshot') this.#deps.transport.send(to, { kind: 'raft', message });
     else if (!this.#snapshots.isSending(to)) {
       const sent = this.#snapshots.send(to, message.term, message.meta.index);
       void sent.then((index) => this.#callCore(() => this.#raft.reportSnapshot(to, index), undefined));
@@ -459,14 +459,14 @@ export class RaftNode implements PeerReceiver {
     this.#proposals.snapshotInstalled(point.index);
     // The heap may be too small for both states.
     this.machine.discardData();
-    void this.#parts.rebuild().then(
+    void this.#deps.rebuild().then(
       (machine) =>
         this.#guard(() => {
           this.#applier.replace(machine, point);
           this.#isReloading = false;
           for (const { reloaded } of this.#listeners) reloaded();
           this.stateListeners.allChanged();
-          this.#parts.logger.info('snapshot installed', { index: point.index, revision: machine.revision });
+          this.#deps.logger.info('snapshot installed', { index: point.index, revision: machine.revision });
           this.#conditions.settle();
           this.#releaseReads();
           this.#scheduler.schedule();
@@ -501,7 +501,7 @@ export class RaftNode implements PeerReceiver {
 
   #idleTicks(now: number): number {
     if (!this.#saveQueue.isIdle || this.#isReloading || this.machine.hasCompactionWork) return 0;
-    const { options } = this.#parts;
+    const { options } = this.#deps;
     const deadlines = { raft: this.#raft, leases: this.#leases, clusterTime: this.#clusterTime, options };
     return idleTicksOf(deadlines, [this.#proposals, this.#reads, this.#leases, this.#conditions], now);
   }

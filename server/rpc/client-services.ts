@@ -110,23 +110,23 @@ export function registerClientServices(
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
   const guard = new StreamGuard({ member, longCalls, leaderLoss, auth });
-  const ports = { streams, guard, limiter, auth, clock, logger, stats };
-  const calls = new UnaryCalls({ ...ports, methods, longCalls, member, ruleOf: accessRuleOf });
+  const deps = { streams, guard, limiter, auth, clock, logger, stats };
+  const calls = new UnaryCalls({ ...deps, methods, longCalls, member, ruleOf: accessRuleOf });
   serveKv(calls, member, options);
-  serveRangeStream({ ...ports, member });
-  serveLeases(calls, leases, ports);
+  serveRangeStream({ ...deps, member });
+  serveLeases(calls, leases, deps);
   const recipe = { kv: member, watches, leases };
   serveLocks(calls, recipe, options);
-  serveElections(calls, { ...ports, ...recipe, header: (revision) => watches.header(revision) }, options);
-  serveCoordination(calls, { ...ports, grants }, options);
+  serveElections(calls, { ...deps, ...recipe, header: (revision) => watches.header(revision) }, options);
+  serveCoordination(calls, { ...deps, grants }, options);
   serveCluster(calls, member.admin);
-  serveMaintenance(calls, member.admin, { ...ports, warnings: () => diagnosis.warnings(), quotaBytes });
-  serveBackups({ ...ports, member: member.admin });
+  serveMaintenance(calls, member.admin, { ...deps, warnings: () => diagnosis.warnings(), quotaBytes });
+  serveBackups({ ...deps, member: member.admin });
   serveAuth(calls, auth);
   serveDiagnosis(calls, diagnosis, options.peerReports);
   const fragmentBytes = options.maxRequestBytes + receiveOverheadBytes;
   serveWatches({
-    ...ports,
+    ...deps,
     source: watches,
     random,
     progressIntervalMs: options.watchProgressIntervalMs,

@@ -5,7 +5,7 @@ import { type Algorithm, createSigner, createVerifier } from 'fast-jwt';
 import { messageOf, QuorateError } from '../lib/quorate-error.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 
-export interface JwtParts {
+export interface JwtDeps {
   readonly algorithm: Algorithm;
   readonly publicKey: string | undefined;
   readonly privateKey: string | undefined;
@@ -13,7 +13,7 @@ export interface JwtParts {
 }
 
 /** Loads the keys; as in etcd, a private key suffices. Rejects with an Error that names the file and the reason. */
-export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtParts): Promise<TokenScheme> {
+export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtDeps): Promise<TokenScheme> {
   const isHmac = algorithm.startsWith('HS');
   const verifyKeyFile = isHmac ? (privateKey ?? publicKey) : (publicKey ?? privateKey);
   if (verifyKeyFile === undefined) throw new Error(`tokens of ${algorithm} need pub-key or priv-key`);

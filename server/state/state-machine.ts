@@ -65,7 +65,7 @@ import { writtenBytesOf } from './reserve.js';
 import { FREED_ON_CLOSE_LEVEL } from './session/session-limits.js';
 import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
 
-export interface StateParts {
+export interface StateDeps {
   readonly store: Store;
   readonly members: readonly MemberRecord[];
   readonly sessions: SessionTable;
@@ -90,7 +90,7 @@ export class StateMachine {
   #discardedHeapBytes = 0;
 
   /** Wraps existing state. See `create` for an empty one, and StateRebuild for loading from disk. */
-  constructor({ store, members, sessions, auth, alarms, level }: StateParts) {
+  constructor({ store, members, sessions, auth, alarms, level }: StateDeps) {
     this.#store = store;
     this.#members = new MemberTable(members);
     this.#sessions = sessions;
@@ -103,8 +103,8 @@ export class StateMachine {
   /** Returns a state machine with an empty store at revision 1. */
   static create({ members }: { readonly members: readonly MemberInfo[] }): StateMachine {
     const sessions = new SessionTable();
-    const parts = { store: new Store(), sessions, auth: new AuthTable(), alarms: new AlarmTable() };
-    return new StateMachine({ ...parts, members, level: 0 });
+    const deps = { store: new Store(), sessions, auth: new AuthTable(), alarms: new AlarmTable() };
+    return new StateMachine({ ...deps, members, level: 0 });
   }
 
   get revision(): number {

@@ -1,7 +1,7 @@
 /** A sliding window of equally long time slots. When a new slot starts, the oldest is dropped. */
 import type { Clock } from '../lib/clock.js';
 
-export interface RecentSlotsParts<Content> {
+export interface RecentSlotsDeps<Content> {
   readonly clock: Pick<Clock, 'now'>;
   readonly slotMs: number;
   readonly slots: number;
@@ -14,11 +14,11 @@ interface Slot<Content> {
 }
 
 export class RecentSlots<Content> {
-  readonly #parts: RecentSlotsParts<Content>;
+  readonly #deps: RecentSlotsDeps<Content>;
   #slots: readonly Slot<Content>[] = [];
 
-  constructor(parts: RecentSlotsParts<Content>) {
-    this.#parts = parts;
+  constructor(deps: RecentSlotsDeps<Content>) {
+    this.#deps = deps;
   }
 
   /** The data collected for the current period of `slotMs` milliseconds, created on first use. */
@@ -26,7 +26,7 @@ export class RecentSlots<Content> {
     const number = this.#number;
     const last = this.#slots.at(-1);
     if (last?.number === number) return last.content;
-    const content = this.#parts.make();
+    const content = this.#deps.make();
     this.#slots = [...this.#recent(number), { number, content }];
     return content;
   }
@@ -37,10 +37,10 @@ export class RecentSlots<Content> {
   }
 
   get #number(): number {
-    return Math.floor(this.#parts.clock.now() / this.#parts.slotMs);
+    return Math.floor(this.#deps.clock.now() / this.#deps.slotMs);
   }
 
   #recent(now: number): readonly Slot<Content>[] {
-    return this.#slots.filter(({ number }) => number > now - this.#parts.slots);
+    return this.#slots.filter(({ number }) => number > now - this.#deps.slots);
   }
 }

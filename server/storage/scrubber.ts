@@ -14,21 +14,21 @@ const REST_MS = 15_000;
 /** The pause before each MiB. Verifying a MiB takes 5 ms of CPU time, so scrubbing uses 1 % of a core at 2 MiB/s. */
 const PAUSE_MS = 500;
 
-export interface ScrubberParts {
+export interface ScrubberDeps {
   readonly store: Pick<MemberStore, 'checkFiles'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 export class Scrubber {
-  readonly #parts: ScrubberParts;
+  readonly #deps: ScrubberDeps;
   readonly #corruption = createDeferred<unknown>();
   #timer: Timer | undefined;
   #endPause: ((reason: Error) => void) | undefined;
   #isStopped = false;
 
-  constructor(parts: ScrubberParts) {
-    this.#parts = parts;
+  constructor(deps: ScrubberDeps) {
+    this.#deps = deps;
   }
 
   /** Resolves with the error when corruption is found, and stays pending otherwise. */
@@ -48,7 +48,7 @@ export class Scrubber {
   }
 
   async #run(): Promise<void> {
-    const { store, logger } = this.#parts;
+    const { store, logger } = this.#deps;
     while (!this.#isStopped) {
       try {
         await this.#pause(REST_MS);
@@ -65,7 +65,7 @@ export class Scrubber {
     if (this.#isStopped) throw new Error('the member is stopping');
     await new Promise<void>((resolve, reject) => {
       this.#endPause = reject;
-      this.#timer = this.#parts.clock.setTimer(resolve, ms);
+      this.#timer = this.#deps.clock.setTimer(resolve, ms);
     });
   }
 }

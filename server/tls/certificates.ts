@@ -15,7 +15,7 @@ import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } fro
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
 import { dialSettings, type TlsSettings } from './tls-settings.js';
 
-export interface CertificatesParts {
+export interface CertificatesDeps {
   readonly settings: TlsSettings;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -28,7 +28,7 @@ const EXPIRY_WARNING_MS = 30 * DAY_MS;
 
 export class Certificates {
   readonly settings: TlsSettings;
-  readonly #parts: CertificatesParts;
+  readonly #deps: CertificatesDeps;
   readonly #onChange = new Set<() => void>();
   /** The separate certificate for outgoing connections, which is reloaded by itself. */
   readonly #dialing: Certificates | undefined;
@@ -44,14 +44,14 @@ export class Certificates {
   #isClosed = false;
 
   /** Loads the files and starts polling them. Throws CertificateError if they are unusable. */
-  constructor(parts: CertificatesParts) {
-    this.#parts = parts;
-    this.settings = parts.settings;
+  constructor(deps: CertificatesDeps) {
+    this.#deps = deps;
+    this.settings = deps.settings;
     this.#loadedFingerprint = this.#fingerprintSync();
     this.#polledFingerprint = this.#loadedFingerprint;
     this.#credentials = this.#read();
-    const settings = dialSettings(parts.settings);
-    this.#dialing = settings && new Certificates({ ...parts, settings });
+    const settings = dialSettings(deps.settings);
+    this.#dialing = settings && new Certificates({ ...deps, settings });
     this.#warnOfExpiry();
     this.#schedulePoll();
   }
@@ -106,12 +106,12 @@ export class Certificates {
   #read(): Credentials {
     const credentials = readCredentials(this.settings);
     const { caWarning } = credentials;
-    if (caWarning !== undefined) this.#parts.logger.warn(caWarning, { trustedCaFile: this.settings.trustedCaFile });
+    if (caWarning !== undefined) this.#deps.logger.warn(caWarning, { trustedCaFile: this.settings.trustedCaFile });
     return credentials;
   }
 
   #schedulePoll(): void {
-    this.#timer = this.#parts.clock.setTimer(() => void this.#poll(), POLL_MS);
+    this.#timer = this.#deps.clock.setTimer(() => void this.#poll(), POLL_MS);
   }
 
   async #poll(): Promise<void> {
@@ -129,7 +129,7 @@ export class Certificates {
   }
 
   #reload(): void {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     const { certFile } = this.settings;
     const fingerprint = this.#fingerprintSync();
     // If the files changed again since they were polled, leave them to the next poll. That poll will see the change
@@ -156,7 +156,7 @@ export class Certificates {
    */
   #nextCredentials(): Credentials {
     const next = this.#read();
-    const now = this.#parts.clock.wallTime();
+    const now = this.#deps.clock.wallTime();
     const problem = dateProblem(next.certificate, now);
     if (problem === undefined || dateProblem(this.#credentials.certificate, now) !== undefined) return next;
     // The new revocation list applies even though the new certificate is rejected.
@@ -166,7 +166,7 @@ export class Certificates {
 
   /** Logs, once a day, that the certificate or one of its CAs expires soon, has expired or is not valid yet. */
   #warnOfExpiry(): void {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     const { certificate, firstToExpire } = this.#credentials;
     if (certificate === undefined || firstToExpire === undefined) return;
     const now = clock.wallTime();

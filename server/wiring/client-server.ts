@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
-import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';
+import { ClientHttp, type ClientHttpDeps } from '../http/client-http.js';
 import { isWildcard } from '../lib/endpoint-url.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import { OriginCheck } from '../http/origin-check.js';
@@ -17,7 +17,7 @@ import { NodeLeaseMember } from '../member/lease-member.js';
 import { NodeSessionMember } from '../member/session-member.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
-import type { NodeParts } from '../node/node-parts.js';
+import type { NodeDeps } from '../node/node-deps.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { PortCertificates } from './certificates.js';
 import { consoleOpener, performTask } from './console-access.js';
@@ -27,7 +27,7 @@ import type { PeerReports } from '../rpc/peer/peer-reports.js';
 import { WatchCalls } from '../rpc/watch/watch-service.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'> {
+export interface ClientPortDeps extends Pick<NodeDeps, 'clock' | 'random' | 'logger'> {
   readonly heap: HeapAccount;
   readonly node: RaftNode;
   readonly clusterId: bigint;
@@ -42,17 +42,17 @@ export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly gate: StartGate | undefined;
 }
 
-export function openClientPort(parts: ClientPortParts, config: ServerConfig): Promise<ClientServer> {
-  const { node, clusterId, member, stats, clock, random, logger, heap } = parts;
+export function openClientPort(deps: ClientPortDeps, config: ServerConfig): Promise<ClientServer> {
+  const { node, clusterId, member, stats, clock, random, logger, heap } = deps;
   const { electionTimeoutMs: electionMs } = config;
   // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
   const ids = { below: (bound: number) => randomInt(bound) };
   const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs });
-  const auth = new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: parts.tokens, logger });
+  const auth = new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: deps.tokens, logger });
   const watchCalls = new WatchCalls();
-  const sources = { ...parts, name: config.name, auth, watchCalls };
+  const sources = { ...deps, name: config.name, auth, watchCalls };
   // The consoles of other members need this even if this member serves none.
-  parts.peerReports.acceptTasks((task) => performTask(sources, task));
+  deps.peerReports.acceptTasks((task) => performTask(sources, task));
   const { console: mode = 'auto' } = config;
   return startClientServer({
     member,
@@ -70,19 +70,19 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     listen: config.listenClientUrls,
     listenHttp: config.listenClientHttpUrls,
     streamsMax: config.maxConcurrentStreams,
-    gate: parts.gate,
+    gate: deps.gate,
     grpcServer: config.grpcServer,
-    certificates: parts.certificates.client,
+    certificates: deps.certificates.client,
     plainHttp: (inProcess) => {
       const webConsole = mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) };
-      return plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, heap, logger, webConsole });
+      return plainHttpOf(config, { routes: deps.probes.routes, inProcess, leases, clock, heap, logger, webConsole });
     },
     maxRequestBytes: config.maxRequestBytes,
     maxTxnOps: config.maxTxnOps,
     enableReflection: config.enableReflection,
     watchProgressIntervalMs: config.watchProgressIntervalMs,
-    diagnosis: parts.diagnosis,
-    peerReports: parts.peerReports,
+    diagnosis: deps.diagnosis,
+    peerReports: deps.peerReports,
     quotaBytes: config.quotaBackendBytes,
     stats: stats.calls,
     backlog: () => {
@@ -102,7 +102,7 @@ export function consoleUrlOf(config: ServerConfig, { addresses }: ClientServer):
   return url.href;
 }
 
-function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>): PlainHttp {
+function plainHttpOf(config: ServerConfig, deps: Omit<ClientHttpDeps, 'originCheck' | 'messageBytesMax'>): PlainHttp {
   const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes } = config;
   const named = [
     ...listenClientUrls,
@@ -111,5 +111,5 @@ function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originC
     ...(config.shortClientUrls ?? []),
   ].flatMap(({ host, path }) => (path === undefined ? [host] : []));
   const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
-  return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
+  return new ClientHttp({ ...deps, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

@@ -6,7 +6,7 @@ import type { Logger } from '../lib/logger.js';
 import type { AdminMember } from '../member/admin-member.js';
 import type { Certificates } from '../tls/certificates.js';
 
-export interface ClientUrlParts {
+export interface ClientUrlDeps {
   readonly admin: Pick<AdminMember, 'publish'>;
   /** The certificates of the client port. */
   readonly certificates: Certificates | undefined;
@@ -18,23 +18,23 @@ export interface ClientUrlParts {
 }
 
 /** Publishes the URLs in the background, and again whenever a reloaded certificate changes them. */
-export function publishClientUrls(config: ServerConfig, parts: ClientUrlParts): void {
+export function publishClientUrls(config: ServerConfig, deps: ClientUrlDeps): void {
   const { advertiseClientDomain = '', shortClientUrls = [] } = config;
   if (advertiseClientDomain !== '' && shortClientUrls.length === 0)
-    parts.logger.warn('--advertise-client-domain is ignored, because --advertise-client-urls is set');
+    deps.logger.warn('--advertise-client-domain is ignored, because --advertise-client-urls is set');
   let last: string | undefined;
-  let publishing = parts.after ?? Promise.resolve();
+  let publishing = deps.after ?? Promise.resolve();
   const publish = (): void => {
-    const urls = advertisedUrls(config, parts);
+    const urls = advertisedUrls(config, deps);
     if (urls.join() === last) return;
     last = urls.join();
-    publishing = publishing.then(() => parts.admin.publish(config.name, urls));
+    publishing = publishing.then(() => deps.admin.publish(config.name, urls));
   };
   publish();
-  parts.certificates?.onChange(publish);
+  deps.certificates?.onChange(publish);
 }
 
-function advertisedUrls(config: ServerConfig, { certificates, boundUrls, logger }: ClientUrlParts): readonly string[] {
+function advertisedUrls(config: ServerConfig, { certificates, boundUrls, logger }: ClientUrlDeps): readonly string[] {
   const { advertiseClientUrls, shortClientUrls = [], clientTls } = config;
   const [first] = advertiseClientUrls;
   if (first === undefined) return boundUrls;

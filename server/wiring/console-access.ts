@@ -1,7 +1,7 @@
 /** Gives the web console its access to the member, with the permissions of the user who sent the request. */
 import type { Socket } from 'node:net';
 import type { DelegateReply } from '@quorate/proto/quorate/internal/peer.js';
-import type { ConsoleParts } from '../http/console/console-http.js';
+import type { ConsoleDeps } from '../http/console/console-http.js';
 import type { ConsoleAccess, LeaseFacts, MemberWatches, SessionFacts } from '../http/console/console-port.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -53,7 +53,7 @@ export async function performTask(sources: ConsoleSources, task: DelegatedTask):
   };
 }
 
-export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTransport): ConsoleParts['open'] {
+export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTransport): ConsoleDeps['open'] {
   const { node, auth, gate, grantStats, clock, logger } = sources;
   const delegate = (id: bigint, task: Partial<DelegatedTask>): Promise<DelegateReply> => {
     if (id === 0n) throw new QuorateError('NO_LEADER');

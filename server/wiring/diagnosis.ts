@@ -3,7 +3,7 @@ import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
-import { NodeDiagnosis, type NodeDiagnosisParts } from '../member/diagnosis/node-diagnosis.js';
+import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
@@ -13,7 +13,7 @@ import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 
 type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
 
-export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
+export interface DiagnosisSources extends Pick<NodeDiagnosisDeps, Known> {
   readonly config: ServerConfig;
   readonly engine: string;
   readonly member: KvMember;

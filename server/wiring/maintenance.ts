@@ -14,7 +14,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.js';
 import type { MemberStore } from '../storage/member-store.js';
 
-export interface MaintenanceParts {
+export interface MaintenanceDeps {
   readonly node: RaftNode;
   readonly store: MemberStore;
   readonly member: KvMember;
@@ -35,19 +35,19 @@ export interface Maintenance {
   readonly tasksEnded: () => Promise<void>;
 }
 
-export async function maintenanceOf(parts: MaintenanceParts, config: ServerConfig): Promise<Maintenance> {
-  const { member, clusterId, logger } = parts;
+export async function maintenanceOf(deps: MaintenanceDeps, config: ServerConfig): Promise<Maintenance> {
+  const { member, clusterId, logger } = deps;
   const isOnDisk = config.dataDir !== ':memory:';
-  const disk = isOnDisk ? () => parts.spaceAt(config.dataDir) : undefined;
+  const disk = isOnDisk ? () => deps.spaceAt(config.dataDir) : undefined;
   const saved = isOnDisk ? await RevisionTimesFile.open(config.dataDir, clusterId, logger) : undefined;
   const { keptHistory, quotaBackendBytes: quotaBytes, pressureCompaction: hasPressureCompaction = true } = config;
   const hasRetention = keptHistory.ms + keptHistory.revisions > 0;
   // An operator who sets a quota but no retention wants an alarm rather than a shorter history, as in etcd.
   const resources = RESOURCES.filter((resource) => resource !== 'quota' || hasRetention);
   const pressure = hasPressureCompaction ? { resources, member } : undefined;
-  const space = new SpaceAlarm({ ...parts, member: member.admin, quotaBytes, disk, pressure });
-  const times = new RevisionTimes({ ...parts, saved });
-  const byRetention = hasRetention ? [new AutoCompaction({ ...parts, times, hasPressureCompaction }, keptHistory)] : [];
-  const tasks = [space, times, ...byRetention, new AutoDefrag({ ...parts, member: member.admin })];
+  const space = new SpaceAlarm({ ...deps, member: member.admin, quotaBytes, disk, pressure });
+  const times = new RevisionTimes({ ...deps, saved });
+  const byRetention = hasRetention ? [new AutoCompaction({ ...deps, times, hasPressureCompaction }, keptHistory)] : [];
+  const tasks = [space, times, ...byRetention, new AutoDefrag({ ...deps, member: member.admin })];
   return { space, times, tasks, tasksEnded: async () => saved?.saved() };
 }

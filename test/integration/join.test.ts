@@ -66,7 +66,7 @@ it('a joining member requests to be added before it reads the member list, so it
     'initial-cluster': `a=http://127.0.0.1:${otherPort},b=${own}`,
     'listen-peer-urls': own,
   });
-  const parts = { certificates: undefined, logger: silentLogger, signal: undefined };
-  const joined = await joinCluster({ ...config, joinsByItself: true }, parts);
+  const deps = { certificates: undefined, logger: silentLogger, signal: undefined };
+  const joined = await joinCluster({ ...config, joinsByItself: true }, deps);
   expect(joined?.identity).toEqual({ clusterId: 1n, memberId: 6n });
 });

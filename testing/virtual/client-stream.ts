@@ -49,7 +49,7 @@ export interface StreamMember {
   beforeSend(): boolean;
 }
 
-export interface ClientStreamParts {
+export interface ClientStreamDeps {
   readonly client: SimProcess;
   readonly time: VirtualTime;
   readonly random: Random;
@@ -72,7 +72,7 @@ export interface ClientStreamParts {
 }
 
 export class ClientStream implements Stream {
-  readonly #parts: ClientStreamParts;
+  readonly #deps: ClientStreamDeps;
   readonly #handler: StreamHandler;
   #member: StreamMember | undefined;
   #served: ServedStream | undefined;
@@ -94,9 +94,9 @@ export class ClientStream implements Stream {
   /** The member has ended the stream with this OK status, and the client has frames left to read. */
   #ending: CallStatus | undefined;
 
-  constructor(method: string, metadata: Metadata, handler: StreamHandler, parts: ClientStreamParts) {
+  constructor(method: string, metadata: Metadata, handler: StreamHandler, deps: ClientStreamDeps) {
     this.#handler = handler;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#transmit('up', () => this.#open(method, metadata));
   }
 
@@ -113,11 +113,11 @@ export class ClientStream implements Stream {
   send(bytes: Uint8Array, done?: () => void): void {
     if (this.#isClosed) return;
     // A stream can break on a request, as here, or on a response, in #write.
-    if (this.#parts.isLost()) this.break();
+    if (this.#deps.isLost()) this.break();
     this.#transmit('up', () => {
       if (this.#isMemberPaused && !this.#isBroken && done !== undefined) this.#waiting.push(done);
       // A write to a broken connection appears to succeed.
-      else if (done !== undefined) this.#parts.client.run(done);
+      else if (done !== undefined) this.#deps.client.run(done);
       if (!this.#isBroken) this.#member?.process.run(() => this.#served?.receive(Buffer.from(bytes)));
     });
   }
@@ -134,31 +134,31 @@ export class ClientStream implements Stream {
   cancel(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#parts.note('is canceled by its client');
-    this.#parts.client.defer(() => this.#handler.onEnd(CANCELLED));
+    this.#deps.note('is canceled by its client');
+    this.#deps.client.defer(() => this.#handler.onEnd(CANCELLED));
     this.#notifyMember(0);
   }
 
   /** Handles the death of the client's process. The member notices at once, or only after a keepalive timeout. */
   clientEnded(): void {
     this.#isClosed = true;
-    this.#notifyMember(this.#parts.random.below(2) === 0 ? 0 : this.#keepaliveMs());
+    this.#notifyMember(this.#deps.random.below(2) === 0 ? 0 : this.#keepaliveMs());
   }
 
   // Member side
 
   #write(frame: Buffer): boolean {
-    const { isLost, window } = this.#parts;
+    const { isLost, window } = this.#deps;
     const isGone = this.#member === undefined || !this.#member.beforeSend();
     if (isGone || this.#isBroken || this.#isClosed) return true;
     if (isLost(frame)) {
-      this.break(this.#parts.isLossNoticed);
+      this.break(this.#deps.isLossNoticed);
       return true;
     }
     this.#inFlight += 1;
     this.#transmit('down', () => {
       if (this.#isBroken) return;
-      this.#parts.client.run(() => {
+      this.#deps.client.run(() => {
         this.#unread.push(frame);
         this.#read();
       });
@@ -170,14 +170,14 @@ export class ClientStream implements Stream {
   #end(status: CallStatus): void {
     if (this.#isBroken || this.#member?.process.isEnded === true) return;
     this.#transmit('down', () => this.#notifyClient(status));
-    this.#parts.over(this);
+    this.#deps.over(this);
   }
 
   #resumeMember(): void {
     this.#isMemberPaused = false;
     const waiting = this.#waiting;
     this.#waiting = [];
-    for (const done of waiting) this.#parts.client.defer(done);
+    for (const done of waiting) this.#deps.client.defer(done);
   }
 
   /** Handles the death of the member's process. The client may or may not be notified. */
@@ -191,14 +191,14 @@ export class ClientStream implements Stream {
   break(isNoticed = false): void {
     if (this.#isBroken) return;
     this.#break(isNoticed);
-    this.#notifyMember(this.#parts.random.below(3) > 0 ? 0 : this.#keepaliveMs());
+    this.#notifyMember(this.#deps.random.below(3) > 0 ? 0 : this.#keepaliveMs());
   }
 
   /** Breaks the connection without a notice to either end, as a partition does. Both ends detect it by keepalive pings. */
   breakSilently(): void {
     if (this.#isBroken) return;
     this.#isBroken = true;
-    this.#parts.over(this);
+    this.#deps.over(this);
     this.#pingLater();
     this.#notifyMember(this.#keepaliveMs());
   }
@@ -210,7 +210,7 @@ export class ClientStream implements Stream {
   disconnect(afterMs = 0): void {
     if (!this.isIntact) return;
     this.#isBroken = true;
-    this.#parts.note('is closed toward its member');
+    this.#deps.note('is closed toward its member');
     this.#isDisconnecting = true;
     this.#pingLater();
     this.#notifyMember(afterMs, true);
@@ -224,31 +224,31 @@ export class ClientStream implements Stream {
   #break(isNoticed = false): void {
     if (this.#isBroken) return;
     this.#isBroken = true;
-    this.#parts.note('breaks');
-    this.#parts.over(this);
+    this.#deps.note('breaks');
+    this.#deps.over(this);
     // In a third of the cases the client is not notified and must rely on its own timeout.
-    if (isNoticed || this.#parts.random.below(3) > 0) this.#transmit('down', () => this.#notifyClient(BROKEN));
+    if (isNoticed || this.#deps.random.below(3) > 0) this.#transmit('down', () => this.#notifyClient(BROKEN));
     else this.#pingLater();
   }
 
   #pingLater(): void {
-    if (this.#parts.hasPings) this.#parts.time.after(PING_MS, () => this.#notifyClient(BROKEN));
+    if (this.#deps.hasPings) this.#deps.time.after(PING_MS, () => this.#notifyClient(BROKEN));
   }
 
   #open(method: string, metadata: Metadata): void {
     if (this.#isClosed) return;
-    if (this.#parts.isCutOff()) {
+    if (this.#deps.isCutOff()) {
       this.#isBroken = true;
-      this.#parts.over(this);
+      this.#deps.over(this);
       this.#pingLater();
       return;
     }
-    const member = this.#parts.member();
-    this.#parts.note(member === undefined ? 'is refused' : 'is open');
+    const member = this.#deps.member();
+    this.#deps.note(member === undefined ? 'is refused' : 'is open');
     if (member === undefined) {
       this.#isBroken = true;
       this.#transmit('down', () => this.#notifyClient(NOT_THERE));
-      this.#parts.over(this);
+      this.#deps.over(this);
       return;
     }
     this.#member = member;
@@ -281,33 +281,33 @@ export class ClientStream implements Stream {
 
   #notifyMember(afterMs: number, isDisconnect = false): void {
     if (this.#isDisconnecting && !isDisconnect) return;
-    this.#parts.time.after(afterMs, () => {
+    this.#deps.time.after(afterMs, () => {
       this.#transmit('up', () => {
         this.#member?.process.run(() => this.#served?.gone(isDisconnect));
-        this.#parts.over(this);
+        this.#deps.over(this);
       });
     });
   }
 
   #notifyClient(status: CallStatus): void {
-    this.#parts.client.run(() => {
+    this.#deps.client.run(() => {
       if (this.#isClosed) return;
       if (status.name === 'OK' && this.#unread.length > 0) {
         this.#ending = status;
         return;
       }
       this.#isClosed = true;
-      this.#parts.note(`ends: ${status.name} ${status.text}`);
+      this.#deps.note(`ends: ${status.name} ${status.text}`);
       this.#handler.onEnd(status);
     });
   }
 
   #keepaliveMs(): number {
-    return between(this.#parts.random, KEEPALIVE_MS.from, KEEPALIVE_MS.to);
+    return between(this.#deps.random, KEEPALIVE_MS.from, KEEPALIVE_MS.to);
   }
 
   #transmit(way: 'up' | 'down', arrive: () => void): void {
-    const { time, random, delayMs } = this.#parts;
+    const { time, random, delayMs } = this.#deps;
     const ms = longTail(random, LATENCY_MS.from, LATENCY_MS.to) + delayMs();
     const at = Math.max(time.now + Math.ceil(ms * UNITS_PER_MS), this.#arrivals[way]);
     this.#arrivals[way] = at;

@@ -1,17 +1,15 @@
 /** Creates a NodeDiagnosis for tests, with no disk, certificates or configuration warnings. */
 import type { KvMember } from '../../server/member/kv-member.js';
 import { silentLogger } from '../../server/lib/logger.js';
-import { NodeDiagnosis, type NodeDiagnosisParts } from '../../server/member/diagnosis/node-diagnosis.js';
+import { NodeDiagnosis, type NodeDiagnosisDeps } from '../../server/member/diagnosis/node-diagnosis.js';
 
 type Needed = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'clusterId' | 'electionMs';
 
-export interface PlainDiagnosisParts
-  extends Pick<NodeDiagnosisParts, Needed>,
-    Partial<Omit<NodeDiagnosisParts, Needed>> {
+export interface PlainDiagnosisDeps extends Pick<NodeDiagnosisDeps, Needed>, Partial<Omit<NodeDiagnosisDeps, Needed>> {
   readonly kv: KvMember;
 }
 
-export function plainDiagnosis({ kv, ...parts }: PlainDiagnosisParts): NodeDiagnosis {
+export function plainDiagnosis({ kv, ...deps }: PlainDiagnosisDeps): NodeDiagnosis {
   return new NodeDiagnosis({
     facts: { name: 'm', version: '1.2.3', runtime: 'v20', engine: 'memory' },
     quotaBytes: 0,
@@ -24,6 +22,6 @@ export function plainDiagnosis({ kv, ...parts }: PlainDiagnosisParts): NodeDiagn
     hotPrefixes: () => kv.hotPrefixes,
     problemOf: () => undefined,
     warnings: () => [],
-    ...parts,
+    ...deps,
   });
 }

@@ -19,7 +19,7 @@ export interface PeerProcess {
   readonly receiver: PeerReceiver | undefined;
 }
 
-export interface StreamPorts {
+export interface StreamDeps {
   readonly time: VirtualTime;
   incarnationOf(id: NodeId): PeerProcess | undefined;
   isCut(from: NodeId, to: NodeId): boolean;
@@ -40,11 +40,11 @@ interface Stream {
 }
 
 export class SnapshotStreams {
-  readonly #ports: StreamPorts;
+  readonly #deps: StreamDeps;
   readonly #streams = new Set<Stream>();
 
-  constructor(ports: StreamPorts) {
-    this.#ports = ports;
+  constructor(deps: StreamDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -52,7 +52,7 @@ export class SnapshotStreams {
    * reports.
    */
   async send(from: PeerProcess, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
-    const to = this.#ports.incarnationOf(toId);
+    const to = this.#deps.incarnationOf(toId);
     if (to?.receiver === undefined || this.#isCut(from, to)) throw new Error('unreachable');
     const stream: Stream = { from, to, inbox: new ChunkInbox(), broken: createDeferred<never>() };
     stream.broken.promise.catch(() => undefined);
@@ -76,7 +76,7 @@ export class SnapshotStreams {
       }
       const index = await Promise.race([answer.promise, stream.broken.promise]);
       copy.end();
-      this.#ports.completed?.(() => this.#replay(stream, snapshot.term, copy));
+      this.#deps.completed?.(() => this.#replay(stream, snapshot.term, copy));
       return index;
     } finally {
       stall.cancel();
@@ -105,7 +105,7 @@ export class SnapshotStreams {
     const { from, to, inbox } = stream;
     const arrived = createDeferred<void>();
     this.#later(stream, () => {
-      if (this.#ports.chunkDue?.(from, to) === 'cut') {
+      if (this.#deps.chunkDue?.(from, to) === 'cut') {
         this.#break(stream);
         return;
       }
@@ -125,11 +125,11 @@ export class SnapshotStreams {
     const { id } = from.host;
     const reply = (settle: () => void): void => {
       if (to.process.isEnded) return;
-      this.#ports.time.after(this.#ports.latencyMs(to.host.id, id), () => from.process.run(settle));
+      this.#deps.time.after(this.#deps.latencyMs(to.host.id, id), () => from.process.run(settle));
     };
     receiver.receiveSnapshot({ from: id, term, chunks: inbox }).then(
       (index) => {
-        this.#ports.installed?.(id, to.host.id, index);
+        this.#deps.installed?.(id, to.host.id, index);
         reply(() => answer.resolve(index));
       },
       (error: unknown) => reply(() => answer.reject(error instanceof Error ? error : new Error(String(error)))),
@@ -147,7 +147,7 @@ export class SnapshotStreams {
 
   #later(stream: Stream, work: () => void): void {
     const { from, to } = stream;
-    this.#ports.time.after(this.#ports.latencyMs(from.host.id, to.host.id), () => {
+    this.#deps.time.after(this.#deps.latencyMs(from.host.id, to.host.id), () => {
       if (!this.#streams.has(stream)) return;
       if (this.#isCut(from, to)) this.#break(stream);
       else work();
@@ -167,7 +167,7 @@ export class SnapshotStreams {
   }
 
   #isCut(a: PeerProcess, b: PeerProcess): boolean {
-    return this.#ports.isCut(a.host.id, b.host.id) || this.#ports.isCut(b.host.id, a.host.id);
+    return this.#deps.isCut(a.host.id, b.host.id) || this.#deps.isCut(b.host.id, a.host.id);
   }
 }
 

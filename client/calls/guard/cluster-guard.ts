@@ -22,7 +22,7 @@ const RESURVEY_MS = 1_000;
 const ELECTION_MS = 2_000;
 const ELECTION_POLL_MS = 250;
 
-export interface ClusterGuardParts {
+export interface ClusterGuardDeps {
   readonly addresses: readonly string[];
   readonly clock: Clock;
   readonly probe: (address: string) => Promise<ProbeResult>;
@@ -41,7 +41,7 @@ interface Sighting {
 export class ClusterGuard {
   /** Called after each survey, so that open streams can end if their cluster is no longer allowed. */
   readonly listeners = new Set<() => void>();
-  readonly #parts: ClusterGuardParts;
+  readonly #deps: ClusterGuardDeps;
   readonly #createdAt: number;
   #clusterId: bigint | undefined;
   #conflict: string | undefined;
@@ -52,9 +52,9 @@ export class ClusterGuard {
   /** When `poll` next sends probes. Infinity while every endpoint is verified. */
   #dueAt = -Infinity;
 
-  constructor(parts: ClusterGuardParts) {
-    this.#parts = parts;
-    this.#createdAt = parts.clock.now();
+  constructor(deps: ClusterGuardDeps) {
+    this.#deps = deps;
+    this.#createdAt = deps.clock.now();
   }
 
   /** The cluster that the client uses. Undefined before the first response. */
@@ -93,10 +93,10 @@ export class ClusterGuard {
 
   /** Sends the probes that are due. */
   poll(): void {
-    if (this.#dueAt === Infinity || this.#parts.clock.now() < this.#dueAt) return;
+    if (this.#dueAt === Infinity || this.#deps.clock.now() < this.#dueAt) return;
     if (this.#conflict !== undefined) return this.#startSurvey();
-    const unverified = this.#parts.addresses.filter((address) => !this.#verified.has(address));
-    this.#dueAt = unverified.length === 0 ? Infinity : this.#parts.clock.now() + REPROBE_MS;
+    const unverified = this.#deps.addresses.filter((address) => !this.#verified.has(address));
+    this.#dueAt = unverified.length === 0 ? Infinity : this.#deps.clock.now() + REPROBE_MS;
     for (const address of unverified) void this.verify(address);
   }
 
@@ -105,7 +105,7 @@ export class ClusterGuard {
     if (this.#verified.has(address)) return;
     const pending =
       this.#probes.get(address) ??
-      this.#parts.probe(address).then((result) => {
+      this.#deps.probe(address).then((result) => {
         this.#probes.delete(address);
         if (result === 'unsupported' || (typeof result === 'bigint' && this.accepts(address, result)))
           this.#verified.add(address);
@@ -116,7 +116,7 @@ export class ClusterGuard {
 
   /** Waits briefly for the probes of all endpoints, and rejects with MULTIPLE_CLUSTERS if they show a conflict. */
   async assertOneCluster(signal: AbortSignal | undefined): Promise<void> {
-    const { addresses, clock, hasResponded } = this.#parts;
+    const { addresses, clock, hasResponded } = this.#deps;
     const graceMs = Math.min(Math.max(clock.now() - this.#createdAt, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
     await waitAtMost(clock, graceMs, Promise.all(addresses.map((address) => this.verify(address))), signal);
     await Promise.all(addresses.filter(hasResponded).map(async (address) => this.#probes.get(address)));
@@ -134,7 +134,7 @@ export class ClusterGuard {
 
   /** Uses only new probes, because an earlier response may be from a cluster that has been replaced since. */
   async #findLive(sighting: Sighting | undefined): Promise<ReadonlyMap<string, bigint>> {
-    const addresses = new Set(this.#parts.addresses);
+    const addresses = new Set(this.#deps.addresses);
     if (sighting !== undefined) addresses.add(sighting.address);
     this.#verified.clear();
     const live = new Map<string, bigint>();
@@ -149,7 +149,7 @@ export class ClusterGuard {
   }
 
   async #probeThroughElection(address: string): Promise<ProbeResult> {
-    const { clock, probe } = this.#parts;
+    const { clock, probe } = this.#deps;
     const giveUpAt = clock.now() + ELECTION_MS;
     for (;;) {
       const result = await probe(address);
@@ -163,13 +163,13 @@ export class ClusterGuard {
     const hadConflict = this.#conflict !== undefined;
     const hasConflict = choice.kind === 'several';
     this.#conflict = choice.kind === 'several' ? choice.detail : undefined;
-    this.#dueAt = this.#parts.clock.now() + (hasConflict ? RESURVEY_MS : 0);
+    this.#dueAt = this.#deps.clock.now() + (hasConflict ? RESURVEY_MS : 0);
     this.#verified.clear();
     if (choice.kind === 'one') {
       this.#clusterId = choice.clusterId;
       for (const address of live.keys()) this.#verified.add(address);
     }
-    if (hadConflict !== hasConflict) this.#parts.onConflict(this.#conflict);
+    if (hadConflict !== hasConflict) this.#deps.onConflict(this.#conflict);
     for (const listener of [...this.listeners]) listener();
   }
 }

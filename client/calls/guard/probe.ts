@@ -11,14 +11,14 @@ const AUTH_STATUS = '/etcdserverpb.Auth/AuthStatus';
 const EMPTY = new Uint8Array();
 const PROBE_MS = 2_000;
 
-export interface ProbeParts extends Pick<CallerOptions, 'connectionTo' | 'tokens'> {
+export interface ProbeDeps extends Pick<CallerOptions, 'connectionTo' | 'tokens'> {
   readonly auth: Credentials | undefined;
 }
 
 /** The cluster ID of a member that has a leader. `unsupported` means that the member or a proxy rejects the probe. */
 export type ProbeResult = bigint | 'leaderless' | 'down' | 'unsupported';
 
-export async function probe({ connectionTo, tokens, auth }: ProbeParts, address: string): Promise<ProbeResult> {
+export async function probe({ connectionTo, tokens, auth }: ProbeDeps, address: string): Promise<ProbeResult> {
   const call = (method: string, request: Uint8Array, token = {}): Promise<bigint | CallStatus> =>
     new Promise((resolve) => {
       const options = { timeoutMs: PROBE_MS, metadata: { ...token, hasleader: 'true' } };

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { Tokens } from '../authenticator.js';
 
-export interface ReconnectionParts {
+export interface ReconnectionDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly tokens: Pick<Tokens, 'refresh'>;
@@ -15,13 +15,13 @@ export interface ReconnectionParts {
 }
 
 export class Reconnection {
-  readonly #parts: ReconnectionParts;
+  readonly #deps: ReconnectionDeps;
   readonly #backoff: ReconnectBackoff;
   #timer: Timer | undefined;
 
-  constructor(parts: ReconnectionParts) {
-    this.#parts = parts;
-    this.#backoff = new ReconnectBackoff(parts.random);
+  constructor(deps: ReconnectionDeps) {
+    this.#deps = deps;
+    this.#backoff = new ReconnectBackoff(deps.random);
   }
 
   /** Marks the connection as healthy, so that the next failure reconnects immediately. */
@@ -32,11 +32,11 @@ export class Reconnection {
   /** With `isImmediate`, the next attempt has no backoff. */
   again(needsToken = false, isImmediate = false): void {
     this.stop();
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const pauseMs = this.#backoff.failed(isImmediate);
     const timer = clock.setTimer(() => {
       if (needsToken) void this.#withToken(timer);
-      else this.#parts.connect();
+      else this.#deps.connect();
     }, pauseMs);
     this.#timer = timer;
   }
@@ -47,7 +47,7 @@ export class Reconnection {
   }
 
   async #withToken(timer: Timer): Promise<void> {
-    const { tokens, connect, onRefused } = this.#parts;
+    const { tokens, connect, onRefused } = this.#deps;
     try {
       await tokens.refresh();
       if (this.#timer === timer) connect();

@@ -12,7 +12,7 @@ import { ResponseReader } from '../../wire/response-reader.js';
 import type { CallerOptions, CallOptions } from '../caller.js';
 import { StreamReader } from './stream-reader.js';
 
-export interface RangeStreamParts
+export interface RangeStreamDeps
   extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens' | 'namespaceLength' | 'timeoutMs' | 'clock'> {
   readonly logger: Logger;
   /** Aborted when the client is closed. */
@@ -35,24 +35,24 @@ const CONSUMER_MS_MAX = 60_000;
 
 /** Yields the chunks for an encoded RangeRequest. Ends before the last chunk if the stream fails or stalls. */
 export async function* streamRange(
-  parts: RangeStreamParts,
+  deps: RangeStreamDeps,
   request: Uint8Array,
-  { signal, timeout = parts.timeoutMs }: CallOptions,
+  { signal, timeout = deps.timeoutMs }: CallOptions,
 ): AsyncGenerator<RangeChunk, void, undefined> {
-  const isStopped = (): boolean => parts.closed.aborted || signal?.aborted === true;
+  const isStopped = (): boolean => deps.closed.aborted || signal?.aborted === true;
   if (isStopped()) return;
   let chunk: RangeChunk | undefined;
   let stall: Timer | undefined;
-  const member = parts.rotation.current;
+  const member = deps.rotation.current;
   const reader = new StreamReader(
-    (handler) => parts.connectionTo(member).stream(METHOD, parts.tokens.metadata(), handler),
+    (handler) => deps.connectionTo(member).stream(METHOD, deps.tokens.metadata(), handler),
     BUFFERED_MAX,
     () => stall?.cancel(),
   );
   const { stream } = reader;
   const cancelAfter = (ms: number): void => {
     stall?.cancel();
-    if (reader.status === undefined) stall = parts.clock.setTimer(() => stream.cancel(), ms);
+    if (reader.status === undefined) stall = deps.clock.setTimer(() => stream.cancel(), ms);
   };
   const forget = onAbort(signal, () => stream.cancel());
   try {
@@ -62,7 +62,7 @@ export async function* streamRange(
       cancelAfter(Math.min(timeout, IDLE_MS_MAX));
       const bytes = await reader.read();
       if (bytes === undefined || isStopped()) return;
-      chunk = decode(parts, bytes, member);
+      chunk = decode(deps, bytes, member);
       if (chunk === undefined) return;
       cancelAfter(CONSUMER_MS_MAX);
       yield chunk;
@@ -78,7 +78,7 @@ export async function* streamRange(
 
 /** Logs a warning and returns undefined if the chunk is malformed. */
 function decode(
-  { namespaceLength, logger }: RangeStreamParts,
+  { namespaceLength, logger }: RangeStreamDeps,
   bytes: Uint8Array,
   member: string,
 ): RangeChunk | undefined {

@@ -8,7 +8,7 @@ import { stopReason } from '../../recipes/runtime/stopping.js';
 import { campaign } from './campaign.js';
 import { findJobs, type Job } from './find-jobs.js';
 
-export interface JobsParts {
+export interface JobsDeps {
   readonly client: Client;
   readonly modules: ModulesContainer;
   readonly logger: Logger;
@@ -17,18 +17,18 @@ export interface JobsParts {
 
 /** Starts and stops the `@ClusterCron` and `@LeaderOnly` methods of one application. */
 export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
-  readonly #parts: JobsParts;
+  readonly #deps: JobsDeps;
   readonly #stopping = new AbortController();
   /** For each started job, a function that resolves when the job has stopped. */
   readonly #started = new Map<Job, () => Promise<void>>();
 
-  constructor(parts: JobsParts) {
-    this.#parts = parts;
+  constructor(deps: JobsDeps) {
+    this.#deps = deps;
   }
 
   async onApplicationBootstrap(): Promise<void> {
     try {
-      for (const job of findJobs(this.#parts.modules)) await this.#start(job);
+      for (const job of findJobs(this.#deps.modules)) await this.#start(job);
     } catch (error) {
       await this.onModuleDestroy();
       throw error;
@@ -36,7 +36,7 @@ export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   async onModuleDestroy(): Promise<void> {
-    const { client, logger, shutdownTimeoutMs } = this.#parts;
+    const { client, logger, shutdownTimeoutMs } = this.#deps;
     this.#stopping.abort(stopReason('the application is shutting down'));
     const stops = [...this.#started].map(([job, stop]) => stop().then(() => this.#started.delete(job)));
     await waitAtMost(client.clock, shutdownTimeoutMs, Promise.all(stops));
@@ -47,7 +47,7 @@ export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   async #start(job: Job): Promise<void> {
-    const { client, logger } = this.#parts;
+    const { client, logger } = this.#deps;
     const subject = `${job.decorator} on ${job.method}`;
     if (!client.isExactlyOnce) {
       throw new QuorateError('UNSUPPORTED', { detail: `${subject} needs a Quorate cluster, not etcd` });

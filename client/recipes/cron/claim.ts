@@ -9,13 +9,13 @@ import { type Random, randomId } from '../../lib/random.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 import { DELETES_MAX, selectRanges } from './ownership.js';
 import { lastFrom, lastText, type RunRecord } from './records.js';
 import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 
-export interface ClaimParts {
-  readonly ports: CronPorts;
+export interface ClaimArgs {
+  readonly deps: CronDeps;
   readonly keys: ScheduleKeys;
   /** The runs to claim for this instance, in ascending order of their scheduled times. */
   readonly attempts: readonly [Attempt, ...Attempt[]];
@@ -35,13 +35,13 @@ const ID_WORDS = 4;
 
 export class Claim {
   readonly id: string;
-  readonly #parts: ClaimParts;
+  readonly #args: ClaimArgs;
   readonly #last: string;
 
-  constructor(parts: ClaimParts) {
-    const { ports, slot, next } = parts;
-    this.id = randomId(ports.random, ID_WORDS);
-    this.#parts = parts;
+  constructor(args: ClaimArgs) {
+    const { deps, slot, next } = args;
+    this.id = randomId(deps.random, ID_WORDS);
+    this.#args = args;
     this.#last = lastText({ slot, claim: this.id, next });
   }
 
@@ -51,7 +51,7 @@ export class Claim {
    * losing the lease, call it again with a new one.
    */
   async take(pending: readonly Attempt[], lease: LeaseLike, signal: AbortSignal): Promise<boolean> {
-    const { keys, after, conditions, attempts } = this.#parts;
+    const { keys, after, conditions, attempts } = this.#args;
     const lives = pending.map(({ slot }) => put(keys.liveAt(slot), this.id, { lease }));
     const records = attempts.map((attempt) => put(keys.runAt(attempt.slot), this.#record(attempt)));
     const last = cmp(keys.last);
@@ -79,7 +79,7 @@ export class Claim {
 
   /** Records the runs as missed and advances the schedule's `last` key past them, so that no instance starts them. */
   async miss(signal: AbortSignal): Promise<void> {
-    const { keys, conditions, attempts, slot } = this.#parts;
+    const { keys, conditions, attempts, slot } = this.#args;
     const records = attempts.map((attempt) =>
       put(keys.runAt(attempt.slot), this.#record(attempt, { state: 'missed' })),
     );
@@ -89,23 +89,23 @@ export class Claim {
 
   /** Records the result of a run and deletes expired run records, unless another instance has taken over the run. */
   async settle(attempt: Attempt, end: RunEnd, keep: number, signal: AbortSignal): Promise<void> {
-    const { ports, keys } = this.#parts;
+    const { deps, keys } = this.#args;
     const run = keys.runAt(attempt.slot);
     const old = (await this.#expiredRuns(run, keep, signal)).map((range) => del(range));
-    const txn = ports
+    const txn = deps
       .txn()
       .if(cmp(run).value.equals(this.#record(attempt)))
       .then(put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old);
-    await commitWithRetries(ports, { signal, retryIf: isUnavailableOrBusy }, txn);
+    await commitWithRetries(deps, { signal, retryIf: isUnavailableOrBusy }, txn);
   }
 
   /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
   async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
-    const { ports, keys } = this.#parts;
-    const read = ports
+    const { deps, keys } = this.#args;
+    const read = deps
       .txn()
       .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true }));
-    const { results } = await commitWithRetries(ports, { signal }, read);
+    const { results } = await commitWithRetries(deps, { signal }, read);
     const [runs, lives] = results;
     const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
     const kept = runs?.entries.filter(isRun).at(-keep)?.key;
@@ -120,7 +120,7 @@ export class Claim {
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {
-    return JSON.stringify({ claim: this.id, attempt, by: this.#parts.ports.instance, ...end } satisfies RunRecord);
+    return JSON.stringify({ claim: this.id, attempt, by: this.#args.deps.instance, ...end } satisfies RunRecord);
   }
 
   async #commit(
@@ -128,13 +128,13 @@ export class Claim {
     ops: readonly Op<unknown>[],
     signal: AbortSignal,
   ): Promise<{ readonly ok: boolean; readonly found: KeyValue | null }> {
-    const { ports, keys } = this.#parts;
-    const txn = ports
+    const { deps, keys } = this.#args;
+    const txn = deps
       .txn()
       .if(...conditions)
       .then(...ops)
       .else(get(keys.last));
-    const { ok, results } = await commitWithRetries(ports, { signal, retryIf: isUnavailableOrBusy }, txn);
+    const { ok, results } = await commitWithRetries(deps, { signal, retryIf: isUnavailableOrBusy }, txn);
     return { ok, found: ok ? null : (results[0] ?? null) };
   }
 }

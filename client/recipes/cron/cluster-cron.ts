@@ -11,7 +11,7 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import { commitWithRetries } from '../runtime/retry.js';
 import type { Logger } from '../../lib/logger.js';
 import { LATE_MS } from './calendar.js';
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 import { checkUnoccupied } from './ownership.js';
 import { perform } from './perform.js';
 import { lastFrom } from './records.js';
@@ -65,7 +65,7 @@ export class ClusterCron implements AsyncDisposable {
   };
   /** The logger through which `node-cron` reports failed jobs. */
   readonly logger: Logger;
-  readonly #ports: CronPorts;
+  readonly #deps: CronDeps;
   readonly #policy: ClusterPolicy;
   readonly #onClosed: () => void;
   readonly #keys: ScheduleKeys;
@@ -83,15 +83,15 @@ export class ClusterCron implements AsyncDisposable {
   #isFirst = false;
 
   /** @internal Use `clusterCron`. */
-  constructor(ports: CronPorts, name: string, policy: ClusterPolicy, onClosed: () => void) {
+  constructor(deps: CronDeps, name: string, policy: ClusterPolicy, onClosed: () => void) {
     this.name = name;
     this.timezone = policy.timezone;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#policy = policy;
     this.#onClosed = onClosed;
     this.#keys = new ScheduleKeys(name);
-    this.#time = new TrustedTime(ports);
-    const { logger } = ports;
+    this.#time = new TrustedTime(deps);
+    const { logger } = deps;
     // Put all arguments into the message, because some loggers drop the extra ones.
     const logError = (...parts: readonly unknown[]): void =>
       logger.error([`schedule ${JSON.stringify(name)}`, ...parts].join(': '), ...parts.slice(1));
@@ -123,12 +123,12 @@ export class ClusterCron implements AsyncDisposable {
    * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
-    checkOptions({ logger: this.#ports.logger }, 'schedule.close', options, { timeout: true });
+    checkOptions({ logger: this.#deps.logger }, 'schedule.close', options, { timeout: true });
     const { timeout = Infinity } = options;
     this.#closing.abort(stopReason('the schedule is closing'));
     this.#onClosed();
     if (this.#isInsideJob()) return;
-    await waitAtMost(this.#ports.clock, timeout, Promise.allSettled(this.#runs));
+    await waitAtMost(this.#deps.clock, timeout, Promise.allSettled(this.#runs));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -172,7 +172,7 @@ export class ClusterCron implements AsyncDisposable {
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
       if (left > SKEW_MS_MAX) return false;
-      await pause(this.#ports.clock, left, signal);
+      await pause(this.#deps.clock, left, signal);
     }
     return !signal.aborted;
   }
@@ -182,13 +182,13 @@ export class ClusterCron implements AsyncDisposable {
    * run competes at once. Others wait a random delay, and compete only if no instance has taken the run meanwhile.
    */
   async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
-    const { txn, clock, random } = this.#ports;
+    const { txn, clock, random } = this.#deps;
     // Let the previous claim finish. If canceled, it could still succeed, and no instance would start that run.
     await orAborted(this.#decided, signal);
     if (this.#isFirst) return true;
     await pause(clock, claimDelayMs(random), signal);
     const read = txn().then(get(this.#keys.spec), get(this.#keys.last));
-    const { results } = await commitWithRetries(this.#ports, { signal }, read);
+    const { results } = await commitWithRetries(this.#deps, { signal }, read);
     const [spec, entry] = results;
     checkUnoccupied(spec, entry, undefined);
     const last = lastFrom(entry?.text() ?? '');
@@ -202,7 +202,7 @@ export class ClusterCron implements AsyncDisposable {
     this.#decided = decided.promise;
     return new Promise((resolve, reject) => {
       const run = perform({
-        ports: this.#ports,
+        deps: this.#deps,
         keys: this.#keys,
         name: this.name,
         policy: this.#policy,
@@ -233,7 +233,7 @@ export class ClusterCron implements AsyncDisposable {
           this.#runs.delete(run);
         });
       this.#runs.add(run);
-      void this.#ports.tasks.track({ isCurrent: () => this.#isInsideJob() }, run);
+      void this.#deps.tasks.track({ isCurrent: () => this.#isInsideJob() }, run);
     });
   }
 }

@@ -8,15 +8,15 @@ import { underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout } from '../locks/stop-timeout.js';
 import { afterAbort } from '../runtime/stopping.js';
 import { onAbort } from '../../lib/on-abort.js';
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 import type { Attempt } from './schedule-state.js';
-import { Claim, type ClaimParts, type RunEnd } from './claim.js';
+import { Claim, type ClaimArgs, type RunEnd } from './claim.js';
 import { acquireRunLock } from './run-lock.js';
 import { type CronJob, CronRun } from './run.js';
 import { slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
-export interface RunParts extends ClaimParts {
+export interface RunArgs extends ClaimArgs {
   readonly name: string;
   readonly policy: Pick<Spec, 'overlap' | 'keep'>;
   /** Returns the current time as used for scheduling, in epoch milliseconds. */
@@ -37,10 +37,10 @@ const TTL_MS = 10_000;
 const ERROR_LENGTH_MAX = 500;
 
 /** Claims and executes the runs, and resolves when they have ended. Rejects with CANCELED or a permanent error. */
-export async function perform(parts: RunParts): Promise<void> {
-  const { ports, attempts, signal, onDecided } = parts;
+export async function perform(args: RunArgs): Promise<void> {
+  const { deps, attempts, signal, onDecided } = args;
   if (signal.aborted) throw canceled(signal);
-  const claim = new Claim(parts);
+  const claim = new Claim(args);
   const pending = [...attempts];
   const work = async (use: LeaseUse, late: AbortSignal): Promise<void> => {
     let isClean = false;
@@ -49,7 +49,7 @@ export async function perform(parts: RunParts): Promise<void> {
       onDecided(isTaken ? claim.id : undefined);
       let isRecorded = true;
       for (let next = pending[0]; isTaken && isRecorded && next !== undefined; next = pending[0]) {
-        isRecorded = await performOne(parts, claim, next, use, late);
+        isRecorded = await performOne(args, claim, next, use, late);
         pending.shift();
       }
       isClean = isRecorded;
@@ -60,8 +60,8 @@ export async function perform(parts: RunParts): Promise<void> {
       use.end(isClean);
     }
   };
-  await withGrace(ports, signal, (late) =>
-    underSharedLease(ports, { ttl: TTL_MS, signal: late }, (use) => work(use, late)),
+  await withGrace(deps, signal, (late) =>
+    underSharedLease(deps, { ttl: TTL_MS, signal: late }, (use) => work(use, late)),
   );
 }
 
@@ -71,49 +71,49 @@ export async function perform(parts: RunParts): Promise<void> {
  * assume that the next run has not started.
  */
 async function performOne(
-  parts: RunParts,
+  args: RunArgs,
   claim: Claim,
   attempt: Attempt,
   use: LeaseUse,
   late: AbortSignal,
 ): Promise<boolean> {
-  const { ports, slot: newestSlot, policy, signal, isInTime } = parts;
+  const { deps, slot: newestSlot, policy, signal, isInTime } = args;
   const grant = await underLease(use.lease, late, (either) =>
-    acquireRunLock({ ...parts, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
+    acquireRunLock({ ...args, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
   );
   let end: RunEnd;
   if (typeof grant === 'string') end = { state: grant };
   else {
     try {
-      end = isInTime(attempt) ? await jobEnd(parts, attempt, grant) : { state: 'missed' };
+      end = isInTime(attempt) ? await jobEnd(args, attempt, grant) : { state: 'missed' };
     } catch (error) {
-      await grant.leave(ports.timeoutMs).catch(() => undefined);
+      await grant.leave(deps.timeoutMs).catch(() => undefined);
       throw error;
     }
   }
   let isRecorded = false;
   try {
-    await withGrace(ports, signal, (either) => claim.settle(attempt, end, policy.keep, either));
+    await withGrace(deps, signal, (either) => claim.settle(attempt, end, policy.keep, either));
     isRecorded = true;
   } catch (error) {
-    if (!isQuorateError(error, 'CLOSED')) warn(parts, attempt, 'could not record the result', error);
+    if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
   }
-  if (typeof grant !== 'string') await grant.leave(ports.timeoutMs).catch(() => undefined);
+  if (typeof grant !== 'string') await grant.leave(deps.timeoutMs).catch(() => undefined);
   return isRecorded;
 }
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
-async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<RunEnd> {
-  const { now } = parts;
+async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<RunEnd> {
+  const { now } = args;
   const { token } = grant;
   const startedAt = now();
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
   // There is no await between this check and the job, so the job starts while the run's lock is held.
   grant.assertHeld();
   try {
-    await runJob(parts, attempt, grant);
+    await runJob(args, attempt, grant);
   } catch (error) {
-    warn(parts, attempt, 'the job failed', error);
+    warn(args, attempt, 'the job failed', error);
     return { ...ended('failed'), error: firstLine(error) };
   }
   if (grant.state !== 'lost') return ended('succeeded');
@@ -121,13 +121,13 @@ async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<
 }
 
 /** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */
-async function runJob({ ports, job, signal, stopTimeout }: RunParts, attempt: Attempt, grant: Grant): Promise<void> {
+async function runJob({ deps, job, signal, stopTimeout }: RunArgs, attempt: Attempt, grant: Grant): Promise<void> {
   const timedOut = createDeferred<void>();
   const forget = onAbort(signal, () => {
     grant.requestStop(signal.reason);
     if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
   });
-  const cancelTimeout = enforceStopTimeout(ports.clock, grant, { stopTimeout });
+  const cancelTimeout = enforceStopTimeout(deps.clock, grant, { stopTimeout });
   try {
     await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise.then(() => grant.signal.throwIfAborted())]);
   } finally {
@@ -136,8 +136,8 @@ async function runJob({ ports, job, signal, stopTimeout }: RunParts, attempt: At
   }
 }
 
-function warn({ ports, name }: RunParts, { slot }: Attempt, what: string, error: unknown): void {
-  ports.logger.warn(`schedule ${JSON.stringify(name)}, ${slotText(slot)}: ${what}: ${firstLine(error)}`, error);
+function warn({ deps, name }: RunArgs, { slot }: Attempt, what: string, error: unknown): void {
+  deps.logger.warn(`schedule ${JSON.stringify(name)}, ${slotText(slot)}: ${what}: ${firstLine(error)}`, error);
 }
 
 function firstLine(error: unknown): string {
@@ -150,7 +150,7 @@ function firstLine(error: unknown): string {
  * Aborting at once would lose runs that this instance has claimed and no other instance will start.
  */
 async function withGrace<Result>(
-  { clock, timeoutMs }: CronPorts,
+  { clock, timeoutMs }: CronDeps,
   closing: AbortSignal,
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {

@@ -3,7 +3,7 @@ import { cmp, get, put } from '../../api/txn.js';
 import { revision } from '../../core/ids.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { commitWithRetries } from '../runtime/retry.js';
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 import { ruleSlots } from './crontab.js';
 import { checkUnoccupied } from './ownership.js';
 import { lastFrom, lastText, specText, type StoredSpec, storedSpecFrom } from './records.js';
@@ -27,14 +27,14 @@ export interface Registration {
 
 /** Stores the options, unless the stored ones are equal or have a higher `version`. Retries through outages. */
 export async function register(
-  ports: CronPorts,
+  deps: CronDeps,
   keys: ScheduleKeys,
   { spec, claim, now, parse }: Registration,
   signal: AbortSignal,
 ): Promise<void> {
   for (;;) {
-    const read = ports.txn().then(get(keys.spec), get(keys.last), get(keys.triggered));
-    const { results } = await commitWithRetries(ports, { signal }, read);
+    const read = deps.txn().then(get(keys.spec), get(keys.last), get(keys.triggered));
+    const { results } = await commitWithRetries(deps, { signal }, read);
     const [specEntry = null, lastEntry = null, triggerEntry = null] = results;
     checkUnoccupied(specEntry, lastEntry, triggerEntry);
     const stored = storedSpecFrom(specEntry?.text() ?? '');
@@ -54,7 +54,7 @@ export async function register(
     const newLast = lastText({ slot, claim: last?.claim ?? claim, next });
     // Whether a manually triggered run is still unclaimed. If the rule changes, the transaction below keeps that run.
     const isTriggered = (slotIn(triggerEntry?.text() ?? '') ?? 0) > slot;
-    const txn = ports
+    const txn = deps
       .txn()
       .if(
         cmp(keys.spec).modRevision.equals(specEntry?.modRevision ?? NEVER),
@@ -65,7 +65,7 @@ export async function register(
         ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
         ...(isTriggered && !isKnown && !isSameRule ? [put(keys.triggered, slotText(since + 1))] : []),
       );
-    if ((await commitWithRetries(ports, { signal }, txn)).ok) return;
+    if ((await commitWithRetries(deps, { signal }, txn)).ok) return;
   }
 }
 

@@ -7,13 +7,13 @@ import type { Grant } from '../locks/grant.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { commitWithRetries, withRetries } from '../runtime/retry.js';
 import { untilRange } from '../runtime/range-mirror.js';
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 import { lastFrom, runFrom } from './records.js';
 import { keysAfter, type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
-export interface RunLockParts {
-  readonly ports: CronPorts;
+export interface RunLockArgs {
+  readonly deps: CronDeps;
   readonly name: string;
   readonly keys: ScheduleKeys;
   readonly overlap: Spec['overlap'];
@@ -28,20 +28,20 @@ export interface RunLockParts {
 type Skipped = 'overlapped' | 'missed';
 
 /** Acquires the lock that a run holds while it executes, or returns why it is skipped. Rejects if the lease ends. */
-export async function acquireRunLock(parts: RunLockParts): Promise<Grant | Skipped> {
-  const { ports, name, overlap, slot, use, signal } = parts;
+export async function acquireRunLock(args: RunLockArgs): Promise<Grant | Skipped> {
+  const { deps, name, overlap, slot, use, signal } = args;
   // All runs of a schedule share one mutex, unless they may overlap.
-  const lock = ports.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
+  const lock = deps.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
   const options = {
     lease: use.lease,
     signal,
-    metadata: `${ports.instance.slice(0, NAME_LENGTH_MAX)} ${slotText(slot)}`,
+    metadata: `${deps.instance.slice(0, NAME_LENGTH_MAX)} ${slotText(slot)}`,
   };
   const free = await lock.tryAcquire(options);
   if (overlap === 'allow') return free ?? 'overlapped';
-  if (free !== null) return unlessPassed(parts, free);
+  if (free !== null) return unlessPassed(args, free);
   const { lease } = use;
-  const grant = await whileNewest<Grant | 'overlapped'>(parts, async (either) => {
+  const grant = await whileNewest<Grant | 'overlapped'>(args, async (either) => {
     const waiting = { ...options, signal: either };
     for (;;) {
       try {
@@ -49,27 +49,27 @@ export async function acquireRunLock(parts: RunLockParts): Promise<Grant | Skipp
       } catch (error) {
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) throw error;
       }
-      if (await isUnderWay(parts, either)) return 'overlapped';
+      if (await isUnderWay(args, either)) return 'overlapped';
     }
   });
-  if (grant === null) return (await hasEarlierRun(parts)) ? 'overlapped' : 'missed';
-  return grant === 'overlapped' ? grant : unlessPassed(parts, grant);
+  if (grant === null) return (await hasEarlierRun(args)) ? 'overlapped' : 'missed';
+  return grant === 'overlapped' ? grant : unlessPassed(args, grant);
 }
 
 /** Returns `grant`, or releases it and returns `missed` if a run with a later scheduled time has already started. */
-async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | 'missed'> {
+async function unlessPassed(args: RunLockArgs, grant: Grant): Promise<Grant | 'missed'> {
   let isPassed = true;
   try {
-    isPassed = await hasNewerRun(parts);
+    isPassed = await hasNewerRun(args);
   } finally {
-    if (isPassed) await grant.leave(parts.ports.timeoutMs).catch(() => undefined);
+    if (isPassed) await grant.leave(args.deps.timeoutMs).catch(() => undefined);
   }
   return isPassed ? 'missed' : grant;
 }
 
 /** Returns whether a run with an earlier scheduled time has not ended. */
-async function hasEarlierRun({ ports, keys, slot, signal }: RunLockParts): Promise<boolean> {
-  const { entries } = await withRetries(ports, { signal }, (options) => ports.kv.list({ prefix: keys.live }, options));
+async function hasEarlierRun({ deps, keys, slot, signal }: RunLockArgs): Promise<boolean> {
+  const { entries } = await withRetries(deps, { signal }, (options) => deps.kv.list({ prefix: keys.live }, options));
   return entries.some(({ key }) => (slotOfKey(keys.live, key) ?? slot) < slot);
 }
 
@@ -78,9 +78,9 @@ async function hasEarlierRun({ ports, keys, slot, signal }: RunLockParts): Promi
  * because it is still waiting for the lock that the caller holds. On a slow cluster there is always such a waiting run,
  * so if it counted, every run would be skipped for the next one and no job would ever start.
  */
-async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): Promise<boolean> {
-  const read = ports.txn().then(get(keysAfter(keys.runs, newestSlot)), get(keysAfter(keys.live, newestSlot)));
-  const { results } = await commitWithRetries(ports, { signal }, read);
+async function hasNewerRun({ deps, keys, newestSlot, signal }: RunLockArgs): Promise<boolean> {
+  const read = deps.txn().then(get(keysAfter(keys.runs, newestSlot)), get(keysAfter(keys.live, newestSlot)));
+  const { results } = await commitWithRetries(deps, { signal }, read);
   const [runs, lives] = results;
   const living = new Set(lives?.entries.map(({ key }) => slotOfKey(keys.live, key)));
   return (runs?.entries ?? []).some((entry) => {
@@ -97,14 +97,14 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): P
  * and returns null, because the newer run waits for the lock instead.
  */
 async function whileNewest<Result>(
-  { ports, keys, newestSlot, signal }: RunLockParts,
+  { deps, keys, newestSlot, signal }: RunLockArgs,
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result | null> {
   const over = new AbortController();
   const done = new AbortController();
   const isPassed = (entries: ReadonlyMap<string, { text(): string }>): true | undefined =>
     (lastFrom(entries.get(keys.last)?.text() ?? '')?.slot ?? 0) > newestSlot || undefined;
-  untilRange(ports, keys.last, { signal: done.signal }, isPassed).then(
+  untilRange(deps, keys.last, { signal: done.signal }, isPassed).then(
     () => over.abort(),
     () => undefined,
   );
@@ -122,11 +122,11 @@ async function whileNewest<Result>(
  * Returns whether another run of the schedule is in progress, meaning that its instance still renews its lease. False
  * means that any instance that still holds the schedule's lock has died, so the lock will soon be free.
  */
-async function isUnderWay({ ports, keys, slot }: RunLockParts, signal: AbortSignal): Promise<boolean> {
-  const { entries } = await withRetries(ports, { signal }, (options) => ports.kv.list({ prefix: keys.live }, options));
+async function isUnderWay({ deps, keys, slot }: RunLockArgs, signal: AbortSignal): Promise<boolean> {
+  const { entries } = await withRetries(deps, { signal }, (options) => deps.kv.list({ prefix: keys.live }, options));
   for (const { key, lease } of entries) {
     if ((slotOfKey(keys.live, key) ?? slot) === slot || lease === undefined) continue;
-    const info = await withRetries(ports, { signal }, (options) => ports.leases.timeToLive(lease, options));
+    const info = await withRetries(deps, { signal }, (options) => deps.leases.timeToLive(lease, options));
     // A live client renews every third of the TTL, so its lease has more than half of the TTL left.
     if ((info.remainingMs ?? 0) > info.grantedMs / 2) return true;
   }

@@ -9,8 +9,8 @@ import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { type Attempt, readScheduleState, type CurrentSpec } from './schedule-state.js';
 import { Calendar } from './calendar.js';
-import { Claim, claimDelayMs, type ClaimParts } from './claim.js';
-import type { CronPorts } from './cron-ports.js';
+import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
+import type { CronDeps } from './cron-deps.js';
 import { ruleSlots } from './crontab.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { perform } from './perform.js';
@@ -25,8 +25,8 @@ import { TrustedTime } from './trusted-time.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { stopReason } from '../runtime/stopping.js';
 
-export interface ScheduleParts {
-  readonly ports: CronPorts;
+export interface ScheduleArgs {
+  readonly deps: CronDeps;
   readonly name: string;
   readonly spec: Spec;
   readonly parse: ParseRule;
@@ -54,7 +54,7 @@ const BACKOFF_BASE_MS = 1_000;
 /** This instance's participation in a schedule, returned by `client.cron`. */
 export class Schedule implements AsyncDisposable {
   readonly name: string;
-  readonly #parts: ScheduleParts;
+  readonly #args: ScheduleArgs;
   readonly #keys: ScheduleKeys;
   readonly #time: TrustedTime;
   #mirror = new RangeMirror();
@@ -72,15 +72,15 @@ export class Schedule implements AsyncDisposable {
   #claimDelay = { what: '', at: 0 };
 
   /** @internal */
-  constructor(parts: ScheduleParts) {
-    this.name = parts.name;
-    this.#parts = parts;
-    this.#keys = new ScheduleKeys(parts.name);
-    this.#time = new TrustedTime(parts.ports);
-    this.#changes = new ChangeSignal(parts.ports.clock);
-    this.#claim = randomId(parts.ports.random, 2);
+  constructor(args: ScheduleArgs) {
+    this.name = args.name;
+    this.#args = args;
+    this.#keys = new ScheduleKeys(args.name);
+    this.#time = new TrustedTime(args.deps);
+    this.#changes = new ChangeSignal(args.deps.clock);
+    this.#claim = randomId(args.deps.random, 2);
     const loops = Promise.allSettled([this.#watch(), this.#follow()]);
-    this.#work = parts.ports.tasks.track(
+    this.#work = args.deps.tasks.track(
       this.#task,
       loops.then(() => Promise.allSettled(this.#runs)),
     );
@@ -105,13 +105,13 @@ export class Schedule implements AsyncDisposable {
    * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
-    checkOptions({ logger: this.#parts.ports.logger }, 'schedule.close', options, { timeout: true });
+    checkOptions({ logger: this.#args.deps.logger }, 'schedule.close', options, { timeout: true });
     const { timeout = Infinity } = options;
     this.#closing.abort(stopReason('the schedule is closing'));
-    this.#parts.onClosed();
+    this.#args.onClosed();
     this.#registration.resolve();
     if (enclosingTasks().some(({ parent }) => parent === this.#task)) return;
-    await waitAtMost(this.#parts.ports.clock, timeout, this.#work);
+    await waitAtMost(this.#args.deps.clock, timeout, this.#work);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -120,7 +120,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Mirrors the schedule's keys until the schedule or the client closes, restarting the watch after any error. */
   async #watch(): Promise<void> {
-    const { watch } = this.#parts.ports;
+    const { watch } = this.#args.deps;
     const { signal } = this.#closing;
     await this.#untilClosed(async () => {
       this.#mirror = new RangeMirror();
@@ -144,7 +144,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Repeats `work` until the schedule or client closes. Logs and retries errors, since an operator may fix them. */
   async #untilClosed(work: () => Promise<void>): Promise<void> {
-    const { clock, random } = this.#parts.ports;
+    const { clock, random } = this.#args.deps;
     const { signal } = this.#closing;
     for (let failures = 0; !signal.aborted; ) {
       try {
@@ -162,12 +162,12 @@ export class Schedule implements AsyncDisposable {
 
   /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
-    const { ports, spec: own, parse } = this.#parts;
+    const { deps, spec: own, parse } = this.#args;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
     const { spec, last, triggered, retries } = readScheduleState(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
-      const memberNow = (): number => ports.memberTime() ?? ports.clock.wallTime();
-      await register(ports, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
+      const memberNow = (): number => deps.memberTime() ?? deps.clock.wallTime();
+      await register(deps, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
       this.#isRegistered = true;
       this.#registration.resolve();
       return spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
@@ -185,19 +185,19 @@ export class Schedule implements AsyncDisposable {
   /** Returns the Calendar for the schedule's stored options, cached by revision. Warns if this instance's differ. */
   #calendar(spec: CurrentSpec): Calendar {
     if (this.#rule?.spec.revision === spec.revision) return this.#rule.calendar;
-    const { spec: own, ports, name } = this.#parts;
+    const { spec: own, deps, name } = this.#args;
     if (!isSame(spec, own)) {
       const rule = `${JSON.stringify(spec.rule)} in ${spec.timezone}`;
-      ports.logger.warn(`schedule ${JSON.stringify(name)} follows the registration of another instance: ${rule}`, spec);
+      deps.logger.warn(`schedule ${JSON.stringify(name)} follows the registration of another instance: ${rule}`, spec);
     }
-    const calendar = new Calendar(name, spec, slotsInForce(ruleSlots(spec, this.#parts.parse), spec));
+    const calendar = new Calendar(name, spec, slotsInForce(ruleSlots(spec, this.#args.parse), spec));
     this.#rule = { spec, calendar };
     return calendar;
   }
 
   /** Returns how much longer to wait before competing for these runs, so that the previous run's process goes first. */
   #claimDelayMs(attempts: readonly Attempt[]): number {
-    const { clock, random } = this.#parts.ports;
+    const { clock, random } = this.#args.deps;
     const what = JSON.stringify(attempts);
     if (this.#claimDelay.what !== what) {
       this.#claimDelay = { what, at: clock.now() + claimDelayMs(random) };
@@ -207,14 +207,14 @@ export class Schedule implements AsyncDisposable {
 
   /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
-    const { ports, name, job, stopTimeout } = this.#parts;
+    const { deps, name, job, stopTimeout } = this.#args;
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
     // The `last` key holds the newest scheduled time that was handled, and must never go back. A retried run can be
     // older than that time (`decided`), if later runs were skipped because they overlapped with it.
     const slot = Math.max(decided, (others.at(-1) ?? first).slot);
-    const claim: ClaimParts = {
-      ports,
+    const claim: ClaimArgs = {
+      deps,
       keys: this.#keys,
       attempts: [first, ...others],
       slot,
@@ -237,7 +237,7 @@ export class Schedule implements AsyncDisposable {
         if (!isDecided) reject(error);
         else if (!signal.aborted) this.#warn('could not run', error);
       };
-      const run = ports.tasks
+      const run = deps.tasks
         .run({ parent: this.#task }, () =>
           perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided }),
         )
@@ -257,6 +257,6 @@ export class Schedule implements AsyncDisposable {
   }
 
   #warn(what: string, error: unknown): void {
-    this.#parts.ports.logger.warn(`schedule ${JSON.stringify(this.name)} ${what}: ${String(error)}`, error);
+    this.#args.deps.logger.warn(`schedule ${JSON.stringify(this.name)} ${what}: ${String(error)}`, error);
   }
 }

@@ -6,7 +6,7 @@ import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 import { dayFieldsWarning, portableRule } from './crontab.js';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
 import { lastFrom, type RunState } from './records.js';
@@ -71,18 +71,18 @@ interface Closable {
 
 /** Lists, triggers and removes the schedules of the cluster, whichever instances run them. */
 export class Schedules {
-  readonly #ports: CronPorts;
+  readonly #deps: CronDeps;
   /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();
 
   /** @internal */
-  constructor(ports: CronPorts) {
-    this.#ports = ports;
+  constructor(deps: CronDeps) {
+    this.#deps = deps;
   }
 
   /** Returns all schedules in the cluster, in the order of their keys. */
   async list(options: CallOptions = {}): Promise<readonly ScheduleInfo[]> {
-    const { kv } = this.#ports;
+    const { kv } = this.#deps;
     const left = this.#shareTimeout(options);
     const infos: ScheduleInfo[] = [];
     // Jump from one schedule's prefix to the next, to avoid listing the long histories in between.
@@ -102,7 +102,7 @@ export class Schedules {
   async history(name: string, options: CallOptions = {}): Promise<readonly PastRun[]> {
     checkName(name);
     const keys = new ScheduleKeys(name);
-    const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
+    const { entries } = await this.#deps.kv.list({ prefix: keys.prefix }, options);
     return pastRuns(new Map(entries.map((kv) => [kv.key, kv])), keys);
   }
 
@@ -112,8 +112,8 @@ export class Schedules {
    */
   async trigger(name: string, options: CallOptions = {}): Promise<Date> {
     checkName(name);
-    checkOptions(this.#ports, 'schedules.trigger', options, CALL_OPTIONS);
-    const { txn, memberTime, clock, timeoutMs } = this.#ports;
+    checkOptions(this.#deps, 'schedules.trigger', options, CALL_OPTIONS);
+    const { txn, memberTime, clock, timeoutMs } = this.#deps;
     const { signal, timeout = timeoutMs } = options;
     const left = timeLeft(clock, { signal, timeout }, 1);
     const keys = new ScheduleKeys(name);
@@ -143,7 +143,7 @@ export class Schedules {
   /** Deletes a schedule and its history, but no application keys. Instances that still run it register it again. */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     checkName(name);
-    const { kv, txn } = this.#ports;
+    const { kv, txn } = this.#deps;
     const left = this.#shareTimeout(options);
     const keys = new ScheduleKeys(name);
     const { entries } = await kv.list({ prefix: keys.prefix }, left());
@@ -167,22 +167,22 @@ export class Schedules {
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
-    checkOptions(this.#ports, 'client.cron', options, CRON_OPTIONS);
+    checkOptions(this.#deps, 'client.cron', options, CRON_OPTIONS);
     if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
     return this.#admit(
       name,
-      (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, stopTimeout, onClosed }),
+      (onClosed) => new Schedule({ deps: this.#deps, name, spec, parse, job, stopTimeout, onClosed }),
     );
   }
 
   /** @internal */
   coordinate(name: string, options: Omit<CronOptions, 'rule'>): ClusterCron {
     checkName(name);
-    checkOptions(this.#ports, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
+    checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
     checkStopTimeout(options.stopTimeout);
     const policy = { ...specFrom({ ...options, rule: '' }), stopTimeout: options.stopTimeout };
     this.#warn(name, timezoneWarning(policy.timezone));
-    return this.#admit(name, (onClosed) => new ClusterCron(this.#ports, name, policy, onClosed));
+    return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }
 
   /** @internal Closes this client's schedules and waits up to `timeout` ms for their jobs. */
@@ -193,18 +193,18 @@ export class Schedules {
   /** A given `timeout` covers all requests of the call. Without one, each request has the client's timeout. */
   #shareTimeout(options: CallOptions): TimeLeft {
     if (options.timeout === undefined) return () => options;
-    const left = timeLeft(this.#ports.clock, options);
+    const left = timeLeft(this.#deps.clock, options);
     return () => ({ ...options, ...left() });
   }
 
   #warn(name: string, warning: string | undefined): void {
-    if (warning !== undefined) this.#ports.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
+    if (warning !== undefined) this.#deps.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
   }
 
   /** Creates and tracks a schedule. Rejects a duplicate name, as each would mistake the other's runs for its own. */
   #admit<Item extends Closable>(name: string, make: (onClosed: () => void) => Item): Item {
-    this.#ports.tasks.assertOpen();
-    if (!this.#ports.isExactlyOnce) {
+    this.#deps.tasks.assertOpen();
+    if (!this.#deps.isExactlyOnce) {
       throw new QuorateError('UNSUPPORTED', {
         detail: 'schedules need a Quorate cluster: etcd does not support grants',
       });
@@ -222,7 +222,7 @@ export class Schedules {
   /** Returns the summary of a schedule, or undefined if the keys under its prefix are not schedule records. */
   async #info(name: string, options: CallOptions): Promise<ScheduleInfo | undefined> {
     const keys = new ScheduleKeys(name);
-    const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
+    const { entries } = await this.#deps.kv.list({ prefix: keys.prefix }, options);
     const byKey = new Map(entries.map((kv) => [kv.key, kv]));
     const { spec, last } = readScheduleState(byKey, keys);
     if (!scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;

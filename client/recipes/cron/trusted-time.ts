@@ -2,21 +2,21 @@
  * The clock for scheduling: the earlier of the local wall clock and a member's. Otherwise a machine whose clock is a
  * day ahead would claim tomorrow's runs today, and they would not run tomorrow.
  */
-import type { CronPorts } from './cron-ports.js';
+import type { CronDeps } from './cron-deps.js';
 
 /** A larger clock skew to the member logs a warning. It is also the longest wait of `clusterCron` for a due time. */
 export const SKEW_MS_MAX = 300_000;
 
 export class TrustedTime {
-  readonly #ports: Pick<CronPorts, 'clock' | 'memberTime' | 'logger'>;
+  readonly #deps: Pick<CronDeps, 'clock' | 'memberTime' | 'logger'>;
   #isSkewed = false;
 
-  constructor(ports: Pick<CronPorts, 'clock' | 'memberTime' | 'logger'>) {
-    this.#ports = ports;
+  constructor(deps: Pick<CronDeps, 'clock' | 'memberTime' | 'logger'>) {
+    this.#deps = deps;
   }
 
   now(): number {
-    const { clock, memberTime, logger } = this.#ports;
+    const { clock, memberTime, logger } = this.#deps;
     const own = clock.wallTime();
     const member = memberTime() ?? own;
     const skewMs = Math.abs(own - member);

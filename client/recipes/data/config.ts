@@ -14,7 +14,7 @@ import { RangeMirror } from '../runtime/range-mirror.js';
 import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { LiveView, type LiveViewPorts } from './live-view.js';
+import { LiveView, type LiveViewDeps } from './live-view.js';
 
 /** Options of `client.config`. `timeout` (default: none) and `signal` apply to the first load. */
 export interface ConfigOptions<Value> extends CallOptions {
@@ -30,7 +30,7 @@ export interface ConfigChange<Value> {
   readonly error: QuorateError | undefined;
 }
 
-export interface ConfigPorts extends LiveViewPorts {
+export interface ConfigDeps extends LiveViewDeps {
   readonly txn: () => Txn;
 }
 
@@ -52,7 +52,7 @@ const UNREADABLE = ['COMPACTED', 'FUTURE_REVISION', 'PERMISSION_DENIED'] as cons
  * ```
  */
 export class Config<Value> extends LiveView<ConfigChange<Value>> {
-  readonly #ports: ConfigPorts;
+  readonly #deps: ConfigDeps;
   readonly #key: string;
   readonly #codec: TypedValues<unknown, Value>;
   readonly #default: Value;
@@ -67,13 +67,13 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   #isSaving = false;
 
   /** @internal */
-  constructor(ports: ConfigPorts, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
+  constructor(deps: ConfigDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
-    super(ports, key, `the config ${JSON.stringify(key)}`);
-    checkOptions(ports, 'client.config', options, CONFIG_OPTIONS, rejectUnshared(['ttl', 'revision', 'from']));
+    super(deps, key, `the config ${JSON.stringify(key)}`);
+    checkOptions(deps, 'client.config', options, CONFIG_OPTIONS, rejectUnshared(['ttl', 'revision', 'from']));
     checkSchema('schema', schema);
     if (!Object.hasOwn(options ?? {}, 'default')) throw invalidArgument('client.config needs the option default');
-    this.#ports = ports;
+    this.#deps = deps;
     this.#key = key;
     this.#codec = new TypedValues(schema, options.codec);
     this.#default = options.default;
@@ -125,7 +125,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
       const { value, at: validRevision } = found !== undefined && found.at > kept.at ? found : kept;
       this.#state = { value, error: decoded.error };
       this.#validRevision = validRevision;
-      this.#ports.logger.warn(`${decoded.error.message}; the last valid value stays in use`);
+      this.#deps.logger.warn(`${decoded.error.message}; the last valid value stays in use`);
     }
     this.#current = kv;
     this.publish(at, [this.#state]);
@@ -150,8 +150,8 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   async #read(key: string, at?: Revision): Promise<KeyValue | null> {
     const consistency = at === undefined ? 'linearizable' : { revision: at };
     try {
-      return await withRetries(this.#ports, { signal: this.signal, retryIf: isUnavailableOrBusy }, (attempt) =>
-        this.#ports.kv.get(key, { consistency, ...attempt }),
+      return await withRetries(this.#deps, { signal: this.signal, retryIf: isUnavailableOrBusy }, (attempt) =>
+        this.#deps.kv.get(key, { consistency, ...attempt }),
       );
     } catch (error) {
       if (UNREADABLE.some((code) => isQuorateError(error, code))) return null;
@@ -166,7 +166,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     this.#isSaving = true;
     for (let next: KeyValue | undefined = kv; next !== undefined; next = this.#unsaved) {
       this.#unsaved = undefined;
-      await this.#copy(next).catch((error: unknown) => this.#ports.logger.debug(`cannot copy ${this.#key}`, error));
+      await this.#copy(next).catch((error: unknown) => this.#deps.logger.debug(`cannot copy ${this.#key}`, error));
     }
     this.#isSaving = false;
   }
@@ -180,8 +180,8 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     const isInHistory = cmp(this.#key).modRevision.greaterThan(revision(modRevision - 1));
     const write = put(key, Buffer.concat([Buffer.from(stamp), value]));
     for (const isOlder of [cmp(key).absent(), cmp(key).value.lessThan(stamp)].slice(copy === null ? 0 : 1)) {
-      const txn = this.#ports.txn().if(isInHistory, isOlder).then(write);
-      if ((await commitWithRetries(this.#ports, { signal: this.signal }, txn)).ok) return;
+      const txn = this.#deps.txn().if(isInHistory, isOlder).then(write);
+      if ((await commitWithRetries(this.#deps, { signal: this.signal }, txn)).ok) return;
     }
   }
 

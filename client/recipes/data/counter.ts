@@ -5,7 +5,7 @@ import type { AddOptions } from '../../api/txn.js';
 import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { checkOptions, rejectUnshared } from '../../core/option-names.js';
-import { RangeMirror, type RecipePorts } from '../runtime/range-mirror.js';
+import { RangeMirror, type RecipeDeps } from '../runtime/range-mirror.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 
 /**
@@ -17,31 +17,31 @@ import type { AddResult } from '../../wire/txn-wire.js';
  * ```
  */
 export class Counter {
-  readonly #ports: RecipePorts;
+  readonly #deps: RecipeDeps;
   readonly #key: string;
 
   /** @internal */
-  constructor(ports: RecipePorts, key: string) {
-    this.#ports = ports;
+  constructor(deps: RecipeDeps, key: string) {
+    this.#deps = deps;
     this.#key = key;
   }
 
   /** Atomically adds `delta` (default: 1), and returns the new value. See {@link Kv.add}. */
   add(delta = 1, options: AddOptions & CallOptions = {}): Promise<AddResult> {
-    return this.#ports.kv.add(this.#key, delta, options);
+    return this.#deps.kv.add(this.#key, delta, options);
   }
 
   /** Returns the value. Rejects with NOT_AN_INTEGER if the counter's key was overwritten with something else. */
   async get(options: ReadOptions = {}): Promise<number> {
-    checkOptions(this.#ports, 'counter.get', options, READ_OPTIONS, rejectUnshared());
-    return integerIn(await this.#ports.kv.get(this.#key, options));
+    checkOptions(this.#deps, 'counter.get', options, READ_OPTIONS, rejectUnshared());
+    return integerIn(await this.#deps.kv.get(this.#key, options));
   }
 
   /** Yields the current value, and then each change. Changes that arrive together yield only the newest value. */
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<number> {
-    checkOptions(this.#ports, 'counter.watch', options, { signal: true }, rejectUnshared(['from', 'timeout']));
+    checkOptions(this.#deps, 'counter.watch', options, { signal: true }, rejectUnshared(['from', 'timeout']));
     const { signal } = options;
-    const watch = this.#ports.watch(this.#key, { initial: true, ...(signal && { signal }) });
+    const watch = this.#deps.watch(this.#key, { initial: true, ...(signal && { signal }) });
     return closableIterator(readValues(watch), () => watch.close());
   }
 }

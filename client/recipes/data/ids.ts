@@ -3,7 +3,7 @@ import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
-import type { Reservations, ReservingPorts } from './reservations.js';
+import type { Reservations, ReservingDeps } from './reservations.js';
 
 /** Options of `client.ids`. */
 export interface IdsOptions {
@@ -29,17 +29,17 @@ const BLOCK_MAX = 1_000_000_000;
  * ```
  */
 export class Ids {
-  readonly #ports: ReservingPorts;
+  readonly #deps: ReservingDeps;
   readonly #blocks: Reservations<IdBlock>;
   readonly #key: string;
   readonly #size: number;
 
   /** @internal */
-  constructor(ports: ReservingPorts, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
-    checkOptions(ports, 'client.ids', options, { block: true }, rejectUnshared(['ttl', 'lease']));
+  constructor(deps: ReservingDeps, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
+    checkOptions(deps, 'client.ids', options, { block: true }, rejectUnshared(['ttl', 'lease']));
     const { block = BLOCK } = options;
     checkInteger('block', block, 1, BLOCK_MAX);
-    this.#ports = ports;
+    this.#deps = deps;
     this.#blocks = blocks;
     this.#key = key;
     this.#size = block;
@@ -47,10 +47,10 @@ export class Ids {
 
   /** Returns the next ID. It needs the cluster only when a block is used up, and then has the client's timeout. */
   async next(options: CallOptions = {}): Promise<number> {
-    checkOptions(this.#ports, 'ids.next', options, CALL_OPTIONS, rejectUnshared());
+    checkOptions(this.#deps, 'ids.next', options, CALL_OPTIONS, rejectUnshared());
     const id = this.#take();
     if (id !== undefined) return id;
-    const { clock, timeoutMs } = this.#ports;
+    const { clock, timeoutMs } = this.#deps;
     const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
     const left = timeLeft(clock, whole);
     return this.#blocks.queue.run(this.#key, async () => this.#take() ?? this.#reserve(left), whole);
@@ -66,7 +66,7 @@ export class Ids {
   /** Reserves a block and takes its first ID. Repeating an addition with an unknown outcome only leaves a gap. */
   async #reserve(left: TimeLeft): Promise<number> {
     const add = async (delta: number): Promise<number> =>
-      (await withRetries(this.#ports, left(), (attempt) => this.#ports.kv.add(this.#key, delta, attempt))).value;
+      (await withRetries(this.#deps, left(), (attempt) => this.#deps.kv.add(this.#key, delta, attempt))).value;
     const issued = this.#blocks.byName.get(this.#key)?.last ?? 0;
     let last = await add(this.#size);
     // The counter was set back, as by a restore. Skip the IDs that this client has issued.

@@ -10,17 +10,17 @@ import { warnOrThrow } from '../../core/option-names.js';
 import { type Revision, revision } from '../../core/ids.js';
 import type { OptionPolicy } from '../../core/option-names.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
-import type { RetryPorts } from '../runtime/retry.js';
+import type { RetryDeps } from '../runtime/retry.js';
 import type { KeyRange } from '../../wire/key-range.js';
 
-export interface LiveViewPorts extends RetryPorts, OptionPolicy {
+export interface LiveViewDeps extends RetryDeps, OptionPolicy {
   readonly kv: Kv;
   readonly watch: OpenWatch;
 }
 
 /** Local state that follows keys in the cluster. Reading it never waits, and it stays readable after it has ended. */
 export abstract class LiveView<Change> implements AsyncDisposable {
-  readonly #ports: LiveViewPorts;
+  readonly #deps: LiveViewDeps;
   readonly #name: string;
   readonly #watch: Watch;
   readonly #listeners = new Set<(change: Change) => void>();
@@ -29,10 +29,10 @@ export abstract class LiveView<Change> implements AsyncDisposable {
   #isSynced = false;
 
   /** @internal `name` identifies the view in log messages. */
-  protected constructor(ports: LiveViewPorts, range: KeyRange, name: string) {
-    this.#ports = ports;
+  protected constructor(deps: LiveViewDeps, range: KeyRange, name: string) {
+    this.#deps = deps;
     this.#name = name;
-    this.#watch = ports.watch(range, { initial: true });
+    this.#watch = deps.watch(range, { initial: true });
   }
 
   /** The revision of the store that the local state reflects. */
@@ -57,7 +57,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
    */
   onChange(listener: (change: Change) => void): () => void {
     if (typeof listener !== 'function')
-      warnOrThrow(this.#ports, 'listener', invalid('a listener must be a function', listener));
+      warnOrThrow(this.#deps, 'listener', invalid('a listener must be a function', listener));
     checkCapacity(`listeners of ${this.#name}`, this.#listeners.size);
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
@@ -77,7 +77,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
     const loaded = createDeferred<void>();
     void this.#follow(loaded.resolve).then(() => loaded.reject(this.#ended.signal.reason));
     try {
-      await withTimeout(this.#ports.clock, { signal, timeout }, loaded.promise, `${this.#name} did not load in time`);
+      await withTimeout(this.#deps.clock, { signal, timeout }, loaded.promise, `${this.#name} did not load in time`);
       return this;
     } catch (error) {
       this.close();
@@ -95,7 +95,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
     for (const change of changes) {
       for (const listener of this.#listeners) {
         const warn = (error: unknown): void =>
-          this.#ports.logger.warn(`a listener of ${this.#name} failed: ${messageOf(error)}`);
+          this.#deps.logger.warn(`a listener of ${this.#name} failed: ${messageOf(error)}`);
         // A listener may be an async function.
         (async () => listener(change))().catch(warn);
       }
@@ -112,7 +112,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
       this.close();
     } catch (error) {
       const shouldLog = this.#revision > 0 && !this.#ended.signal.aborted;
-      if (shouldLog) this.#ports.logger.error(`${this.#name} no longer receives updates: ${messageOf(error)}`);
+      if (shouldLog) this.#deps.logger.error(`${this.#name} no longer receives updates: ${messageOf(error)}`);
       this.#end(error);
     }
   }

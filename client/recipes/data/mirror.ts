@@ -13,7 +13,7 @@ import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorat
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { WatchEvent } from '../../wire/watch-wire.js';
-import { LiveView, type LiveViewPorts } from './live-view.js';
+import { LiveView, type LiveViewDeps } from './live-view.js';
 
 /** Options of `client.mirror`. `timeout` (default: none) and `signal` apply to the first load. */
 export interface MirrorOptions<Value> extends CallOptions {
@@ -68,7 +68,7 @@ const NEWEST = { limit: 1, keysOnly: true, sort: { by: 'modRevision', order: 'de
  * ```
  */
 export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iterable<[string, Value]> {
-  readonly #ports: LiveViewPorts;
+  readonly #deps: LiveViewDeps;
   readonly #prefix: string;
   readonly #codec: TypedValues<unknown, Value>;
   readonly #limits: { readonly maxKeys: number; readonly maxBytes: number };
@@ -83,11 +83,11 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   readonly #waiters = new Set<() => void>();
 
   /** @internal */
-  constructor(ports: LiveViewPorts, prefix: string, options: MirrorOptions<Value>) {
+  constructor(deps: LiveViewDeps, prefix: string, options: MirrorOptions<Value>) {
     if (typeof prefix !== 'string') throw invalidArgument('the prefix of a mirror must be a string');
-    super(ports, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
+    super(deps, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
     checkOptions(
-      ports,
+      deps,
       'client.mirror',
       options,
       MIRROR_OPTIONS,
@@ -97,7 +97,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
     const { value, codec, maxKeys = KEYS_MAX, maxBytes = BYTES_MAX } = options;
     checkInteger('maxKeys', maxKeys, 1);
     checkInteger('maxBytes', maxBytes, 1);
-    this.#ports = ports;
+    this.#deps = deps;
     this.#prefix = prefix;
     this.#codec = new TypedValues(value, codec);
     this.#limits = { maxKeys, maxBytes };
@@ -141,10 +141,10 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
    * 65,536 pending calls.
    */
   async waitFor(revision: number, options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#ports, 'mirror.waitFor', options, CALL_OPTIONS, rejectUnshared());
+    checkOptions(this.#deps, 'mirror.waitFor', options, CALL_OPTIONS, rejectUnshared());
     checkInteger('revision', revision, 0);
     if (this.revision < revision) checkCapacity('pending waitFor calls per mirror', this.#waiters.size);
-    const { clock } = this.#ports;
+    const { clock } = this.#deps;
     try {
       await withLinkedSignal([options.signal, this.signal], async (signal) => {
         const left = timeLeft(clock, { signal, timeout: options.timeout });
@@ -172,7 +172,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
     if (this.#isProbing) return;
     this.#isProbing = true;
     // After a failure, a caller that still waits starts another probe.
-    const newest = await this.#ports.kv
+    const newest = await this.#deps.kv
       .list({ prefix: this.#prefix }, { ...NEWEST, signal: this.signal })
       .catch(() => undefined);
     this.#isProbing = false;

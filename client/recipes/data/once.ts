@@ -15,7 +15,7 @@ import {
 } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
-import type { RecipePorts } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -50,19 +50,19 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
 };
 
 export async function runOnce<Result>(
-  ports: RecipePorts,
+  deps: RecipeDeps,
   { key, mutex }: { readonly key: string; readonly mutex: Mutex },
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
 ): Promise<Result> {
-  checkOptions(ports, 'client.once', options, ONCE_OPTIONS, rejectUnshared(['lease']));
+  checkOptions(deps, 'client.once', options, ONCE_OPTIONS, rejectUnshared(['lease']));
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
   const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal, stopTimeout } = options;
   checkSchema('value', schema);
   const ttl = ttlOf(options);
   const values = new TypedValues(schema, codec);
-  const left = timeLeft(ports.clock, options);
-  const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
+  const left = timeLeft(deps.clock, options);
+  const read = (): Promise<KeyValue | null> => withRetries(deps, left(), (attempt) => deps.kv.get(key, attempt));
   let stored = (await read())?.value;
   let returned: Result | undefined;
   const runLocked = async (grant: Grant): Promise<void> => {
@@ -74,10 +74,10 @@ export async function runOnce<Result>(
     };
     returned = await run(grant);
     const result = bufferFrom(await values.encode(returned));
-    const guarded = ports.txn().require(grant).if(cmp(key).absent());
+    const guarded = deps.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl })).else(get(key));
     // This is retried for as long as the lock is held. The condition makes a retry harmless.
-    const { ok, results } = await commitWithRetries(ports, { retryIf: isTransient }, store);
+    const { ok, results } = await commitWithRetries(deps, { retryIf: isTransient }, store);
     stored = ok ? result : results[0]?.value;
   };
   try {
@@ -96,7 +96,7 @@ export async function runOnce<Result>(
   }
   assert(stored !== undefined, 'a run has stored its result');
   // This check follows the write, so that its error does not make the next call run the function again.
-  if (options.value === undefined && options.codec === undefined) checkJson(ports, key, returned);
+  if (options.value === undefined && options.codec === undefined) checkJson(deps, key, returned);
   return values.decode(stored, key);
 }
 

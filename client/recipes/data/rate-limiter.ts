@@ -10,7 +10,7 @@ import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
-import type { Reservations, ReservingPorts } from './reservations.js';
+import type { Reservations, ReservingDeps } from './reservations.js';
 
 /** Options of `client.rateLimiter`. All clients of a name must use the same ones. */
 export interface RateLimiterOptions {
@@ -40,7 +40,7 @@ export interface Permits {
   readonly sent: Moment;
 }
 
-export interface RateLimiterPorts extends ReservingPorts {
+export interface RateLimiterDeps extends ReservingDeps {
   readonly memberTime: () => number | undefined;
   readonly isExactlyOnce: boolean;
 }
@@ -65,7 +65,7 @@ const GRANTED: RateDecision = { ok: true, retryAfter: 0 };
  * ```
  */
 export class RateLimiter {
-  readonly #ports: RateLimiterPorts;
+  readonly #deps: RateLimiterDeps;
   readonly #reserved: Reservations<Permits>;
   readonly #limit: number;
   readonly #windowMs: number;
@@ -73,16 +73,16 @@ export class RateLimiter {
   readonly #prefix: string;
 
   /** @internal */
-  constructor(ports: RateLimiterPorts, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
-    checkOptions(ports, 'client.rateLimiter', options, { limit: true, window: true }, rejectUnshared());
+  constructor(deps: RateLimiterDeps, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
+    checkOptions(deps, 'client.rateLimiter', options, { limit: true, window: true }, rejectUnshared());
     checkInteger('limit', options?.limit, 1, LIMIT_MAX);
     checkInteger('window', options.window, WINDOW_MS_MIN, WINDOW_MS_MAX);
-    if (!ports.isExactlyOnce) {
+    if (!deps.isExactlyOnce) {
       throw new QuorateError('UNSUPPORTED', {
         detail: 'a rate limiter needs the clock of a member, which etcd does not send',
       });
     }
-    this.#ports = ports;
+    this.#deps = deps;
     this.#reserved = reserved;
     this.#limit = options.limit;
     this.#windowMs = options.window;
@@ -94,17 +94,11 @@ export class RateLimiter {
    * with DEADLINE_EXCEEDED if it needs the cluster and cannot reach it within the timeout.
    */
   async take(permits = 1, options: CallOptions = {}): Promise<RateDecision> {
-    checkOptions(
-      this.#ports,
-      'rateLimiter.take',
-      options,
-      CALL_OPTIONS,
-      rejectUnshared(['permits', 'weight', 'count']),
-    );
+    checkOptions(this.#deps, 'rateLimiter.take', options, CALL_OPTIONS, rejectUnshared(['permits', 'weight', 'count']));
     checkInteger('permits', permits, 1, this.#limit);
     const local = this.#decide(permits);
     if (local !== undefined) return local;
-    const { clock, timeoutMs } = this.#ports;
+    const { clock, timeoutMs } = this.#deps;
     const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
     const left = timeLeft(clock, whole);
     const reserve = async (): Promise<RateDecision> => {
@@ -129,7 +123,7 @@ export class RateLimiter {
   #decide(wanted: number): RateDecision | undefined {
     const permits = this.#reserved.byName.get(this.#prefix);
     if (permits === undefined) return undefined;
-    const latest = permits.memberTime + elapsedAtMost(permits.sent, momentOf(this.#ports.clock));
+    const latest = permits.memberTime + elapsedAtMost(permits.sent, momentOf(this.#deps.clock));
     if (latest >= permits.start + this.#windowMs || (permits.count < wanted && wanted <= permits.count + permits.left))
       return undefined;
     if (permits.count < wanted) return { ok: false, retryAfter: Math.max(1, this.#untilNextWindow()) };
@@ -145,11 +139,11 @@ export class RateLimiter {
 
   /** Returns false if it discards the reservation, because its window has not started. */
   async #reserve(wanted: number, left: TimeLeft): Promise<boolean> {
-    const { kv, clock, memberTime } = this.#ports;
+    const { kv, clock, memberTime } = this.#deps;
     // Any response carries the member's time.
     if (memberTime() === undefined) await kv.get(this.#prefix, left());
     // Repeating an addition with an unknown outcome only wastes permits.
-    return withRetries(this.#ports, { ...left(), retryIf: isTransient }, async (attempt) => {
+    return withRetries(this.#deps, { ...left(), retryIf: isTransient }, async (attempt) => {
       const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
       const before = this.#reserved.byName.get(this.#prefix);
       const kept = before?.start === start ? before : undefined;
@@ -182,7 +176,7 @@ export class RateLimiter {
   }
 
   #memberTime(): number {
-    const time = this.#ports.memberTime();
+    const time = this.#deps.memberTime();
     if (time !== undefined) return time;
     throw new QuorateError('UNSUPPORTED', {
       detail: 'a rate limiter needs the clock of a member: upgrade the cluster',

@@ -1,6 +1,6 @@
 /** The IDs and permits that a client has reserved in the cluster and hands out locally. */
 import { KeyedQueue } from '../../calls/keyed-queue.js';
-import type { RecipePorts } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { BoundedMap } from '../../lib/bounded-map.js';
 import type { Clock } from '../../lib/clock.js';
 
@@ -9,7 +9,7 @@ const NAMES_MAX = 10_000;
 /** The calls that may wait for a reservation. It equals the client's limit of pending calls. */
 const WAITING_MAX = 65_536;
 
-export interface ReservingPorts extends RecipePorts {
+export interface ReservingDeps extends RecipeDeps {
   readonly timeoutMs: number;
 }
 

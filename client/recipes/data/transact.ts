@@ -7,7 +7,7 @@ import { type Revision, revision } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { RecipePorts } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { KeyValue } from '../../wire/key-value.js';
 
@@ -16,11 +16,11 @@ const KEYS_MAX = 65_536;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
 
-type TransactPorts = RecipePorts & { readonly timeoutMs: number };
+type TransactDeps = RecipeDeps & { readonly timeoutMs: number };
 
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
-  readonly #ports: TransactPorts;
+  readonly #deps: TransactDeps;
   readonly #left: TimeLeft;
   /** Both maps are indexed by the key's bytes as latin1 text. */
   readonly #reads = new Map<string, Promise<KeyValue | null>>();
@@ -33,14 +33,14 @@ export class Transaction {
   isCompacted = false;
 
   /** @internal */
-  constructor(ports: TransactPorts, left: TimeLeft) {
-    this.#ports = ports;
+  constructor(deps: TransactDeps, left: TimeLeft) {
+    this.#deps = deps;
     this.#left = left;
   }
 
   /** Returns a key's entry, or null if it is absent. An entry that this transaction wrote has revisions and version 0. */
   async get(key: Bytes): Promise<KeyValue | null> {
-    checkOptions(this.#ports, 'tx.get', arguments[1], {});
+    checkOptions(this.#deps, 'tx.get', arguments[1], {});
     const id = this.#idOf(key, this.#reads);
     const written = this.#writes.get(id);
     if (written !== undefined) return written.entry;
@@ -60,13 +60,13 @@ export class Transaction {
     if (typeof value !== 'string' && !(value instanceof Uint8Array))
       throw invalidArgument('value must be a string or a Uint8Array');
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
-    checkOptions(this.#ports, 'put', options, PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
+    checkOptions(this.#deps, 'put', options, PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
     this.#writes.set(id, { op: put(key, value, options), entry });
   }
 
   /** Deletes a key when the transaction commits. */
   delete(key: Bytes): void {
-    checkOptions(this.#ports, 'tx.delete', arguments[1], {});
+    checkOptions(this.#deps, 'tx.delete', arguments[1], {});
     this.#writes.set(this.#idOf(key, this.#writes), { op: del(key), entry: null });
   }
 
@@ -94,7 +94,7 @@ export class Transaction {
         cmp(Buffer.from(id, 'latin1')).modRevision.equals((await read)?.modRevision ?? NO_REVISION),
       ),
     );
-    const txn = this.#ports.txn().require(...this.#required);
+    const txn = this.#deps.txn().require(...this.#required);
     // Reads from one revision are consistent without comparisons.
     if (this.#writes.size === 0) return this.#required.size === 0 || (await txn.commit(this.#left())).ok;
     const ops = [...this.#writes.values()].map(({ op }) => op);
@@ -107,7 +107,7 @@ export class Transaction {
   }
 
   async #read(key: Bytes): Promise<KeyValue | null> {
-    const { kv } = this.#ports;
+    const { kv } = this.#deps;
     if (this.#snapshot !== undefined) return kv.get(key, { revision: await this.#snapshot, ...this.#left() });
     const first = kv.list(key, this.#left());
     this.#snapshot = first.then((result) => result.revision);
@@ -131,31 +131,31 @@ export class Transaction {
 }
 
 export async function transact<Result>(
-  ports: TransactPorts,
+  deps: TransactDeps,
   run: (transaction: Transaction) => Result | Promise<Result>,
   options: CallOptions,
 ): Promise<Result> {
   checkOptions(
-    ports,
+    deps,
     'client.transact',
     options,
     CALL_OPTIONS,
     rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
   );
   if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
-  const { signal, timeout = ports.timeoutMs } = options;
-  const left = timeLeft(ports.clock, { signal, timeout }, 1);
+  const { signal, timeout = deps.timeoutMs } = options;
+  const left = timeLeft(deps.clock, { signal, timeout }, 1);
   for (let attempts = 1; ; attempts += 1) {
-    const transaction = new Transaction(ports, left);
+    const transaction = new Transaction(deps, left);
     try {
       const running = (async () => run(transaction))();
-      const result = await withTimeout(ports.clock, left(), running, 'the function did not return in time').finally(
-        () => transaction.end(),
+      const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(() =>
+        transaction.end(),
       );
       if (await transaction.commit()) return result;
     } catch (error) {
       if (!transaction.isCompacted) throw error;
     }
-    await pauseAfterConflict(ports, attempts, left());
+    await pauseAfterConflict(deps, attempts, left());
   }
 }

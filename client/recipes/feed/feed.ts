@@ -19,7 +19,7 @@ import {
   WORKER_OPTIONS,
   type Worker,
   type WorkerOptions,
-  type WorkPorts,
+  type WorkDeps,
 } from '../runtime/worker.js';
 import { cursorKey, decodeCursor, encodeCursor, isCursor } from './records.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
@@ -72,7 +72,7 @@ export interface FeedSink {
   store(claim: FeedClaim, cursor: number, batch: FeedBatch | undefined): Promise<void>;
 }
 
-interface FeedParts extends FeedOptions {
+interface FeedSpec extends FeedOptions {
   readonly name: string;
   /** The name of the feed in a sink. It includes the client's namespace. */
   readonly sinkName: string;
@@ -95,17 +95,17 @@ class FunctionFailure extends Error {}
 
 /** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
 export class Feed {
-  readonly #ports: WorkPorts;
-  readonly #parts: FeedParts;
+  readonly #deps: WorkDeps;
+  readonly #feed: FeedSpec;
   readonly #lock: () => Mutex;
 
   /** @internal */
-  constructor(ports: WorkPorts, names: Omit<FeedParts, 'prefix'>, lock: () => Mutex, options: FeedOptions) {
+  constructor(deps: WorkDeps, names: Omit<FeedSpec, 'prefix'>, lock: () => Mutex, options: FeedOptions) {
     checkName('the name of a feed', names.name);
-    checkOptions(ports, 'client.feed', options, { prefix: true }, rejectAll);
+    checkOptions(deps, 'client.feed', options, { prefix: true }, rejectAll);
     if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
-    this.#ports = ports;
-    this.#parts = { ...names, prefix: options.prefix };
+    this.#deps = deps;
+    this.#feed = { ...names, prefix: options.prefix };
     this.#lock = lock;
   }
 
@@ -124,18 +124,18 @@ export class Feed {
   async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptions(this.#ports, 'feed.consume', options, WORKER_OPTIONS, rejectAll);
-    const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
+    checkOptions(this.#deps, 'feed.consume', options, WORKER_OPTIONS, rejectAll);
+    const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#feed.name)}` };
     const restarts = { count: 0 };
-    await runWorker(this.#ports, spec, async (worker) => {
+    await runWorker(this.#deps, spec, async (worker) => {
       // The revocation of the lease releases the lock.
       const grant = await worker.outlastAlarms(() =>
-        this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#ports.instance }),
+        this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#deps.instance }),
       );
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
-      const consuming = worker.spawn(new FeedConsumer(worker, grant, this.#parts, destination, restarts).run());
+      const consuming = worker.spawn(new FeedConsumer(worker, grant, this.#feed, destination, restarts).run());
       // Only a stop limits the wait. After a lost lock, the next batch must not start while the function still runs.
-      await waitAtMost(this.#ports.clock, Infinity, consuming, worker.stopSignal);
+      await waitAtMost(this.#deps.clock, Infinity, consuming, worker.stopSignal);
       await waitForAll(worker, options.stopTimeout ?? STOP_TIMEOUT_MS, [consuming]);
     }).catch((error: unknown) => {
       throw error instanceof FunctionFailure ? withUnknownOutcome(error.cause) : error;
@@ -146,7 +146,7 @@ export class Feed {
 class FeedConsumer {
   readonly #worker: Worker;
   readonly #grant: Grant;
-  readonly #parts: FeedParts;
+  readonly #feed: FeedSpec;
   readonly #destination: Destination;
   readonly #restarts: Restarts;
   readonly #key: string;
@@ -155,28 +155,28 @@ class FeedConsumer {
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
 
-  constructor(worker: Worker, grant: Grant, parts: FeedParts, destination: Destination, restarts: Restarts) {
+  constructor(worker: Worker, grant: Grant, feed: FeedSpec, destination: Destination, restarts: Restarts) {
     this.#worker = worker;
     this.#grant = grant;
-    this.#parts = parts;
+    this.#feed = feed;
     this.#destination = destination;
     this.#restarts = restarts;
-    this.#key = cursorKey(parts.name);
+    this.#key = cursorKey(feed.name);
   }
 
   async run(): Promise<void> {
-    const { ports, signal } = this.#worker;
-    const range = { prefix: this.#parts.prefix };
+    const { deps, signal } = this.#worker;
+    const range = { prefix: this.#feed.prefix };
     this.#cursor = await this.#load();
-    if (this.#cursor > 0) await this.#read(ports.watch(range, { from: revision(this.#cursor + 1), signal }), false);
+    if (this.#cursor > 0) await this.#read(deps.watch(range, { from: revision(this.#cursor + 1), signal }), false);
     if (signal.aborted) return;
     await this.#deliver({ kind: 'resync', revision: revision(this.#cursor) });
-    await this.#read(ports.watch(range, { initial: true, signal }), true);
+    await this.#read(deps.watch(range, { initial: true, signal }), true);
   }
 
   async #load(): Promise<number> {
-    const { name, prefix, sinkName } = this.#parts;
-    const kv = await this.#worker.send((options) => this.#worker.ports.kv.get(this.#key, options));
+    const { name, prefix, sinkName } = this.#feed;
+    const kv = await this.#worker.send((options) => this.#worker.deps.kv.get(this.#key, options));
     // The feed is new, or an operator has reset it. A cursor in the sink does not count then.
     if (kv === null) return 0;
     this.#storedAt = kv.modRevision;
@@ -193,12 +193,12 @@ class FeedConsumer {
 
   /** Delivers the batches of `watch`. Unless the watch brings its own snapshots, it returns when one is needed. */
   async #read(watch: Watch, hasSnapshots: boolean): Promise<void> {
-    const { ports, signal } = this.#worker;
+    const { deps, signal } = this.#worker;
     const tick = (): void => {
       watch.requestProgress();
-      timer = ports.clock.setTimer(tick, PROGRESS_MS);
+      timer = deps.clock.setTimer(tick, PROGRESS_MS);
     };
-    let timer = ports.clock.setTimer(tick, PROGRESS_MS);
+    let timer = deps.clock.setTimer(tick, PROGRESS_MS);
     // A function that never returns must not keep the process alive through this timer.
     const forget = onAbort(signal, () => timer.cancel());
     try {
@@ -225,7 +225,7 @@ class FeedConsumer {
   async #deliver(batch: WatchBatch): Promise<void> {
     const grant = this.#grant;
     const destination = this.#destination;
-    const { name, sinkName } = this.#parts;
+    const { name, sinkName } = this.#feed;
     const cursor = batch.kind === 'synced' || batch.kind === 'events' ? batch.revision : 0;
     let isCommitted = false;
     const commit = async (...ops: readonly Op<unknown>[]): Promise<void> => {
@@ -266,9 +266,9 @@ class FeedConsumer {
 
   async #commit(batch: WatchBatch, cursor: number, ops: readonly Op<unknown>[]): Promise<void> {
     const worker = this.#worker;
-    const { name, prefix } = this.#parts;
+    const { name, prefix } = this.#feed;
     const text = encodeCursor({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursor > 0, prefix });
-    const guarded = worker.ports
+    const guarded = worker.deps
       .txn()
       .require(this.#grant)
       .if(cmp(this.#key).modRevision.equals(revision(this.#storedAt)));

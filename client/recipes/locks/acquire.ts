@@ -12,15 +12,15 @@ import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
-import { type ReleasePorts, releaseAbandoned } from './release.js';
-import { Grant, type GrantParts } from './grant.js';
+import { type ReleaseDeps, releaseAbandoned } from './release.js';
+import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
-import { type SharedLeasePorts, underLease, underSharedLease } from '../runtime/under-lease.js';
+import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
 
-export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy {
+export interface GrantDeps extends ReleaseDeps, SharedLeaseDeps, OptionPolicy {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
@@ -59,7 +59,7 @@ export interface GrantSpec
     Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
   readonly target: GrantKind;
   /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
-  readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
+  readonly keep?: (grant: GrantArgs, options: AcquireOptions) => boolean;
 }
 
 /** How many fencing tokens a cached lock (`keepFor`) reserves, one per reuse. This is the cluster's maximum. */
@@ -83,8 +83,8 @@ const ATTEMPT_WORDS = 4;
 const NO_VALUE = Buffer.alloc(0);
 
 /** Acquires a lock, permits or leadership, waiting in the queue if necessary. */
-export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
-  const grant = await tryGrant(ports, spec, options, true);
+export async function acquireGrant(deps: GrantDeps, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
+  const grant = await tryGrant(deps, spec, options, true);
   if (grant === null)
     throw new QuorateError('UNRECOGNIZED', { detail: 'the member neither granted nor queued the request' });
   return grant;
@@ -92,13 +92,13 @@ export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: 
 
 /** Acquires a lock or permits. Unless `mayWait` is set, returns null if they are held or have waiters. */
 export function tryGrant(
-  ports: GrantPorts,
+  deps: GrantDeps,
   spec: GrantSpec,
   options: AcquireOptions,
   mayWait = false,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
-  checkAcquireOptions(ports, spec.target, options);
+  checkAcquireOptions(deps, spec.target, options);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   const grace = graceOf(options);
@@ -110,13 +110,13 @@ export function tryGrant(
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
-    const id = tracedAttempt(randomId(ports.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
-    return attemptOnce(ports, { id, spec, mayWait, options, deadlineAt, tracer }, use);
+    const id = tracedAttempt(randomId(deps.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
+    return attemptOnce(deps, { id, spec, mayWait, options, deadlineAt, tracer }, use);
   };
   const grant =
     lease === undefined
-      ? underSharedLease(ports, { ttl, grace, timeout, signal }, attempt)
-      : attempt({ lease, isRetired: false, end: () => undefined }, ports.clock.now() + timeout);
+      ? underSharedLease(deps, { ttl, grace, timeout, signal }, attempt)
+      : attempt({ lease, isRetired: false, end: () => undefined }, deps.clock.now() + timeout);
   return tracer === undefined ? grant : traceRefusal(tracer, grant);
 }
 
@@ -151,13 +151,13 @@ interface Attempt {
   readonly tracer: GrantTracer | undefined;
 }
 
-async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): Promise<Grant | null> {
+async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Promise<Grant | null> {
   const { id, spec, options } = attempt;
   const { lease } = use;
-  const { writes } = ports.caller;
+  const { writes } = deps.caller;
   const { unknownOutcomes } = writes;
   try {
-    const granted = await underLease(lease, options.signal, (signal) => queued(ports, attempt, lease, signal));
+    const granted = await underLease(lease, options.signal, (signal) => queued(deps, attempt, lease, signal));
     if (granted === undefined) {
       use.end(true);
       return null;
@@ -171,7 +171,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     // that the write cannot be applied during the lock's next use.
     const isCacheable = keep !== undefined && !hasWaited;
     return new Grant({
-      ports,
+      deps,
       use,
       names,
       attempt: id,
@@ -183,7 +183,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     });
   } catch (error) {
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
-      void releaseAbandoned(ports, id, use);
+      void releaseAbandoned(deps, id, use);
       throw error;
     }
     // The lease ended in the cluster before the client noticed. Remove it from the pool, so no new lock uses it.
@@ -199,20 +199,20 @@ interface Granted {
 
 /** Sends the acquire request and waits for the lock. Returns undefined if it is held and waiting is not allowed. */
 async function queued(
-  ports: GrantPorts,
+  deps: GrantDeps,
   attempt: Attempt,
   lease: Lease,
   signal: AbortSignal,
 ): Promise<Granted | undefined> {
-  const { caller, clock } = ports;
-  const request = withSpan(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, ports.instance)));
+  const { caller, clock } = deps;
+  const request = withSpan(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, deps.instance)));
   const timeout = attempt.deadlineAt - clock.now();
-  const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));
+  const place = await withRetries(deps, { signal, timeout }, (options) => caller.call(request, options));
   if (place.place === 0) return undefined;
   const [name] = attempt.spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
   attempt.tracer?.waitsFor(place.holder);
-  return { response: await awaitGrant(ports, attempt, name, place.change, signal), hasWaited: true };
+  return { response: await awaitGrant(deps, attempt, name, place.change, signal), hasWaited: true };
 }
 
 function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, instance: string): AcquireFields {
@@ -241,13 +241,13 @@ function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, 
 }
 
 async function awaitGrant(
-  ports: GrantPorts,
+  deps: GrantDeps,
   { id, deadlineAt, tracer }: Attempt,
   name: Buffer,
   change: number,
   signal: AbortSignal,
 ): Promise<Omit<AcquireResponse, 'place' | 'holder'>> {
-  const { caller, clock } = ports;
+  const { caller, clock } = deps;
   const poll = withSpan(tracer, grantAwait(id, name, change, 'granted'));
   for (;;) {
     const left = deadlineAt - clock.now();
@@ -259,7 +259,7 @@ async function awaitGrant(
     }
     try {
       const options = { signal, timeout: left };
-      const answer = await withRetries(ports, options, (callOptions) => caller.call(poll, callOptions));
+      const answer = await withRetries(deps, options, (callOptions) => caller.call(poll, callOptions));
       tracer?.waitsFor(answer.holder);
       if (answer.token > 0) return answer;
     } catch (error) {

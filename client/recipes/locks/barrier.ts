@@ -14,7 +14,7 @@ import type { LeaseUse } from '../runtime/lease-pool.js';
 import { randomId } from '../../lib/random.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { commitWithRetries } from '../runtime/retry.js';
-import { type RecipePorts, untilRange } from '../runtime/range-mirror.js';
+import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
 import { checkStringName } from '../runtime/arguments.js';
 
 /** Options of {@link Barrier.enter}. */
@@ -72,14 +72,14 @@ export class Presence implements AsyncDisposable {
  * ```
  */
 export class Barrier {
-  readonly #ports: RecipePorts;
+  readonly #deps: RecipeDeps;
   readonly #members: string;
   readonly #ready: string;
 
   /** @internal */
-  constructor(ports: RecipePorts, name: string) {
-    checkStringName(ports, 'the name of a barrier', name);
-    this.#ports = ports;
+  constructor(deps: RecipeDeps, name: string) {
+    checkStringName(deps, 'the name of a barrier', name);
+    this.#deps = deps;
     this.#members = `barrier/${name}/member/`;
     this.#ready = `barrier/${name}/ready`;
   }
@@ -89,20 +89,20 @@ export class Barrier {
    * `count` others entered first or the previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async enter(options: EnterOptions): Promise<Presence> {
-    checkOptions(this.#ports, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    checkOptions(this.#deps, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     checkInteger('count', options?.count, 1);
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
-    const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
-    return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
+    const own = `${this.#members}${randomId(this.#deps.random, 2)}`;
+    return underSharedLease(this.#deps, { ttl, timeout, signal }, async (use, deadlineAt) => {
       try {
         const readyRevision = await underLease(use.lease, signal, async (either) => {
-          const { clock } = this.#ports;
+          const { clock } = this.#deps;
           const left = timeLeft(clock, { timeout: deadlineAt - clock.now(), signal: either });
           await this.#register(own, use, left);
           return this.#awaitGroup(own, count, left);
         });
-        return new Presence(this.#ports, (leaving) => this.#leave(own, use, readyRevision, leaving));
+        return new Presence(this.#deps, (leaving) => this.#leave(own, use, readyRevision, leaving));
       } catch (error) {
         if (isLoss(error)) use.end(false);
         else void this.#withdraw(own, use);
@@ -112,7 +112,7 @@ export class Barrier {
   }
 
   async #withdraw(own: string, use: LeaseUse): Promise<void> {
-    const isGone = await this.#ports.kv.delete(own).then(
+    const isGone = await this.#deps.kv.delete(own).then(
       () => true,
       () => false,
     );
@@ -122,28 +122,28 @@ export class Barrier {
 
   async #register(own: string, use: LeaseUse, left: TimeLeft): Promise<void> {
     const present = put(own, '', { lease: use.lease });
-    const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
-    const first = await commitWithRetries(this.#ports, left(), begun);
+    const begun = this.#deps.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
+    const first = await commitWithRetries(this.#deps, left(), begun);
     if (first.ok) return;
     checkMarker(first.results[0]);
     // The barrier has already opened. If this participant's key exists, the participant is in the group that passed,
     // and is only registering again after a lost response or a lost lease. Otherwise the barrier is full.
-    const again = this.#ports.txn().if(cmp(own).exists()).then(present);
-    if (!(await commitWithRetries(this.#ports, left(), again)).ok) throw full();
+    const again = this.#deps.txn().if(cmp(own).exists()).then(present);
+    if (!(await commitWithRetries(this.#deps, left(), again)).ok) throw full();
   }
 
   /** Waits until `count` participants have arrived. Returns the revision at which the `ready` key was created. */
   async #awaitGroup(own: string, count: number, left: TimeLeft): Promise<Revision> {
     const range = { prefix: this.#members.slice(0, -'member/'.length) };
-    const seen = await untilRange(this.#ports, range, left(), (keys) => this.#checkGroup(keys, own, count));
+    const seen = await untilRange(this.#deps, range, left(), (keys) => this.#checkGroup(keys, own, count));
     if (seen !== 'enough') return seen;
     // Every participant that sees that `count` have entered tries to create the `ready` key. Any of them may succeed.
-    const met = this.#ports
+    const met = this.#deps
       .txn()
       .if(cmp(this.#ready).absent(), cmp(own).exists())
       .then(put(this.#ready, ''))
       .else(get(this.#ready));
-    const { ok, revision, results } = await commitWithRetries(this.#ports, left(), met);
+    const { ok, revision, results } = await commitWithRetries(this.#deps, left(), met);
     if (ok) return revision;
     const [ready] = results;
     if (ready === null) throw gone();
@@ -166,9 +166,9 @@ export class Barrier {
    * the `ready` key, which closes the barrier for the next group.
    */
   async #leave(own: string, use: LeaseUse, readyRevision: Revision, options: CallOptions): Promise<void> {
-    const left = timeLeft(this.#ports.clock, options);
+    const left = timeLeft(this.#deps.clock, options);
     try {
-      await commitWithRetries(this.#ports, left(), this.#ports.txn().then(del(own)));
+      await commitWithRetries(this.#deps, left(), this.#deps.txn().then(del(own)));
       use.end(true);
     } catch (error) {
       // The participant's key may still exist. Stop reusing its lease, so that the key is deleted when the lease ends.
@@ -178,12 +178,12 @@ export class Barrier {
     // Ignore participants that entered after the barrier opened, because they belong to the next group.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision) || undefined;
-    await untilRange(this.#ports, { prefix: this.#members }, left(), isOver);
-    const over = this.#ports
+    await untilRange(this.#deps, { prefix: this.#members }, left(), isOver);
+    const over = this.#deps
       .txn()
       .if(cmp(this.#ready).createRevision.equals(readyRevision), cmp(this.#ready).value.equals(''))
       .then(del(this.#ready));
-    await commitWithRetries(this.#ports, left(), over);
+    await commitWithRetries(this.#deps, left(), over);
   }
 
   /** Returns the participants' keys, without application keys and those of barriers whose names extend this one. */

@@ -11,9 +11,9 @@ import { graceOf } from '../../core/disconnect-options.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { grantAwait } from '../../wire/grant-wire.js';
-import { type AcquireOptions, checkAcquireOptions, type GrantPorts, RESERVED_TOKENS } from './acquire.js';
+import { type AcquireOptions, checkAcquireOptions, type GrantDeps, RESERVED_TOKENS } from './acquire.js';
 import { releaseAbandoned } from './release.js';
-import { Grant, type GrantParts, stateUnderLease } from './grant.js';
+import { Grant, type GrantArgs, stateUnderLease } from './grant.js';
 import { traceGrant } from './grant-trace.js';
 
 /**
@@ -35,22 +35,22 @@ interface CacheEntry {
   /** Aborted when the lock must no longer be cached. */
   readonly ended: AbortController;
   /** The cached lock with its next fencing token while it is idle; undefined while it is in use. */
-  idle: GrantParts | undefined;
+  idle: GrantArgs | undefined;
   /** Resolves when the writes that were in flight at the end of the lock's last use have finished. */
   settled: Promise<void> | undefined;
   unknownOutcomes: number;
 }
 
 export class CachedLock {
-  readonly #ports: GrantPorts;
+  readonly #deps: GrantDeps;
   readonly #idleMs: number;
   #entry: CacheEntry | undefined;
   #idleTimer: Timer | undefined;
   /** When acquiring this cached lock last yielded to the event loop. */
   #yieldedAt = 0;
 
-  constructor(ports: GrantPorts, idleMs: number) {
-    this.#ports = ports;
+  constructor(deps: GrantDeps, idleMs: number) {
+    this.#deps = deps;
     this.#idleMs = idleMs;
   }
 
@@ -60,14 +60,14 @@ export class CachedLock {
     const isAborted = (): boolean => options.signal?.aborted === true;
     // An aborted signal or an invalid timeout is left to the normal acquire path, which rejects it.
     if (this.#entry?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
-    checkAcquireOptions(this.#ports, 'mutex', options);
+    checkAcquireOptions(this.#deps, 'mutex', options);
     const isSettled = await this.#isSettled(this.#entry, timeout);
     await this.#yieldIfBusy();
     const entry = this.#entry;
     // Check again: during the awaits, the lock may have been released or reused, or the caller may have aborted.
     if (entry.idle === undefined || isAborted()) return undefined;
     const { use } = entry.idle;
-    const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
+    const isGood = isSettled && this.#deps.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
     if (!isGood || !hasSameOptions(entry.acquireOptions, options) || stateUnderLease(use.lease) !== 'held') {
       this.#end(entry);
       return undefined;
@@ -80,7 +80,7 @@ export class CachedLock {
   }
 
   /** Caches a lock that its user has released. Returns false if the lock must be released in the cluster instead. */
-  keep(grant: GrantParts, options: AcquireOptions): boolean {
+  keep(grant: GrantArgs, options: AcquireOptions): boolean {
     const entry = this.#entry?.attempt === grant.attempt ? this.#entry : this.#begin(grant, options);
     if (entry === undefined) return false;
     if (entry.ended.signal.aborted || grant.token === entry.lastToken || grant.use.isRetired) {
@@ -88,15 +88,15 @@ export class CachedLock {
       return false;
     }
     entry.idle = { ...grant, token: grant.token + 1 };
-    const { writes } = this.#ports.caller;
+    const { writes } = this.#deps.caller;
     entry.settled = writes.settled();
     entry.unknownOutcomes = writes.unknownOutcomes;
-    this.#idleTimer = this.#ports.clock.setTimer(() => this.#end(entry), this.#idleMs);
+    this.#idleTimer = this.#deps.clock.setTimer(() => this.#end(entry), this.#idleMs);
     return true;
   }
 
-  #begin({ attempt, token, use, names, change }: GrantParts, options: AcquireOptions): CacheEntry | undefined {
-    const { cachedLocks, clock } = this.#ports;
+  #begin({ attempt, token, use, names, change }: GrantArgs, options: AcquireOptions): CacheEntry | undefined {
+    const { cachedLocks, clock } = this.#deps;
     const [name] = names;
     if (cachedLocks.count >= CACHED_LOCKS_MAX || name === undefined) return undefined;
     cachedLocks.count += 1;
@@ -132,7 +132,7 @@ export class CachedLock {
     while (!signal.aborted) {
       try {
         const poll = grantAwait(entry.attempt, name, change, 'wanted');
-        const { isWanted } = await this.#ports.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
+        const { isWanted } = await this.#deps.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
         if (isWanted) break;
       } catch (error) {
         // Any error but a timeout means that the lock is lost or the cluster is unreachable, so stop caching the lock.
@@ -148,14 +148,14 @@ export class CachedLock {
    */
   #isSettled({ settled }: CacheEntry, timeout: number): boolean | Promise<boolean> {
     if (settled === undefined) return true;
-    return withTimeout(this.#ports.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
+    return withTimeout(this.#deps.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
       () => true,
       () => false,
     );
   }
 
   async #yieldIfBusy(): Promise<void> {
-    const { clock } = this.#ports;
+    const { clock } = this.#deps;
     if (clock.now() - this.#yieldedAt < BUSY_MS) return;
     await new Promise<void>((resolve) => clock.setTimer(resolve, 0));
     this.#yieldedAt = clock.now();
@@ -168,7 +168,7 @@ export class CachedLock {
     if (idle === undefined) return;
     entry.idle = undefined;
     this.#idleTimer?.cancel();
-    void releaseAbandoned(this.#ports, attempt, idle.use);
+    void releaseAbandoned(this.#deps, attempt, idle.use);
   }
 }
 

@@ -13,7 +13,7 @@ import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { Guard } from '../../wire/txn-wire.js';
-import { acquireGrant, type AcquireOptions, type GrantPorts } from './acquire.js';
+import { acquireGrant, type AcquireOptions, type GrantDeps } from './acquire.js';
 import type { Grant, GrantState } from './grant.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
@@ -136,7 +136,7 @@ export type Observation = { readonly leader: Leader; readonly term: number } | n
 
 /** Elects one leader at a time among the candidates that use the same name. */
 export class Election {
-  readonly #ports: GrantPorts;
+  readonly #deps: GrantDeps;
   readonly #name: Buffer;
   readonly #openStream: () => ObserveStream;
   /** A `lead` callback still running `stopTimeout` ms after leadership was lost. `lead` rejects until it settles. */
@@ -144,8 +144,8 @@ export class Election {
   #isLeading = false;
 
   /** @internal */
-  constructor(ports: GrantPorts, name: Buffer, openStream: () => ObserveStream) {
-    this.#ports = ports;
+  constructor(deps: GrantDeps, name: Buffer, openStream: () => ObserveStream) {
+    this.#deps = deps;
     this.#name = name;
     this.#openStream = openStream;
   }
@@ -194,7 +194,7 @@ export class Election {
   }
 
   async #term<Result>(body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
-    const { tasks, timeoutMs } = this.#ports;
+    const { tasks, timeoutMs } = this.#deps;
     tasks.assertOpen();
     const grant = await this.#campaign(options);
     const term = new Term(grant);
@@ -208,14 +208,14 @@ export class Election {
     const forget = onAbort(options.signal, () => term.requestStop(options.signal?.reason));
     const { forceResign, stopTimeout = STOP_MS, lockDelay } = options;
     const cancelTimeout = forceResign
-      ? enforceStopTimeout(this.#ports.clock, grant, { stopTimeout, lockDelay })
+      ? enforceStopTimeout(this.#deps.clock, grant, { stopTimeout, lockDelay })
       : undefined;
     const work = (async () => body(term))();
     if (cancelTimeout !== undefined) work.then(cancelTimeout, cancelTimeout);
     try {
       const result = await this.#settled(work, grant, options);
       if (term.state === 'lost') return { kind: 'lost' };
-      await grant.leave(this.#ports.timeoutMs);
+      await grant.leave(this.#deps.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
       return term.isStopped ? { kind: 'lost' } : { kind: 'done', result };
     } catch (error) {
@@ -223,7 +223,7 @@ export class Election {
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
         return { kind: 'lost' };
       }
-      await grant.leave(this.#ports.timeoutMs).catch(() => undefined);
+      await grant.leave(this.#deps.timeoutMs).catch(() => undefined);
       if (term.isStopped && !isQuorateError(error, 'TERM_OVERRUN')) return { kind: 'lost' };
       throw error;
     } finally {
@@ -240,11 +240,11 @@ export class Election {
     const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: bufferFrom(value) } as const;
     for (let failures = 1; ; failures += 1) {
       try {
-        return await acquireGrant(this.#ports, spec, options);
+        return await acquireGrant(this.#deps, spec, options);
       } catch (error) {
         // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
         if (!isQuorateError(error, 'TOO_MANY_WAITING')) throw error;
-        const { clock, random } = this.#ports;
+        const { clock, random } = this.#deps;
         await pause(clock, backoffMs(failures, random), options.signal);
       }
     }
@@ -254,7 +254,7 @@ export class Election {
    * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after the term is lost.
    */
   #settled<Result>(work: Promise<Result>, grant: Grant, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
-    const { clock } = this.#ports;
+    const { clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const overrun = (): void => {
         const forget = (): void => {
@@ -280,9 +280,9 @@ export class Election {
 
   /** Yields the current leader, then each change of leader or value. It may skip states but never goes back in time. */
   observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
-    checkOptions(this.#ports, 'election.observe', options, { signal: true });
+    checkOptions(this.#deps, 'election.observe', options, { signal: true });
     const { signal } = options;
-    const { observers } = this.#ports;
+    const { observers } = this.#deps;
     checkCapacity('election observers per client', observers.count);
     const stream = this.#openStream();
     observers.count += 1;

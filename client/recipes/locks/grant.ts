@@ -10,7 +10,7 @@ import { grantAwait, grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
-import { type ReleasePorts, releaseAbandoned, release } from './release.js';
+import { type ReleaseDeps, releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
@@ -27,8 +27,8 @@ import { LazyAbortController } from '../runtime/stopping.js';
  */
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
-export interface GrantParts {
-  readonly ports: ReleasePorts & OptionPolicy;
+export interface GrantArgs {
+  readonly deps: ReleaseDeps & OptionPolicy;
   readonly use: LeaseUse;
   /** The names of the held locks as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
@@ -38,7 +38,7 @@ export interface GrantParts {
   readonly change: number;
   readonly tracer: GrantTracer | undefined;
   /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
-  readonly keep: ((grant: GrantParts) => boolean) | undefined;
+  readonly keep: ((grant: GrantArgs) => boolean) | undefined;
 }
 
 /** The delay before a holder starts polling for a forced release. Most locks are released sooner and never poll. */
@@ -58,7 +58,7 @@ export class Grant implements AsyncDisposable {
    * increasing fencing tokens.
    */
   readonly slots: readonly number[];
-  readonly #parts: GrantParts;
+  readonly #args: GrantArgs;
   readonly #watchTimer: Timer;
   readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
   #watching: AbortController | undefined;
@@ -75,12 +75,12 @@ export class Grant implements AsyncDisposable {
   #txn: Deferred<boolean> | undefined;
 
   /** @internal */
-  constructor(parts: GrantParts) {
-    this.#parts = parts;
-    this.token = parts.token;
-    this.slots = parts.slots;
-    parts.tracer?.granted(parts.token);
-    this.#watchTimer = parts.ports.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
+  constructor(args: GrantArgs) {
+    this.#args = args;
+    this.token = args.token;
+    this.slots = args.slots;
+    args.tracer?.granted(args.token);
+    this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     const { signal } = this.#lease;
     if (signal.aborted) this.#onLeaseLost();
     else signal.addEventListener('abort', this.#onLeaseLost, { once: true });
@@ -88,7 +88,7 @@ export class Grant implements AsyncDisposable {
 
   /** The unique ID of the request that acquired this lock, permit or leadership. */
   get attempt(): string {
-    return this.#parts.attempt;
+    return this.#args.attempt;
   }
 
   /** Aborts with GRANT_LOST when the lock is lost. A blocked event loop delays it: see {@link Grant.assertHeld}. */
@@ -140,7 +140,7 @@ export class Grant implements AsyncDisposable {
    * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
-    checkOptions(this.#parts.ports, 'grant.release', options, CALL_OPTIONS);
+    checkOptions(this.#args.deps, 'grant.release', options, CALL_OPTIONS);
     if (this.#releasing !== undefined) return this.#joinRelease(this.#releasing, options);
     this.#releasing = this.#release('', options);
     return this.#releasing;
@@ -164,7 +164,7 @@ export class Grant implements AsyncDisposable {
    * ```
    */
   releaseOp(): Op<undefined> {
-    const { names, attempt } = this.#parts;
+    const { names, attempt } = this.#args;
     const op = new Op<undefined>({ kind: 'release', name: names[0] as Buffer, attempt });
     op.releases = this;
     return op;
@@ -196,21 +196,21 @@ export class Grant implements AsyncDisposable {
 
   /** @internal Marks the lock as lost, which aborts `signal`, and only then releases it. Never rejects. */
   async forfeit(detail: string, lockDelay: number): Promise<void> {
-    const { ports, attempt, use } = this.#parts;
+    const { deps, attempt, use } = this.#args;
     if (!this.#markLost(detail)) return;
     // The cluster applies no `lockDelay` to a release, but the callback is still running.
-    if (lockDelay > 0) await pause(ports.clock, lockDelay, use.lease.signal).catch(() => undefined);
-    await releaseAbandoned(ports, attempt, use);
+    if (lockDelay > 0) await pause(deps.clock, lockDelay, use.lease.signal).catch(() => undefined);
+    await releaseAbandoned(deps, attempt, use);
   }
 
   /** @internal */
   get guards(): readonly Guard[] {
-    return this.#parts.names.map((name) => ({ name, token: this.token }));
+    return this.#args.names.map((name) => ({ name, token: this.token }));
   }
 
   /** @internal */
   get isCacheable(): boolean {
-    return this.#parts.keep !== undefined;
+    return this.#args.keep !== undefined;
   }
 
   /** @internal */
@@ -220,12 +220,12 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void> {
-    const { ports, attempt, use, tracer } = this.#parts;
+    const { deps, attempt, use, tracer } = this.#args;
     this.#txn?.resolve(outcome !== 'notReleased');
     this.#txn = undefined;
     if (outcome === 'notReleased') return;
     if (outcome === 'released') use.end(true);
-    else if (outcome === 'unknown') void releaseAbandoned(ports, attempt, use);
+    else if (outcome === 'unknown') void releaseAbandoned(deps, attempt, use);
     // The writes have succeeded, so a failed release is no error of the transaction. It is retried in the background.
     else this.#releasing ??= this.#release('', options).catch(() => true);
     this.#releasing ??= Promise.resolve(outcome === 'released' || this.#loss === undefined);
@@ -234,8 +234,7 @@ export class Grant implements AsyncDisposable {
     this.#leaveLease();
     this.#reportOver();
     tracer?.released();
-    if (outcome === 'split')
-      await waitAtMost(ports.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
+    if (outcome === 'split') await waitAtMost(deps.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
     if (outcome !== 'unknown') return;
     this.#loss ??= new QuorateError('GRANT_LOST', { detail: 'a failed transaction may have released the grant' });
     this.#abortSignals(this.#loss);
@@ -246,7 +245,7 @@ export class Grant implements AsyncDisposable {
    * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
-    checkOptions(this.#parts.ports, 'term.resign', options, { to: true, ...CALL_OPTIONS });
+    checkOptions(this.#args.deps, 'term.resign', options, { to: true, ...CALL_OPTIONS });
     if (this.#releasing !== undefined) return this.#joinRelease(this.#releasing, options);
     const releasing = this.#release(to, options);
     this.#releasing = releasing;
@@ -267,17 +266,17 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
-    checkOptions(this.#parts.ports, 'term.proclaim', options, CALL_OPTIONS);
+    checkOptions(this.#args.deps, 'term.proclaim', options, CALL_OPTIONS);
     this.assertHeld();
-    const { ports, attempt } = this.#parts;
+    const { deps, attempt } = this.#args;
     this.#proclaimed += 1;
     const place = this.#proclaimed;
     const request = grantProclaim(attempt, this.token, value);
     try {
       await underLease(this.#lease, options.signal, (signal) =>
-        withRetries(ports, { ...options, signal }, async (callOptions) => {
+        withRetries(deps, { ...options, signal }, async (callOptions) => {
           // Skip the retry if a newer value was proclaimed meanwhile, because the retry would overwrite it.
-          if (place === this.#proclaimed) await ports.caller.call(request, callOptions);
+          if (place === this.#proclaimed) await deps.caller.call(request, callOptions);
         }),
       );
     } catch (error) {
@@ -294,61 +293,61 @@ export class Grant implements AsyncDisposable {
   }
 
   get #lease(): Lease {
-    return this.#parts.use.lease;
+    return this.#args.use.lease;
   }
 
   /** Waits for the release that an earlier call has started, within this call's own `timeout` and `signal`. */
   #joinRelease(releasing: Promise<boolean>, options: CallOptions): Promise<boolean> {
     if (this.#isReleased || this.#loss !== undefined) return releasing;
-    return withTimeout(this.#parts.ports.clock, options, releasing).catch((error: unknown) => {
+    return withTimeout(this.#args.deps.clock, options, releasing).catch((error: unknown) => {
       throw withUnknownOutcome(error);
     });
   }
 
   async #release(to: string, options: CallOptions): Promise<boolean> {
-    const { ports, attempt, use } = this.#parts;
+    const { deps, attempt, use } = this.#args;
     if (this.#loss !== undefined) return false;
     const txn = this.#txn?.promise;
     this.#reportOver();
-    if (to === '' && this.state === 'held' && this.#parts.keep?.(this.#parts) === true) {
+    if (to === '' && this.state === 'held' && this.#args.keep?.(this.#args) === true) {
       this.#isReleased = true;
       this.#leaveLease();
-      this.#parts.tracer?.released();
+      this.#args.tracer?.released();
       return true;
     }
     try {
-      const wasHeld = (await release(ports, attempt, use, options, to)) || (txn !== undefined && (await txn));
+      const wasHeld = (await release(deps, attempt, use, options, to)) || (txn !== undefined && (await txn));
       this.#isReleased = true;
       use.end(true);
-      if (!wasHeld) this.#parts.tracer?.lost();
+      if (!wasHeld) this.#args.tracer?.lost();
       return wasHeld;
     } catch (error) {
       // The outcome of the release is unknown, so keep retrying it in the background.
       if (!isQuorateError(error, 'GRANT_NOT_FOUND')) {
         this.#isReleased = true;
-        void releaseAbandoned(ports, attempt, use);
+        void releaseAbandoned(deps, attempt, use);
       }
       if (isQuorateError(error, 'LEASE_LOST')) return false;
       throw error;
     } finally {
       if (this.#isReleased) {
         this.#leaveLease();
-        this.#parts.tracer?.released();
+        this.#args.tracer?.released();
       }
     }
   }
 
   /** Long-polls for the loss of the lock, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
-    const { ports, attempt, names, change } = this.#parts;
+    const { deps, attempt, names, change } = this.#args;
     const [name] = names;
     this.#watching = new AbortController();
     const { signal } = this.#watching;
     while (!signal.aborted && name !== undefined) {
       try {
         const poll = grantAwait(attempt, name, change, 'lost');
-        await withRetries(ports, { signal, retryIf: isUnavailableOrBusy }, (callOptions) =>
-          ports.caller.call(poll, callOptions),
+        await withRetries(deps, { signal, retryIf: isUnavailableOrBusy }, (callOptions) =>
+          deps.caller.call(poll, callOptions),
         );
       } catch (error) {
         if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
@@ -373,14 +372,14 @@ export class Grant implements AsyncDisposable {
   }
 
   #lose(detail: string): void {
-    if (this.#markLost(detail)) this.#parts.use.end(true);
+    if (this.#markLost(detail)) this.#args.use.end(true);
   }
 
   /** Returns false if the lock was already lost or released. */
   #markLost(detail: string): boolean {
     if (this.#isReleased || this.#loss !== undefined) return false;
     this.#loss = new QuorateError('GRANT_LOST', { detail });
-    this.#parts.tracer?.lost(this.#loss);
+    this.#args.tracer?.lost(this.#loss);
     this.#reportOver();
     this.#leaveLease();
     this.#abortSignals(this.#loss);

@@ -8,7 +8,7 @@ import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { commitWithRetries, withRetries } from '../runtime/retry.js';
-import { type RecipePorts, untilRange } from '../runtime/range-mirror.js';
+import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
 import { checkStringName } from '../runtime/arguments.js';
 
 /** The maximum number of participants, limited because a single transaction creates all their keys. */
@@ -25,22 +25,22 @@ const PARTICIPANTS_MAX = 100;
  * ```
  */
 export class Latch {
-  readonly #ports: RecipePorts;
+  readonly #deps: RecipeDeps;
   readonly #root: string;
   readonly #prefix: string;
   readonly #ids: readonly string[];
 
   /** @internal */
-  constructor(ports: RecipePorts, name: string, ids: readonly string[]) {
-    checkStringName(ports, 'the name of a latch', name);
+  constructor(deps: RecipeDeps, name: string, ids: readonly string[]) {
+    checkStringName(deps, 'the name of a latch', name);
     if (typeof ids !== 'object' || typeof ids?.[Symbol.iterator] !== 'function')
       throw invalid('the participants of a latch must be an array', ids);
     const distinct = [...new Set(ids)].sort();
-    for (const id of distinct) checkStringName(ports, 'a participant of a latch', id);
+    for (const id of distinct) checkStringName(deps, 'a participant of a latch', id);
     if (distinct.length === 0 || distinct.length > PARTICIPANTS_MAX) {
       throw invalidArgument(`a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`);
     }
-    this.#ports = ports;
+    this.#deps = deps;
     this.#root = `latch/${name}`;
     this.#prefix = `latch/${name}/`;
     this.#ids = distinct;
@@ -51,44 +51,44 @@ export class Latch {
    * INVALID_ARGUMENT if `id` is not a participant, or if the latch exists with a different participant list.
    */
   async countDown(id: string, options: CallOptions = {}): Promise<boolean> {
-    checkOptions(this.#ports, 'latch.countDown', options, CALL_OPTIONS);
+    checkOptions(this.#deps, 'latch.countDown', options, CALL_OPTIONS);
     if (!this.#ids.includes(id)) {
       throw invalidArgument(`${id} is not a participant of the latch`);
     }
-    const left = timeLeft(this.#ports.clock, options);
+    const left = timeLeft(this.#deps.clock, options);
     await this.#setUp(left);
     const key = `${this.#prefix}${id}`;
-    const txn = this.#ports.txn().if(cmp(key).value.equals('')).then(del(key));
+    const txn = this.#deps.txn().if(cmp(key).value.equals('')).then(del(key));
     // If the key is gone after an attempt with an unknown outcome, assume that this attempt deleted it.
-    return withRetries(this.#ports, left(), async (attempt, isInDoubt) => (await txn.commit(attempt)).ok || isInDoubt);
+    return withRetries(this.#deps, left(), async (attempt, isInDoubt) => (await txn.commit(attempt)).ok || isInDoubt);
   }
 
   /** Resolves once all participants have counted down. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   async wait(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#ports, 'latch.wait', options, CALL_OPTIONS);
-    const left = timeLeft(this.#ports.clock, options);
+    checkOptions(this.#deps, 'latch.wait', options, CALL_OPTIONS);
+    const left = timeLeft(this.#deps.clock, options);
     await this.#setUp(left);
     // Check only the participants' keys: the prefix may also contain latches whose names extend this one.
     const isOpen = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#keys.every((key) => keys.get(key)?.value.length !== 0) || undefined;
-    await untilRange(this.#ports, { prefix: this.#prefix }, left(), isOpen);
+    await untilRange(this.#deps, { prefix: this.#prefix }, left(), isOpen);
   }
 
   /** Deletes the latch, which wakes its current waiters. The next latch with this name starts closed. */
   async remove(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#ports, 'latch.remove', options, CALL_OPTIONS);
-    const left = timeLeft(this.#ports.clock, options);
-    const read = this.#ports.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
-    const { results } = await commitWithRetries(this.#ports, left(), read);
+    checkOptions(this.#deps, 'latch.remove', options, CALL_OPTIONS);
+    const left = timeLeft(this.#deps.clock, options);
+    const read = this.#deps.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
+    const { results } = await commitWithRetries(this.#deps, left(), read);
     const [root, ...others] = results;
     if (!root || !isParticipantList(root.text())) return;
     const markers = others.flatMap((kv) => (kv?.value.length === 0 ? [kv.key] : []));
     // The condition keeps a retry from deleting a newer latch with the same name.
-    const removal = this.#ports
+    const removal = this.#deps
       .txn()
       .if(cmp(this.#root).createRevision.equals(root.createRevision))
       .then(...[this.#root, ...markers].map((key) => del(key)));
-    await commitWithRetries(this.#ports, left(), removal);
+    await commitWithRetries(this.#deps, left(), removal);
   }
 
   /** Creates the latch unless it exists. Throws INVALID_ARGUMENT if it exists with different participants. */
@@ -101,19 +101,19 @@ export class Latch {
       const unchanged = this.#keys.map((key, index) =>
         cmp(key).modRevision.equals(seen[index]?.modRevision ?? revision(0)),
       );
-      const txn = this.#ports
+      const txn = this.#deps
         .txn()
         .if(cmp(this.#root).absent(), ...unchanged)
         .then(...puts)
         .else(get(this.#root));
-      const outcome = await commitWithRetries(this.#ports, left(), txn);
+      const outcome = await commitWithRetries(this.#deps, left(), txn);
       if (outcome.ok) return;
       const [root] = outcome.results;
       if (root?.text() === list) return;
       if (root !== null && !isParticipantList(root.text())) throw occupied(root);
       if (root !== null) throw invalidArgument('the latch exists with different participants');
-      const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
-      seen = (await commitWithRetries(this.#ports, left(), read)).results;
+      const read = this.#deps.txn().then(...this.#keys.map((key) => get(key)));
+      seen = (await commitWithRetries(this.#deps, left(), read)).results;
       // Participant keys have empty values, so an empty key is left over from an earlier latch and may be reused. A key
       // with a value is application data, which must not be overwritten.
       const foreign = seen.find((kv) => kv !== null && kv.value.length > 0);

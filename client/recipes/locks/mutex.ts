@@ -1,6 +1,6 @@
 import { checkMs } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
-import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
+import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
 import { CachedLock } from './cached-lock.js';
@@ -40,7 +40,7 @@ const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
  * ```
  */
 export class Mutex {
-  readonly #ports: GrantPorts;
+  readonly #deps: GrantDeps;
   readonly #spec: GrantSpec;
   readonly #reentrancy = new ReentrancyGuard(
     'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
@@ -51,15 +51,15 @@ export class Mutex {
   readonly #cache: CachedLock | undefined;
 
   /** @internal */
-  constructor(ports: GrantPorts, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
+  constructor(deps: GrantDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
     const { keepFor = 0, queue = false } = options;
-    checkOptions(ports, 'client.mutex', options, MUTEX_OPTIONS);
+    checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
-    this.#ports = ports;
-    this.#queue = queue ? new LocalAcquireQueue(ports.clock) : undefined;
+    this.#deps = deps;
+    this.#queue = queue ? new LocalAcquireQueue(deps.clock) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const spec = { target, names: sorted, mode: 'exclusive' } as const;
-    const cache = keepFor > 0 ? new CachedLock(ports, keepFor) : undefined;
+    const cache = keepFor > 0 ? new CachedLock(deps, keepFor) : undefined;
     this.#cache = cache;
     this.#spec = cache === undefined ? spec : { ...spec, keep: (grant, options) => cache.keep(grant, options) };
   }
@@ -86,7 +86,7 @@ export class Mutex {
    * meanwhile. An error has the outcome `notApplied` only if `body` never started.
    */
   run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, { keys: this.#keys, body, options }, (own) => this.acquire(own));
+    return runUnder(this.#deps, { keys: this.#keys, body, options }, (own) => this.acquire(own));
   }
 
   /**
@@ -96,18 +96,18 @@ export class Mutex {
    * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
    */
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, { keys: this.#keys, body, options }, (own) => this.tryAcquire(own));
+    return tryRunUnder(this.#deps, { keys: this.#keys, body, options }, (own) => this.tryAcquire(own));
   }
 
   #acquireWith<Result extends Grant | null>(
-    acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
-    assertNotHeld(this.#ports, this.#keys);
+    assertNotHeld(this.#deps, this.#keys);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
-      (await this.#cache?.take(own)) ?? acquire(this.#ports, this.#spec, own);
+      (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, own);
     return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
   }
 

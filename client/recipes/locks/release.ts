@@ -4,9 +4,9 @@ import { QuorateError } from '../../core/quorate-error.js';
 import { grantRelease } from '../../wire/grant-wire.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
-import { isUnavailableOrBusy, type RetryPorts, withRetries } from '../runtime/retry.js';
+import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
 
-export interface ReleasePorts extends RetryPorts {
+export interface ReleaseDeps extends RetryDeps {
   readonly caller: Caller;
 }
 
@@ -15,18 +15,18 @@ export interface ReleasePorts extends RetryPorts {
  * longer existed. Rejects with LEASE_LOST if the lease ends first. `to` is the ID of a waiter that gets the lock next.
  */
 export function release(
-  ports: ReleasePorts,
+  deps: ReleaseDeps,
   attempt: string,
   { lease }: LeaseUse,
   options: CallOptions = {},
   to = '',
 ): Promise<boolean> {
   return underLease(lease, options.signal, (signal) =>
-    withRetries(ports, { ...options, signal, retryIf: isUnavailableOrBusy }, async (callOptions, isInDoubt) => {
+    withRetries(deps, { ...options, signal, retryIf: isUnavailableOrBusy }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
       // If an earlier release request had an unknown outcome and this retry finds nothing to release, assume that the
       // earlier request released the lock.
-      return (await ports.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
+      return (await deps.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
     }),
   );
 }
@@ -37,8 +37,8 @@ export function release(
  * other locks of this client may keep it alive forever. A session applies writes in order, so the acquire request
  * cannot be applied after this release.
  */
-export async function releaseAbandoned(ports: ReleasePorts, attempt: string, use: LeaseUse): Promise<void> {
-  const isGone = await release(ports, attempt, use).then(
+export async function releaseAbandoned(deps: ReleaseDeps, attempt: string, use: LeaseUse): Promise<void> {
+  const isGone = await release(deps, attempt, use).then(
     () => true,
     () => false,
   );

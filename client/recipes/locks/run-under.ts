@@ -1,6 +1,6 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { AcquireOptions, GrantPorts } from './acquire.js';
+import type { AcquireOptions, GrantDeps } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -50,16 +50,16 @@ class LockTask implements Task {
 
 /** Calls `acquire`, runs the callback, and then releases the lock. */
 export async function runUnder<Result>(
-  ports: GrantPorts,
+  deps: GrantDeps,
   call: RunCall<Result>,
   acquire: (options: AcquireOptions) => Promise<Grant>,
 ): Promise<Result> {
-  return runHolding(ports, call, await acquire(toAcquireOptions(call)));
+  return runHolding(deps, call, await acquire(toAcquireOptions(call)));
 }
 
 /** Like `runUnder`, if `acquire` yields a grant. A lock that this process holds counts as taken, not as an error. */
 export async function tryRunUnder<Result>(
-  ports: GrantPorts,
+  deps: GrantDeps,
   call: RunCall<Result>,
   acquire: (options: AcquireOptions) => Promise<Grant | null>,
 ): Promise<TryRunResult<Result>> {
@@ -67,7 +67,7 @@ export async function tryRunUnder<Result>(
     if (isQuorateError(error, 'GRANT_OWNED')) return null;
     throw error;
   });
-  return grant === null ? { acquired: false } : { acquired: true, result: await runHolding(ports, call, grant) };
+  return grant === null ? { acquired: false } : { acquired: true, result: await runHolding(deps, call, grant) };
 }
 
 /** Checks the arguments that only `run` has, and returns the other options. */
@@ -80,7 +80,7 @@ function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
 }
 
 async function runHolding<Result>(
-  { tasks, clock, timeoutMs }: GrantPorts,
+  { tasks, clock, timeoutMs }: GrantDeps,
   { keys, body, options }: RunCall<Result>,
   grant: Grant,
 ): Promise<Result> {
@@ -111,7 +111,7 @@ async function runHolding<Result>(
 }
 
 /** Throws GRANT_OWNED if an enclosing `run` call holds one of `keys`, because waiting for it would deadlock. */
-export function assertNotHeld({ clock }: GrantPorts, keys: readonly string[]): void {
+export function assertNotHeld({ clock }: GrantDeps, keys: readonly string[]): void {
   const enclosing = enclosingTasks()
     .filter((task) => task instanceof LockTask)
     .filter((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)));

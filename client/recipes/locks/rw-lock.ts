@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../core/quorate-error.js';
-import { acquireGrant, type AcquireOptions, type GrantPorts, type GrantSpec, tryGrant } from './acquire.js';
+import { acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import {
@@ -16,15 +16,15 @@ export type RwMode = 'read' | 'write';
 
 /** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
 export class RwLock {
-  readonly #ports: GrantPorts;
+  readonly #deps: GrantDeps;
   readonly #name: Buffer;
   readonly #reentrancy = new ReentrancyGuard(
     'this RwLock object already holds the lock or waits for it: release it first, or use another object of the same name',
   );
 
   /** @internal */
-  constructor(ports: GrantPorts, name: Buffer) {
-    this.#ports = ports;
+  constructor(deps: GrantDeps, name: Buffer) {
+    this.#deps = deps;
     this.#name = name;
   }
 
@@ -52,20 +52,20 @@ export class RwLock {
    * const size = await client.rwLock('catalog').run('read', () => client.kv.count({ prefix: 'catalog/' }));
    */
   run<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, { keys: this.#keys, body, options }, (own) =>
+    return runUnder(this.#deps, { keys: this.#keys, body, options }, (own) =>
       this.#acquireWith(acquireGrant, mode, own),
     );
   }
 
   /** Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters. */
   tryRun<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, { keys: this.#keys, body, options }, (own) =>
+    return tryRunUnder(this.#deps, { keys: this.#keys, body, options }, (own) =>
       this.#acquireWith(tryGrant, mode, own),
     );
   }
 
   #acquireWith<Result extends Grant | null>(
-    acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     mode: RwMode,
     options: AcquireOptions,
   ): Promise<Result> {
@@ -74,8 +74,8 @@ export class RwLock {
     const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
     return this.#reentrancy.take(spec.mode, () => {
       // Even a nested read would deadlock if a writer queued in between.
-      assertNotHeld(this.#ports, this.#keys);
-      return acquire(this.#ports, spec, options);
+      assertNotHeld(this.#deps, this.#keys);
+      return acquire(this.#deps, spec, options);
     });
   }
 

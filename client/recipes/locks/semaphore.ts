@@ -1,5 +1,5 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
-import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
+import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
@@ -11,14 +11,14 @@ export interface PermitOptions extends AcquireOptions {
 
 /** A distributed counting semaphore. One object can hold several grants at a time. */
 export class Semaphore {
-  readonly #ports: GrantPorts;
+  readonly #deps: GrantDeps;
   readonly #name: Buffer;
   readonly #permits: number;
 
   /** @internal */
-  constructor(ports: GrantPorts, name: Buffer, permits: number) {
+  constructor(deps: GrantDeps, name: Buffer, permits: number) {
     checkInteger('permits', permits, 1, UINT32_MAX);
-    this.#ports = ports;
+    this.#deps = deps;
     this.#name = name;
     this.#permits = permits;
   }
@@ -28,22 +28,22 @@ export class Semaphore {
    * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
   acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
-    return acquireGrant(this.#ports, this.#spec(weight), options);
+    return acquireGrant(this.#deps, this.#spec(weight), options);
   }
 
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
-    return tryGrant(this.#ports, this.#spec(weight), options);
+    return tryGrant(this.#deps, this.#spec(weight), options);
   }
 
   /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */
   run<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, { keys: [], body, options }, (own) => this.acquire(own));
+    return runUnder(this.#deps, { keys: [], body, options }, (own) => this.acquire(own));
   }
 
   /** Like {@link Semaphore.run}, but skips `body` instead of waiting if too few permits are free or others wait. */
   tryRun<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, { keys: [], body, options }, (own) => this.tryAcquire(own));
+    return tryRunUnder(this.#deps, { keys: [], body, options }, (own) => this.tryAcquire(own));
   }
 
   #spec(weight: number): GrantSpec {

@@ -24,7 +24,7 @@ import {
   type Worker,
   WORKER_OPTIONS,
   type WorkerOptions,
-  type WorkPorts,
+  type WorkDeps,
 } from '../runtime/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
@@ -66,13 +66,13 @@ const HANDOVER_MS = 10_000;
 
 /** A fixed number of partitions, which the running workers share evenly. */
 export class Partitions {
-  readonly #ports: WorkPorts;
+  readonly #deps: WorkDeps;
   readonly #settings: Settings;
 
   /** @internal */
-  constructor(ports: WorkPorts, name: string, options: PartitionsOptions) {
+  constructor(deps: WorkDeps, name: string, options: PartitionsOptions) {
     checkName('the name of a partition set', name);
-    checkOptions(ports, 'client.partitions', options, OPTIONS, rejectAll);
+    checkOptions(deps, 'client.partitions', options, OPTIONS, rejectAll);
     checkInteger('count', options?.count, 1, PARTITIONS_MAX);
     const { count, rebalanceDelay = 0, handoverTimeout, stopTimeout = handoverTimeout ?? HANDOVER_MS } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
@@ -82,7 +82,7 @@ export class Partitions {
         throw invalidArgument('handoverTimeout is an older name of stopTimeout: pass only stopTimeout');
     }
     checkStopTimeout(stopTimeout);
-    this.#ports = ports;
+    this.#deps = deps;
     this.#settings = { name, count, rebalanceDelay, stopTimeout };
   }
 
@@ -100,10 +100,10 @@ export class Partitions {
    */
   async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
     checkFunction('the argument of partitions.run', body);
-    checkOptions(this.#ports, 'partitions.run', options, WORKER_OPTIONS, rejectAll);
+    checkOptions(this.#deps, 'partitions.run', options, WORKER_OPTIONS, rejectAll);
     const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
     const settings = { ...this.#settings, stopTimeout: options.stopTimeout ?? this.#settings.stopTimeout };
-    await runWorker(this.#ports, spec, (worker) => new PartitionWorker(worker, settings, body).run());
+    await runWorker(this.#deps, spec, (worker) => new PartitionWorker(worker, settings, body).run());
   }
 }
 
@@ -130,10 +130,10 @@ class PartitionWorker {
 
   async run(): Promise<void> {
     const worker = this.#worker;
-    const { lease, ports } = worker;
+    const { lease, deps } = worker;
     const { name, count, stopTimeout } = this.#settings;
-    const record = encodeWorker({ name: ports.instance, count });
-    await worker.commit(ports.txn().then(put(`${this.#prefix}${WORKERS}${lease.id}`, record, { lease })));
+    const record = encodeWorker({ name: deps.instance, count });
+    await worker.commit(deps.txn().then(put(`${this.#prefix}${WORKERS}${lease.id}`, record, { lease })));
     const copy = worker.follow({ prefix: this.#prefix });
     await worker.spawn(worker.repeat(copy.changes, () => (copy.isCurrent ? this.#step(copy) : undefined)));
     // The revocation of the lease releases all partitions at once.
@@ -150,7 +150,7 @@ class PartitionWorker {
 
   /** Makes at most one write toward this worker's share. Returns the time until `rebalanceDelay` ends, if it waits. */
   async #step(copy: FollowedRange): Promise<number | undefined> {
-    const { lease, ports } = this.#worker;
+    const { lease, deps } = this.#worker;
     const { name, count, rebalanceDelay } = this.#settings;
     const workers = this.#workersIn(copy);
     const owners = this.#takeOwners(copy);
@@ -167,8 +167,8 @@ class PartitionWorker {
       this.#isSettled = true;
       return (this.#unbalancedAt = undefined);
     }
-    this.#unbalancedAt ??= ports.clock.now();
-    const waitMs = this.#unbalancedAt + rebalanceDelay - ports.clock.now();
+    this.#unbalancedAt ??= deps.clock.now();
+    const waitMs = this.#unbalancedAt + rebalanceDelay - deps.clock.now();
     if (this.#isSettled && waitMs > 0) return waitMs;
     for (const surplus of owned.filter(({ partition }) => !partition.signal.aborted).slice(share))
       void this.#handOver(surplus).then(() => copy.changes.notify());
@@ -215,7 +215,7 @@ class PartitionWorker {
   }
 
   async #work(partition: Partition): Promise<void> {
-    const { clock, random } = this.#worker.ports;
+    const { clock, random } = this.#worker.deps;
     const { index, signal } = partition;
     const stop = (): void => partition.stop('the worker is stopping');
     for (let failures = 1; !signal.aborted; failures += 1) {
@@ -230,9 +230,9 @@ class PartitionWorker {
   }
 
   async #handOver({ partition, running }: Owned): Promise<void> {
-    const { ports, signal } = this.#worker;
+    const { deps, signal } = this.#worker;
     partition.stop('the partition is moving to another worker');
-    await waitAtMost(ports.clock, this.#settings.stopTimeout, running, signal);
+    await waitAtMost(deps.clock, this.#settings.stopTimeout, running, signal);
     // A stopping worker waits for all its functions itself.
     if (!signal.aborted) partition.end('the partition was handed over');
   }
@@ -243,7 +243,7 @@ class PartitionWorker {
     const areOwned = partitions.map(({ index, token }) => cmp(this.#keyOf(index)).modRevision.equals(revision(token)));
     const deletes = partitions.map(({ index }) => del(this.#keyOf(index)));
     const result = await this.#worker.commit(
-      this.#worker.ports
+      this.#worker.deps
         .txn()
         .if(...areOwned)
         .then(...deletes),
@@ -252,11 +252,11 @@ class PartitionWorker {
   }
 
   async #claim(copy: FollowedRange, indexes: readonly number[]): Promise<undefined> {
-    const { lease, ports } = this.#worker;
+    const { lease, deps } = this.#worker;
     const areFree = indexes.map((index) => cmp(this.#keyOf(index)).absent());
     const puts = indexes.map((index) => put(this.#keyOf(index), '', { lease }));
     const result = await this.#worker.commit(
-      ports
+      deps
         .txn()
         .if(...areFree)
         .then(...puts),

@@ -90,16 +90,16 @@ export class QueueConsumer<Value> {
   }
 
   #announce(stopping: boolean, options: CallOptions): Promise<unknown> {
-    const { lease, ports } = this.#worker;
-    const record = encodeConsumer({ name: ports.instance, concurrency: this.#settings.concurrency, stopping });
-    return ports.kv.put(`${this.#store.keys.consumers}${lease.id}`, record, { ...options, lease });
+    const { lease, deps } = this.#worker;
+    const record = encodeConsumer({ name: deps.instance, concurrency: this.#settings.concurrency, stopping });
+    return deps.kv.put(`${this.#store.keys.consumers}${lease.id}`, record, { ...options, lease });
   }
 
   async #open(slots: readonly number[]): Promise<void> {
-    const { lease, ports } = this.#worker;
+    const { lease, deps } = this.#worker;
     for (let first = 0; first < slots.length; first += BATCH_OPS) {
       const claimOf = (slot: number): Op<unknown> => this.#store.claim({ consumer: lease.id, slot, takesNext: true });
-      await this.#worker.commit(ports.txn().then(...slots.slice(first, first + BATCH_OPS).map(claimOf)));
+      await this.#worker.commit(deps.txn().then(...slots.slice(first, first + BATCH_OPS).map(claimOf)));
     }
   }
 
@@ -145,8 +145,8 @@ export class QueueConsumer<Value> {
       await run(given);
     } catch (error) {
       // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
-      const { signal, ports } = this.#worker;
-      const isStopped = isAbortError(error, signal) || isAbortError(error, ports.tasks.stopSignal);
+      const { signal, deps } = this.#worker;
+      const isStopped = isAbortError(error, signal) || isAbortError(error, deps.tasks.stopSignal);
       if (!isAcknowledged && isStopped) return this.#handBack(attempt);
       if (!isAcknowledged) return this.#fail(attempt, messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
       this.#worker.warn(`job ${JSON.stringify(job.id)} failed after its acknowledgement: ${messageOf(error)}`);
@@ -184,7 +184,7 @@ export class QueueConsumer<Value> {
     // A function that returns because of its signal has not completed the job.
     if (assignment.isEnded) return false;
     try {
-      await worker.commit(worker.ports.txn().then(...ops), worker.lease.signal);
+      await worker.commit(worker.deps.txn().then(...ops), worker.lease.signal);
       return true;
     } catch (error) {
       if (!isQuorateError(error, 'FENCED')) throw error;
@@ -199,11 +199,11 @@ export class QueueConsumer<Value> {
   /** Waits for the slot's job, withdraws the slot, and returns a job that has arrived in it meanwhile. */
   async #close(slot: number): Promise<void> {
     const worker = this.#worker;
-    const { lease, ports } = worker;
+    const { lease, deps } = worker;
     await this.#running.get(slot)?.ended;
     const number = String(slot).padStart(SLOT_DIGITS, '0');
     const withdraw = del(`${this.#store.keys.idle}${number}/${lease.id}`);
-    const closed = await worker.commit(ports.txn().then(withdraw, get(this.#activePrefix + number)), lease.signal);
+    const closed = await worker.commit(deps.txn().then(withdraw, get(this.#activePrefix + number)), lease.signal);
     const arrived = closed.ok ? closed.results[1] : null;
     if (arrived !== null) await this.#handBack(this.#begin(slot, arrived));
   }

@@ -4,7 +4,7 @@ import { Op } from '../../api/txn.js';
 import { type LeaseId, leaseIdNumber } from '../../core/ids.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
-import type { WorkPorts } from '../runtime/worker.js';
+import type { WorkDeps } from '../runtime/worker.js';
 import { encodeJob, type QueueKeys, queueKeys, type StoredJob } from './records.js';
 
 /** A consumer's slot, and the attempt in it that ends. */
@@ -22,13 +22,13 @@ export const FRONT = 'ready/+';
 const EMPTY = Buffer.alloc(0);
 
 export class QueueStore {
-  readonly ports: WorkPorts;
+  readonly deps: WorkDeps;
   readonly name: string;
   readonly keys: QueueKeys;
   readonly prefix: string;
 
-  constructor(ports: WorkPorts, name: string) {
-    this.ports = ports;
+  constructor(deps: WorkDeps, name: string) {
+    this.deps = deps;
     this.name = name;
     this.keys = queueKeys(name);
     this.prefix = this.keys.prefix;
@@ -36,7 +36,7 @@ export class QueueStore {
 
   /** The members' wall-clock time, on which producers and consumers agree even if their own clocks differ. */
   now(): number {
-    return Math.floor(this.ports.memberTime() ?? this.ports.clock.wallTime());
+    return Math.floor(this.deps.memberTime() ?? this.deps.clock.wallTime());
   }
 
   /** Returns the place of a job that may run after `delay` milliseconds. */

@@ -56,7 +56,7 @@ export class QueueUpkeep {
 
   async #recover(): Promise<void> {
     const worker = this.#worker;
-    const { kv } = worker.ports;
+    const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
     const { entries } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
     for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
@@ -75,7 +75,7 @@ export class QueueUpkeep {
 
   async #watchDelayed(): Promise<void> {
     const prefix = this.#store.keys.delayed;
-    for await (const batch of this.#worker.ports.watch({ prefix }, { signal: this.#worker.signal })) {
+    for await (const batch of this.#worker.deps.watch({ prefix }, { signal: this.#worker.signal })) {
       if (batch.kind !== 'events') this.#foundDelayed(prefix);
       else for (const event of batch.events) if (event.kind === 'put') this.#foundDelayed(event.kv.key);
     }
@@ -92,7 +92,7 @@ export class QueueUpkeep {
     this.#firstDelayed = undefined;
     const range = { start, end: `${store.prefix}delayed0` };
     const { entries } = await this.#worker.send((options) =>
-      store.ports.kv.list(range, { ...options, limit: DUE_JOBS_MAX }),
+      store.deps.kv.list(range, { ...options, limit: DUE_JOBS_MAX }),
     );
     let bytes = 0;
     const isDue = (kv: KeyValue): boolean => store.dueAt(kv.key) <= store.now();
@@ -116,7 +116,7 @@ export class QueueUpkeep {
     const ops = jobs.flatMap(([kv, job]) => [del(kv.keyBytes), this.#store.move(job, place)]);
     return (
       await this.#worker.commit(
-        this.#store.ports
+        this.#store.deps
           .txn()
           .if(...conditions, ...areUnchanged)
           .then(...ops),

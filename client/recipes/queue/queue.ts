@@ -18,7 +18,7 @@ import {
   STOP_TIMEOUT_MS,
   WORKER_OPTIONS,
   type WorkerOptions,
-  type WorkPorts,
+  type WorkDeps,
 } from '../runtime/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
 
@@ -91,14 +91,14 @@ export class Queue<Input, Output = Input> {
   readonly #maxDepth: number;
 
   /** @internal */
-  constructor(ports: WorkPorts, name: string, options: QueueOptions<Input, Output>) {
+  constructor(deps: WorkDeps, name: string, options: QueueOptions<Input, Output>) {
     checkName('the name of a queue', name);
-    checkOptions(ports, 'client.queue', options, QUEUE_OPTIONS, rejectAll);
+    checkOptions(deps, 'client.queue', options, QUEUE_OPTIONS, rejectAll);
     checkSchema('value', options?.value);
     const { value, codec, maxDepth = DEPTH_MAX } = options;
     checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
-    if (!ports.isExactlyOnce) throw new QuorateError('UNSUPPORTED', { detail: 'etcd does not support queues' });
-    this.#store = new QueueStore(ports, name);
+    if (!deps.isExactlyOnce) throw new QuorateError('UNSUPPORTED', { detail: 'etcd does not support queues' });
+    this.#store = new QueueStore(deps, name);
     this.#values = new TypedValues(value, codec);
     this.#maxDepth = maxDepth;
   }
@@ -112,12 +112,12 @@ export class Queue<Input, Output = Input> {
     job: Input,
     options: JobOptions & CallOptions = {},
   ): Promise<{ readonly id: string; readonly added: boolean }> {
-    checkOptions(this.#store.ports, 'queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
-    const { ports } = this.#store;
-    const { signal, timeout = ports.timeoutMs } = options;
-    const left = timeLeft(ports.clock, { signal, timeout });
+    checkOptions(this.#store.deps, 'queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
+    const { deps } = this.#store;
+    const { signal, timeout = deps.timeoutMs } = options;
+    const left = timeLeft(deps.clock, { signal, timeout });
     const { id, op } = await this.#prepare(job, options, left());
-    const result = await ports.txn().then(op).commit(left());
+    const result = await deps.txn().then(op).commit(left());
     return { id, added: result.ok && result.results[0].ok };
   }
 
@@ -131,7 +131,7 @@ export class Queue<Input, Output = Input> {
    * ```
    */
   async addOp(job: Input, options: JobOptions & CallOptions = {}): Promise<Op<AddResult>> {
-    checkOptions(this.#store.ports, 'queue.addOp', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
+    checkOptions(this.#store.deps, 'queue.addOp', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
     return (await this.#prepare(job, options, { signal: options.signal, timeout: options.timeout })).op;
   }
 
@@ -146,7 +146,7 @@ export class Queue<Input, Output = Input> {
    */
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
-    checkOptions(this.#store.ports, 'queue.process', options, PROCESS_OPTIONS, rejectAll);
+    checkOptions(this.#store.deps, 'queue.process', options, PROCESS_OPTIONS, rejectAll);
     const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = STOP_TIMEOUT_MS } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
@@ -156,16 +156,16 @@ export class Queue<Input, Output = Input> {
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
     const settings = { concurrency, attempts, backoff, stopTimeout, decode, run };
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
-    await runWorker(store.ports, spec, (worker) => new QueueConsumer(worker, store, settings).run());
+    await runWorker(store.deps, spec, (worker) => new QueueConsumer(worker, store, settings).run());
   }
 
   /** Counts the jobs in each state, and the consumers. */
   async stats(options: CallOptions = {}): Promise<QueueStats> {
-    checkOptions(this.#store.ports, 'queue.stats', options, CALL_OPTIONS, rejectAll);
-    const { ports, keys } = this.#store;
+    checkOptions(this.#store.deps, 'queue.stats', options, CALL_OPTIONS, rejectAll);
+    const { deps, keys } = this.#store;
     const count = (prefix: string): Op<{ readonly count: number }> => get({ prefix }, { countOnly: true });
     const parts = [keys.ready, keys.delayed, keys.active, keys.dead, keys.consumers].map(count);
-    const { results } = await ports
+    const { results } = await deps
       .txn()
       .then(...parts)
       .commit(options);
@@ -175,10 +175,10 @@ export class Queue<Input, Output = Input> {
 
   /** Iterates over the dead letters, in the order of their IDs. */
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    checkOptions(this.#store.ports, 'queue.deadLetters', options, CALL_OPTIONS, rejectAll);
+    checkOptions(this.#store.deps, 'queue.deadLetters', options, CALL_OPTIONS, rejectAll);
     const { signal, timeout } = options;
     const prefix = this.#store.keys.dead;
-    for await (const kv of this.#store.ports.kv.scan({ prefix }, { signal, timeout })) {
+    for await (const kv of this.#store.deps.kv.scan({ prefix }, { signal, timeout })) {
       const { failures, losses, error = '', payload } = decodeJob(kv);
       const [id = ''] = kv.key.slice(prefix.length).split('/');
       yield { id, attempts: failures + losses, error, payload };
@@ -208,12 +208,12 @@ export class Queue<Input, Output = Input> {
     opsOf: (job: StoredJob) => readonly Op<unknown>[],
   ): Promise<boolean> {
     checkName('the ID of a job', id);
-    checkOptions(this.#store.ports, 'a change of a dead letter', options, CALL_OPTIONS, rejectAll);
-    const { ports, keys } = this.#store;
-    const left = timeLeft(ports.clock, { signal: options.signal, timeout: options.timeout ?? ports.timeoutMs });
-    const [kv] = (await ports.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
+    checkOptions(this.#store.deps, 'a change of a dead letter', options, CALL_OPTIONS, rejectAll);
+    const { deps, keys } = this.#store;
+    const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
+    const [kv] = (await deps.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
     if (kv === undefined) return false;
-    const unchanged = ports.txn().if(cmp(kv.key).modRevision.equals(kv.modRevision));
+    const unchanged = deps.txn().if(cmp(kv.key).modRevision.equals(kv.modRevision));
     return (await unchanged.then(del(kv.key), ...opsOf(decodeJob(kv))).commit(left())).ok;
   }
 
@@ -223,18 +223,18 @@ export class Queue<Input, Output = Input> {
     reading: CallOptions,
   ): Promise<{ readonly id: string; readonly op: Op<AddResult> }> {
     const store = this.#store;
-    const { id = randomId(store.ports.random, 3), delay = 0 } = options;
+    const { id = randomId(store.deps.random, 3), delay = 0 } = options;
     if (options.id !== undefined) checkName('the ID of a job', id);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
     // Other consumers may read the job with another schema or codec.
-    const warn = (error: QuorateError): void => warnOrThrow(store.ports, 'queue value', error);
+    const warn = (error: QuorateError): void => warnOrThrow(store.deps, 'queue value', error);
     const payload = bufferFrom(await this.#values.encode(job, this.#hasConsumer ? undefined : warn));
     if (payload.length > PAYLOAD_BYTES_MAX) {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });
     }
     // Any response carries the member's time.
-    if (delay > 0 && store.ports.memberTime() === undefined) await store.ports.kv.get(store.prefix, reading);
+    if (delay > 0 && store.deps.memberTime() === undefined) await store.deps.kv.get(store.prefix, reading);
     const stored = { id, failures: 0, losses: 0, payload };
     return { id, op: store.add(stored, store.placeAfter(delay), options.id !== undefined, this.#maxDepth) };
   }

@@ -13,7 +13,7 @@ import { CALL_OPTIONS, checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } f
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { checkName, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';
+import { checkName, runWorker, type Worker, type WorkDeps } from '../runtime/worker.js';
 import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from './records.js';
 import { checkFunction } from '../runtime/arguments.js';
 
@@ -57,7 +57,7 @@ const DNS_LABEL = /^[a-z\d_-]{1,63}$/;
 /** An instance in a {@link Registry}. It registers again after a lost lease, until it is closed. */
 export class Registration implements AsyncDisposable {
   readonly id: string;
-  readonly #ports: WorkPorts;
+  readonly #deps: WorkDeps;
   readonly #options: RegisterOptions;
   readonly #name: string;
   readonly #key: string;
@@ -76,12 +76,12 @@ export class Registration implements AsyncDisposable {
   #stored = createDeferred<void>();
 
   /** @internal */
-  constructor(ports: WorkPorts, service: string, options: RegisterOptions) {
-    checkOptions(ports, 'registry.register', options, OPTIONS, rejectAll);
+  constructor(deps: WorkDeps, service: string, options: RegisterOptions) {
+    checkOptions(deps, 'registry.register', options, OPTIONS, rejectAll);
     if (typeof options?.address !== 'string' || options.address === '')
       throw invalid('address must be a text', options?.address);
     const {
-      id = randomId(ports.random, 2),
+      id = randomId(deps.random, 2),
       address,
       metadata = {},
       check,
@@ -92,19 +92,19 @@ export class Registration implements AsyncDisposable {
     checkMs('checkInterval', checkInterval);
     if (check !== undefined) checkFunction('check', check);
     this.id = id;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#options = { ...options };
     this.#name = `the instance ${JSON.stringify(id)} of ${JSON.stringify(service)}`;
     this.#key = instanceKey(service, id);
-    this.#record = { address, metadata: copyMetadata(address, metadata), owner: randomId(ports.random, 2) };
+    this.#record = { address, metadata: copyMetadata(address, metadata), owner: randomId(deps.random, 2) };
     this.#dns = dns && dnsRecordOf(id, address, dns);
-    const dnsKey = `${ports.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
+    const dnsKey = `${deps.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
     if (dns !== undefined && (!dnsKey.startsWith('/') || dnsKey.includes('//')))
       throw invalid(
         'for CoreDNS, the namespace and dns.path must form a key that starts with "/" and has no "//"',
         dnsKey,
       );
-    this.#changes = new ChangeSignal(ports.clock);
+    this.#changes = new ChangeSignal(deps.clock);
   }
 
   get state(): InstanceState {
@@ -122,15 +122,15 @@ export class Registration implements AsyncDisposable {
    * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
    */
   async drain(options: CallOptions = {}): Promise<void> {
-    checkOptions(this.#ports, 'registration.drain', options, CALL_OPTIONS, rejectAll);
+    checkOptions(this.#deps, 'registration.drain', options, CALL_OPTIONS, rejectAll);
     this.#isDraining = true;
     this.#changes.notify();
-    await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#ports.timeoutMs });
+    await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#deps.timeoutMs });
   }
 
   /** Removes the instance. Idempotent, and never rejects: during an outage, the instance expires with its lease. */
   close(): Promise<void> {
-    checkOptions({ logger: this.#ports.logger }, 'registration.close', arguments[0], {});
+    checkOptions({ logger: this.#deps.logger }, 'registration.close', arguments[0], {});
     this.#ending.abort(new QuorateError('CLOSED', { detail: `${this.#name} is closed` }));
     return this.#running;
   }
@@ -150,13 +150,13 @@ export class Registration implements AsyncDisposable {
       releaseOnDisconnect,
       ...(ttl !== undefined && { ttl }),
     };
-    this.#running = runWorker(this.#ports, spec, async (worker) => {
-      await withTimeout(this.#ports.clock, worker, checked.promise);
+    this.#running = runWorker(this.#deps, spec, async (worker) => {
+      await withTimeout(this.#deps.clock, worker, checked.promise);
       await this.#publish(worker);
     }).then(
       () => void this.close(),
       (error: unknown) => {
-        if (this.#hasRegistered) this.#ports.logger.error(`${this.#name} is no longer registered: ${messageOf(error)}`);
+        if (this.#hasRegistered) this.#deps.logger.error(`${this.#name} is no longer registered: ${messageOf(error)}`);
         this.#ending.abort(error);
       },
     );
@@ -176,11 +176,11 @@ export class Registration implements AsyncDisposable {
   /** Also resolves when the registration has ended, because the instance then gets no traffic either. */
   #untilStored(options: CallOptions): Promise<void> {
     const stored = this.#stored.promise;
-    return withTimeout(this.#ports.clock, options, stored, `the state of ${this.#name} was not stored in time`);
+    return withTimeout(this.#deps.clock, options, stored, `the state of ${this.#name} was not stored in time`);
   }
 
   async #runChecks(check: (signal: AbortSignal) => unknown, onChecked: () => void): Promise<void> {
-    const { clock, logger } = this.#ports;
+    const { clock, logger } = this.#deps;
     const { checkInterval: timeout = CHECK_INTERVAL_MS } = this.#options;
     const { signal } = this;
     while (!signal.aborted && !this.#isDraining) {
@@ -218,7 +218,7 @@ export class Registration implements AsyncDisposable {
         ops.push(this.state === 'ready' ? put(this.#dns.key, this.#dns.value, { lease }) : del(this.#dns.key));
       const isUnchanged = cmp(this.#key).modRevision.equals(kv?.modRevision ?? revision(0));
       const result = await worker.commit(
-        this.#ports
+        this.#deps
           .txn()
           .if(isUnchanged)
           .then(...ops),

@@ -12,7 +12,7 @@ import { onAbort } from '../../lib/on-abort.js';
 import { Mirror } from '../data/mirror.js';
 import { type InstanceState, servicePrefix, toInstanceRecord } from './records.js';
 import { type RegisterOptions, Registration } from './registration.js';
-import { checkName, type WorkPorts } from '../runtime/worker.js';
+import { checkName, type WorkDeps } from '../runtime/worker.js';
 
 /** A registered instance of a service. */
 export interface Instance {
@@ -55,7 +55,7 @@ const storedInstance: StandardSchema<unknown, Stored> = {
 
 /** The live instances of one service. After the first read, the client follows them and answers from memory. */
 export class Registry {
-  readonly #ports: WorkPorts;
+  readonly #deps: WorkDeps;
   readonly #service: string;
   #mirror: Promise<Mirror<Stored>> | undefined;
   /** The lists, until the mirror changes. */
@@ -63,12 +63,12 @@ export class Registry {
   #turn: number;
 
   /** @internal */
-  constructor(ports: WorkPorts, service: string) {
+  constructor(deps: WorkDeps, service: string) {
     checkName('the name of a service', service);
-    this.#ports = ports;
+    this.#deps = deps;
     this.#service = service;
     // Clients that start together must not all begin with the same instance.
-    this.#turn = ports.random.below(2 ** 16);
+    this.#turn = deps.random.below(2 ** 16);
   }
 
   /**
@@ -80,12 +80,12 @@ export class Registry {
    * ```
    */
   async register(options: RegisterOptions): Promise<Registration> {
-    return new Registration(this.#ports, this.#service, options).start();
+    return new Registration(this.#deps, this.#service, options).start();
   }
 
   /** Returns the current instances. Only the first call waits for the cluster, up to the client's timeout. */
   async instances(options: CallOptions = {}): Promise<InstanceList> {
-    checkOptions(this.#ports, 'registry.instances', options, CALL_OPTIONS, rejectAll);
+    checkOptions(this.#deps, 'registry.instances', options, CALL_OPTIONS, rejectAll);
     const mirror = await this.#loaded(options);
     const { ready, unavailable } = this.#list(mirror);
     return { ready, unavailable, stale: mirror.stale };
@@ -97,7 +97,7 @@ export class Registry {
    */
   async pick(key?: string, options: CallOptions = {}): Promise<Instance | undefined> {
     if (key !== undefined && typeof key !== 'string') throw invalid('the key of registry.pick must be a string', key);
-    checkOptions(this.#ports, 'registry.pick', options, CALL_OPTIONS, rejectAll);
+    checkOptions(this.#deps, 'registry.pick', options, CALL_OPTIONS, rejectAll);
     const { ready, hashes } = this.#list(await this.#loaded(options));
     if (key === undefined) return ready[(this.#turn += 1) % ready.length];
     // Rendezvous hashing: the instance with the highest score for the key wins.
@@ -108,7 +108,7 @@ export class Registry {
 
   /** Yields the instances now, and whenever they or `stale` change. A slow loop skips to the newest list. */
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<InstanceList> {
-    checkOptions(this.#ports, 'registry.watch', options, { signal: true }, rejectAll);
+    checkOptions(this.#deps, 'registry.watch', options, { signal: true }, rejectAll);
     const ending = new AbortController();
     return closableIterator(this.#lists(ending, options.signal), () => ending.abort());
   }
@@ -118,10 +118,10 @@ export class Registry {
     given: AbortSignal | undefined,
   ): AsyncGenerator<InstanceList, void, undefined> {
     const { signal } = ending;
-    const changes = new ChangeSignal(this.#ports.clock);
+    const changes = new ChangeSignal(this.#deps.clock);
     const forgets = [onAbort(given, () => ending.abort())];
     // Like a watch, the loop ends when the client starts closing, unless it was started after that.
-    const { stopSignal } = this.#ports.tasks;
+    const { stopSignal } = this.#deps.tasks;
     if (!stopSignal.aborted) forgets.push(onAbort(stopSignal, () => ending.abort()));
     try {
       const mirror = await this.#loaded({ signal, timeout: Infinity });
@@ -145,9 +145,9 @@ export class Registry {
   }
 
   /** After a permanent error, such as PERMISSION_DENIED, the next call tries again. */
-  #loaded({ signal, timeout = this.#ports.timeoutMs }: CallOptions): Promise<Mirror<Stored>> {
+  #loaded({ signal, timeout = this.#deps.timeoutMs }: CallOptions): Promise<Mirror<Stored>> {
     const forget = (): void => (this.#mirror = this.#listed = undefined);
-    this.#mirror ??= new Mirror(this.#ports, servicePrefix(this.#service), { value: storedInstance }).start({}).then(
+    this.#mirror ??= new Mirror(this.#deps, servicePrefix(this.#service), { value: storedInstance }).start({}).then(
       (mirror) => {
         mirror.onChange(() => (this.#listed = undefined));
         onAbort(mirror.signal, forget);
@@ -159,7 +159,7 @@ export class Registry {
       },
     );
     if (this.#listed !== undefined) return this.#mirror;
-    return withTimeout(this.#ports.clock, { signal, timeout }, this.#mirror, 'the instances did not load in time');
+    return withTimeout(this.#deps.clock, { signal, timeout }, this.#mirror, 'the instances did not load in time');
   }
 
   #list(mirror: Mirror<Stored>): Listed {

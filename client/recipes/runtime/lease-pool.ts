@@ -6,7 +6,7 @@ import type { Lease, Leases } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
-import { type RetryPorts, withRetries } from './retry.js';
+import { type RetryDeps, withRetries } from './retry.js';
 
 /** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
 const USERS_MAX = 900;
@@ -36,16 +36,16 @@ export interface LeaseUse {
 
 export class LeasePool {
   readonly #leases: Pick<Leases, 'grant'>;
-  readonly #ports: RetryPorts;
+  readonly #deps: RetryDeps;
   readonly #byKey = new Map<Shared['key'], Shared>();
   /** The timeout of one lease grant request. */
   readonly #grantMs: number;
   #waiting = 0;
   #isClosed = false;
 
-  constructor(leases: Pick<Leases, 'grant'>, ports: RetryPorts, grantMs: number) {
+  constructor(leases: Pick<Leases, 'grant'>, deps: RetryDeps, grantMs: number) {
     this.#leases = leases;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#grantMs = grantMs;
   }
 
@@ -63,7 +63,7 @@ export class LeasePool {
     this.#waiting += 1;
     try {
       const ready = signal === undefined ? shared.lease : undefined;
-      const lease = ready ?? (await withTimeout(this.#ports.clock, { timeout, signal }, shared.granted));
+      const lease = ready ?? (await withTimeout(this.#deps.clock, { timeout, signal }, shared.granted));
       lease.assertAlive();
       return this.#use(shared, lease);
     } catch (error) {
@@ -85,7 +85,7 @@ export class LeasePool {
     const known = this.#byKey.get(key);
     if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
     let isAgain = false;
-    const granted = withRetries(this.#ports, {}, () => {
+    const granted = withRetries(this.#deps, {}, () => {
       if (isAgain && shared.users === 0) {
         this.#forget(shared);
         throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
@@ -149,7 +149,7 @@ export class LeasePool {
     if (shared.users > 0 || this.#isClosed) return;
     // A lease that the pool no longer hands out cannot be reused, so revoke it without an idle period.
     if (this.#byKey.get(shared.key) !== shared) this.#revoke(shared);
-    else shared.idle = this.#ports.clock.setTimer(() => this.#revoke(shared), shared.ttl);
+    else shared.idle = this.#deps.clock.setTimer(() => this.#revoke(shared), shared.ttl);
   }
 
   #revoke(shared: Shared): void {

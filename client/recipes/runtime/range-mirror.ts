@@ -6,7 +6,7 @@ import { canceled, withLinkedSignal } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import type { SharedLeasePorts } from './under-lease.js';
+import type { SharedLeaseDeps } from './under-lease.js';
 import type { CallOptions } from '../../calls/caller.js';
 
 /** Keeps a local copy of a key range from the batches of a watch with `initial: true`. */
@@ -67,7 +67,7 @@ export class RangeMirror {
 }
 
 /** The parts of the client that barriers, latches and schedules depend on. */
-export interface RecipePorts extends SharedLeasePorts, OptionPolicy {
+export interface RecipeDeps extends SharedLeaseDeps, OptionPolicy {
   readonly kv: Kv;
   readonly txn: () => Txn;
   readonly watch: OpenWatch;
@@ -82,7 +82,7 @@ type Check<Result> = (keys: ReadonlyMap<string, KeyValue>) => Result | undefined
  * or of `check`.
  */
 export async function untilRange<Result>(
-  { watch, clock }: RecipePorts,
+  { watch, clock }: RecipeDeps,
   range: KeyRange,
   { timeout = Infinity, signal }: CallOptions,
   check: Check<Result>,

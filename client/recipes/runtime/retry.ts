@@ -7,7 +7,7 @@ import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 
-export interface RetryPorts {
+export interface RetryDeps {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -37,11 +37,11 @@ export function isTransient(error: QuorateError): boolean {
 
 /** Retries `send` until it succeeds. Rejects with a permanent error, CANCELED, or DEADLINE_EXCEEDED after `timeout`. */
 export function withRetries<Answer>(
-  ports: RetryPorts,
+  deps: RetryDeps,
   { timeout, signal, retryIf = isUnavailable }: RetryOptions,
   send: Send<Answer>,
 ): Promise<Answer> {
-  const { clock, random } = ports;
+  const { clock, random } = deps;
   let isInDoubt = false;
   let sentAt = 0;
   const onRetry = (error: QuorateError, failures: number): number => {
@@ -50,7 +50,7 @@ export function withRetries<Answer>(
     return clock.now() - sentAt < BACKOFF_CAP_MS ? backoffMs(failures, random) : 0;
   };
   const onTimeout = (cause: QuorateError): QuorateError => late(cause, isInDoubt);
-  return retryLoop(ports, { timeout, signal, retryIf, onRetry, onTimeout }, (deadlineAt) => {
+  return retryLoop(deps, { timeout, signal, retryIf, onRetry, onTimeout }, (deadlineAt) => {
     sentAt = clock.now();
     return send({ signal, timeout: Math.min(deadlineAt - sentAt, ATTEMPT_MS) }, isInDoubt);
   });
@@ -58,11 +58,11 @@ export function withRetries<Answer>(
 
 /** Commits an idempotent transaction through `withRetries`. */
 export function commitWithRetries<Result>(
-  ports: RetryPorts,
+  deps: RetryDeps,
   options: RetryOptions,
   txn: { commit(options: CallOptions): Promise<Result> },
 ): Promise<Result> {
-  return withRetries(ports, options, (attempt) => txn.commit(attempt));
+  return withRetries(deps, options, (attempt) => txn.commit(attempt));
 }
 
 function late(cause: QuorateError, isInDoubt: boolean): QuorateError {

@@ -5,7 +5,7 @@ import { retryLoop } from '../../calls/retry-loop.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
-import type { RetryPorts } from './retry.js';
+import type { RetryDeps } from './retry.js';
 
 /** Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. */
 export async function underLease<Result>(
@@ -21,7 +21,7 @@ export async function underLease<Result>(
   }
 }
 
-export interface SharedLeasePorts extends RetryPorts {
+export interface SharedLeaseDeps extends RetryDeps {
   readonly pool: LeasePool;
 }
 
@@ -37,12 +37,12 @@ export interface SharedLeaseOptions extends CallOptions {
  * `use.end`.
  */
 export function underSharedLease<Result>(
-  ports: SharedLeasePorts,
+  deps: SharedLeaseDeps,
   { ttl, grace, timeout, signal }: SharedLeaseOptions,
   work: (use: LeaseUse, deadlineAt: number) => Promise<Result>,
 ): Promise<Result> {
-  return retryLoop(ports, { timeout, signal, retryIf: isLoss }, async (deadlineAt) =>
-    work(await ports.pool.take(ttl, deadlineAt - ports.clock.now(), signal, grace), deadlineAt),
+  return retryLoop(deps, { timeout, signal, retryIf: isLoss }, async (deadlineAt) =>
+    work(await deps.pool.take(ttl, deadlineAt - deps.clock.now(), signal, grace), deadlineAt),
   );
 }
 

@@ -9,7 +9,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
-import { RangeMirror, type RecipePorts } from './range-mirror.js';
+import { RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { isName, NAME_BYTES_MAX } from './records.js';
 import { isTransient, withRetries } from './retry.js';
 import { withUnknownOutcome } from './outcome.js';
@@ -20,7 +20,7 @@ import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
 
-export interface WorkPorts extends RecipePorts {
+export interface WorkDeps extends RecipeDeps {
   readonly leases: Leases;
   readonly requests: { readonly namespace: Namespace };
   readonly tasks: RunningTasks;
@@ -78,14 +78,14 @@ export type FollowedRange = RangeMirror & { readonly changes: ChangeSignal };
 
 /** The period of one lease. It ends when the work is stopped, the lease is lost, or a background task fails. */
 export class Worker {
-  readonly ports: WorkPorts;
+  readonly deps: WorkDeps;
   readonly lease: Lease;
   readonly #name: string;
   readonly #task: WorkerTask;
   readonly #ending = new AbortController();
 
-  constructor(ports: WorkPorts, lease: Lease, name: string, task: WorkerTask) {
-    this.ports = ports;
+  constructor(deps: WorkDeps, lease: Lease, name: string, task: WorkerTask) {
+    this.deps = deps;
     this.lease = lease;
     this.#name = name;
     this.#task = task;
@@ -104,7 +104,7 @@ export class Worker {
   /** Calls a callback of the application. `client.close` calls `stop` at once, before the worker reacts. */
   call<Result>(callback: () => Promise<Result> | Result, stop?: (reason: unknown) => void): Promise<Result> {
     this.#task.hasStartedCallback = true;
-    return this.ports.tasks.run({ parent: this.#task, stop: (reason) => stop?.(reason) }, callback);
+    return this.deps.tasks.run({ parent: this.#task, stop: (reason) => stop?.(reason) }, callback);
   }
 
   end(reason: unknown): void {
@@ -117,17 +117,17 @@ export class Worker {
   }
 
   warn(message: string): void {
-    this.ports.logger.warn(`${this.#name}: ${message}`);
+    this.deps.logger.warn(`${this.#name}: ${message}`);
   }
 
   /** See `sendUntilDone`. */
   send<Result>(request: (options: CallOptions) => Promise<Result>, signal = this.signal): Promise<Result> {
-    return sendUntilDone(this.ports, this.#name, signal, request);
+    return sendUntilDone(this.deps, this.#name, signal, request);
   }
 
   /** Repeats `attempt` while the cluster refuses it for an alarm or a full heap, until the period ends. */
   outlastAlarms<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    return outlastAlarms(this.ports, this.#name, this.signal, attempt);
+    return outlastAlarms(this.deps, this.#name, this.signal, attempt);
   }
 
   commit<Result>(txn: { commit(options: CallOptions): Promise<Result> }, signal = this.signal): Promise<Result> {
@@ -135,10 +135,10 @@ export class Worker {
   }
 
   /** Follows `range` until the period ends. */
-  follow(range: KeyRange, changes = new ChangeSignal(this.ports.clock)): FollowedRange {
+  follow(range: KeyRange, changes = new ChangeSignal(this.deps.clock)): FollowedRange {
     const copy = Object.assign(new RangeMirror(), { changes });
     const read = async (): Promise<void> => {
-      for await (const batch of this.ports.watch(range, { initial: true, signal: this.signal })) {
+      for await (const batch of this.deps.watch(range, { initial: true, signal: this.signal })) {
         copy.apply(batch);
         if (copy.isKnown) changes.notify();
       }
@@ -165,7 +165,7 @@ export class Worker {
  * `close` has stopped the work, and rejects with any other error that ends it.
  */
 export async function runWorker(
-  ports: WorkPorts,
+  deps: WorkDeps,
   spec: WorkerSpec,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
@@ -173,13 +173,13 @@ export async function runWorker(
   checkMs('ttl', ttl);
   graceOf(spec);
   checkStopTimeout(spec.stopTimeout);
-  ports.tasks.assertOpen();
+  deps.tasks.assertOpen();
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(stopReason(`${spec.name} is stopping`));
   const task: WorkerTask = { stop, keepsClientOpen: true, stopSignal: stopping.signal, hasStartedCallback: false };
   const forget = onAbort(signal, stop);
   try {
-    await ports.tasks.track(task, runPeriods(ports, { ...spec, ttl }, task, work));
+    await deps.tasks.track(task, runPeriods(deps, { ...spec, ttl }, task, work));
   } catch (error) {
     throw task.hasStartedCallback ? withUnknownOutcome(error) : error;
   } finally {
@@ -188,26 +188,26 @@ export async function runWorker(
 }
 
 async function runPeriods(
-  ports: WorkPorts,
+  deps: WorkDeps,
   { name, ttl, takesOverKeys, releaseOnDisconnect }: WorkerSpec & { readonly ttl: number },
   task: WorkerTask,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
-  const { clock, leases, logger, random } = ports;
+  const { clock, leases, logger, random } = deps;
   const signal = task.stopSignal;
-  const timeout = Math.min(ports.timeoutMs, ttl);
+  const timeout = Math.min(deps.timeoutMs, ttl);
   // If the revocation fails, the lease expires by itself.
   const revoke = async (ended: Lease | undefined): Promise<void> => ended?.revoke({ timeout }).catch(() => undefined);
   let lease: Lease | undefined;
   for (let losses = 1; !signal.aborted; losses += 1) {
     try {
       const lost = lease;
-      lease = await sendUntilDone(ports, name, signal, () =>
+      lease = await sendUntilDone(deps, name, signal, () =>
         leases.grant({ ttl, releaseOnDisconnect, timeout, signal }),
       );
       // The cluster is reachable again. It may have kept the lost lease, whose keys would delay the new period.
       if (takesOverKeys !== true) await revoke(lost);
-      await runPeriod(new Worker(ports, lease, name, task), work);
+      await runPeriod(new Worker(deps, lease, name, task), work);
     } catch (error) {
       if (signal.aborted) break;
       if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) {
@@ -234,27 +234,27 @@ async function runPeriod(worker: Worker, work: (worker: Worker) => Promise<unkno
 
 /** Sends an idempotent request until it succeeds, through outages and alarms. Rejects when `signal` aborts. */
 function sendUntilDone<Result>(
-  ports: WorkPorts,
+  deps: WorkDeps,
   name: string,
   signal: AbortSignal,
   request: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
-  return outlastAlarms(ports, name, signal, () => withRetries(ports, { signal, retryIf: isTransient }, request));
+  return outlastAlarms(deps, name, signal, () => withRetries(deps, { signal, retryIf: isTransient }, request));
 }
 
 async function outlastAlarms<Result>(
-  ports: WorkPorts,
+  deps: WorkDeps,
   name: string,
   signal: AbortSignal,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
   const retryIf = ({ code }: QuorateError): boolean => !signal.aborted && (code === 'NO_SPACE' || code === 'CORRUPT');
   const onRetry = ({ message }: QuorateError): number => {
-    ports.logger.warn(`${name} waits for an alarm to be cleared: ${message}`);
+    deps.logger.warn(`${name} waits for an alarm to be cleared: ${message}`);
     return ALARM_PAUSE_MS;
   };
   try {
-    return await retryLoop(ports, { signal, retryIf, onRetry }, () => attempt());
+    return await retryLoop(deps, { signal, retryIf, onRetry }, () => attempt());
   } catch (error) {
     throw signal.aborted ? signal.reason : error;
   }
@@ -262,11 +262,11 @@ async function outlastAlarms<Result>(
 
 /** Waits for functions of the application, but no longer than `timeout` or the lease. */
 export async function waitForAll(
-  { ports, lease }: Worker,
+  { deps, lease }: Worker,
   timeout: number,
   running: Iterable<Promise<unknown>>,
 ): Promise<void> {
-  await waitAtMost(ports.clock, timeout, Promise.allSettled(running), lease.signal);
+  await waitAtMost(deps.clock, timeout, Promise.allSettled(running), lease.signal);
 }
 
 /** Returns the error that makes a worker start again with a new lease. */

@@ -12,7 +12,7 @@ import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.js';
 import { RequestMemory } from '../../lib/request-memory.js';
 import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
 import { BadBody, readBody } from '../body.js';
-import type { ApiParts } from '../caller.js';
+import type { ApiDeps } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { CallFailed, Calls } from '../rest/calls.js';
 import { JSON_TYPE, text } from '../routes.js';
@@ -21,7 +21,7 @@ import type { ConsoleAccess, ConsoleReply } from './console-port.js';
 import { assertRoomToParse } from '../json-room.js';
 import { meteredTransport } from './metered-transport.js';
 
-export interface ConsoleParts {
+export interface ConsoleDeps {
   /** The value of `--console`. */
   readonly mode: 'auto' | 'read-only' | 'on';
   readonly clusterId: bigint;
@@ -48,17 +48,17 @@ const LOGIN_MS = 5_000;
 const API_PATH = /^api\/(login|logout|view|action)(?:\/([a-z-]{1,32}))?$/;
 
 export class ConsoleHttp {
-  readonly #parts: ConsoleParts & ApiParts;
+  readonly #deps: ConsoleDeps & ApiDeps;
   /** Browsers send a cookie to all ports of a host, so its name includes the cluster's ID. */
   readonly #cookie: string;
   #loading: Promise<ConsoleFiles | undefined> | undefined;
   readonly #onLoaded: () => void;
   readonly #requests = { view: 0, action: 0 };
 
-  constructor(parts: ConsoleParts & ApiParts) {
-    this.#parts = parts;
-    this.#onLoaded = parts.heap.expectCode(CONSOLE_CODE_BYTES);
-    this.#cookie = `quorate-${parts.clusterId.toString(16)}`;
+  constructor(deps: ConsoleDeps & ApiDeps) {
+    this.#deps = deps;
+    this.#onLoaded = deps.heap.expectCode(CONSOLE_CODE_BYTES);
+    this.#cookie = `quorate-${deps.clusterId.toString(16)}`;
   }
 
   /** Responds to a request for `/console` or a path below it. */
@@ -97,16 +97,16 @@ export class ConsoleHttp {
     if (headers[CSRF_HEADER] === undefined || (headers['sec-fetch-site'] ?? 'same-origin') !== 'same-origin')
       return failure(403, `only the console's own page may call its API, with the header ${CSRF_HEADER}`);
     // The body is read first, so that slow senders cannot use up REQUESTS_MAX.
-    const params = parsed(await readBody(request, BODY_BYTES_MAX, this.#parts), this.#parts.heap);
+    const params = parsed(await readBody(request, BODY_BYTES_MAX, this.#deps), this.#deps.heap);
     if (kind === 'login') return this.#login(exchange, params);
     if (kind === 'logout') return this.#setCookie(exchange, '; Max-Age=0');
-    const member = this.#parts.open(this.#tokenOf(request), socket);
+    const member = this.#deps.open(this.#tokenOf(request), socket);
     const access = { ...member, refusal: this.#refusalOf(request, member) };
     const pool = kind === 'view' ? 'view' : 'action';
     if (this.#requests[pool] >= REQUESTS_MAX)
       return failure(503, `the console is busy with ${REQUESTS_MAX} other requests`);
     this.#requests[pool] += 1;
-    const memory = new RequestMemory(this.#parts.heap);
+    const memory = new RequestMemory(this.#deps.heap);
     try {
       memory.admitUpTo(WORK_BYTES);
       if (kind !== 'view') return await api.act(name, params, access);
@@ -118,7 +118,7 @@ export class ConsoleHttp {
   }
 
   #refusalOf(request: IncomingMessage, { user, hasLeader }: Omit<ConsoleAccess, 'refusal'>): string | undefined {
-    const { mode } = this.#parts;
+    const { mode } = this.#deps;
     if (mode === 'read-only') return 'The member runs with --console=read-only.';
     if (mode === 'auto' && user === undefined && !isLocal(request))
       return "Without authentication, actions work only from the member's own machine, or with --console=on.";
@@ -129,7 +129,7 @@ export class ConsoleHttp {
     const { user: name, password } = Object(params) as Readonly<Record<string, unknown>>;
     if (typeof name !== 'string' || typeof password !== 'string')
       return failure(400, 'a login needs the strings user and password');
-    const calls = new Calls(exchange, this.#parts);
+    const calls = new Calls(exchange, this.#deps);
     const { token } = await calls.unary(
       AuthDefinition,
       AuthDefinition.methods.authenticate,

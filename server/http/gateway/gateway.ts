@@ -10,7 +10,7 @@ import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { tooLargeText } from '../../rpc/framing/message-frame.js';
 import { timeoutMsFrom } from '../../rpc/framing/headers.js';
 import { BadBody, readBody } from '../body.js';
-import { type ApiParts, callerOf } from '../caller.js';
+import { type ApiDeps, callerOf } from '../caller.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import { fail, failStream, toGatewayFailure } from './failures.js';
@@ -31,15 +31,15 @@ const OK_HEADERS: OutgoingHttpHeaders = {
 };
 
 export class Gateway {
-  readonly #parts: ApiParts;
+  readonly #deps: ApiDeps;
   readonly #jsonBytesMax: number;
   readonly #methods = gatewayMethods();
   readonly #webSockets: WebSockets;
 
-  constructor(parts: ApiParts, closeLog: CloseLog) {
-    this.#parts = parts;
-    this.#jsonBytesMax = parts.messageBytesMax * JSON_GROWTH;
-    this.#webSockets = new WebSockets(this.#jsonBytesMax, closeLog, parts.heap);
+  constructor(deps: ApiDeps, closeLog: CloseLog) {
+    this.#deps = deps;
+    this.#jsonBytesMax = deps.messageBytesMax * JSON_GROWTH;
+    this.#webSockets = new WebSockets(this.#jsonBytesMax, closeLog, deps.heap);
   }
 
   /** Serves a request under /v3. Rejects only on an unexpected error. */
@@ -64,7 +64,7 @@ export class Gateway {
   upgrade(request: IncomingMessage, socket: Socket, head: Buffer): boolean {
     const method = this.#methodOf(request);
     if (method === undefined || method.kind === 'unary') return false;
-    this.#webSockets.take(request, socket, head, method, callerOf(request, this.#parts.inProcess));
+    this.#webSockets.take(request, socket, head, method, callerOf(request, this.#deps.inProcess));
     return true;
   }
 
@@ -74,9 +74,9 @@ export class Gateway {
 
   /** Serves a unary or server-streaming method, whose HTTP body is a single request. */
   async #serveSingleRequest(exchange: Exchange, method: GatewayMethod): Promise<void> {
-    const { inProcess, heap, messageBytesMax } = this.#parts;
+    const { inProcess, heap, messageBytesMax } = this.#deps;
     const { request } = exchange;
-    const json = (await readBody(request, this.#jsonBytesMax, this.#parts)).toString();
+    const json = (await readBody(request, this.#jsonBytesMax, this.#deps)).toString();
     const message = messageFromJson(method.request, json, heap);
     if (method.kind === 'server_streaming') {
       this.#open(exchange, method).send(message);
@@ -113,7 +113,7 @@ export class Gateway {
     response.write(first);
     for (; next !== undefined && !response.destroyed; next = nextPiece()) {
       if (!response.write(next)) await drained(response);
-      else await new Promise<void>((resolve) => this.#parts.clock.defer(resolve));
+      else await new Promise<void>((resolve) => this.#deps.clock.defer(resolve));
     }
     response.end();
   }
@@ -140,7 +140,7 @@ export class Gateway {
         for (const json of splitter.add(chunk)) {
           waiting += 1;
           request.pause();
-          stream.send(messageFromJson(method.request, json, this.#parts.heap), () => {
+          stream.send(messageFromJson(method.request, json, this.#deps.heap), () => {
             waiting -= 1;
             if (waiting === 0) request.resume();
           });
@@ -157,7 +157,7 @@ export class Gateway {
 
   #open(exchange: Exchange, method: GatewayMethod): JsonStream {
     const { request, response } = exchange;
-    const stream = openJsonStream(method, callerOf(request, this.#parts.inProcess), {
+    const stream = openJsonStream(method, callerOf(request, this.#deps.inProcess), {
       suffix: '\n',
       write(piece) {
         if (!response.headersSent) response.writeHead(200, OK_HEADERS);

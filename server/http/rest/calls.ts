@@ -3,7 +3,7 @@ import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
 import { overheadBytes } from '../../lib/decoded-bytes.js';
 import type { RequestMemory } from '../../lib/request-memory.js';
 import type { LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
-import { type ApiParts, type Caller, callerOf } from '../caller.js';
+import { type ApiDeps, type Caller, callerOf } from '../caller.js';
 import { type Exchange, isStillSending, openRequestMemory, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
 import { type Failure, statusCodes } from '../statuses.js';
@@ -42,7 +42,7 @@ export class Calls {
   readonly #cancels = new Set<() => void>();
   #isOver = false;
 
-  constructor(exchange: Exchange, { inProcess, heap }: Pick<ApiParts, 'inProcess' | 'heap'>) {
+  constructor(exchange: Exchange, { inProcess, heap }: Pick<ApiDeps, 'inProcess' | 'heap'>) {
     const { request, over } = exchange;
     this.#memory = openRequestMemory(exchange, heap);
     this.#caller = callerOf(request, inProcess);

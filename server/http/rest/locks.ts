@@ -53,7 +53,7 @@ const AGENT_LENGTH_MAX = 200;
  */
 export type OwnLeases = Pick<LeaseMember, 'keepAlive' | 'revoke'>;
 
-export interface LockPorts {
+export interface LockDeps {
   readonly clock: Clock;
   readonly leases: OwnLeases;
 }
@@ -63,7 +63,7 @@ export async function takeLock(
   exchange: Exchange,
   target: Target,
   calls: Calls,
-  { clock, leases }: LockPorts,
+  { clock, leases }: LockDeps,
 ): Promise<void> {
   target.allowOnly('ttl', 'wait');
   if (hasForm(exchange.request)) throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');

@@ -2,7 +2,7 @@
 import { QuorateError } from '../../lib/quorate-error.js';
 import { localStatusOf } from '../../rpc/call/in-process.js';
 import { BadBody, readBody } from '../body.js';
-import type { ApiParts } from '../caller.js';
+import type { ApiDeps } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
 import { addOrAppend } from './add-and-append.js';
@@ -13,7 +13,7 @@ import { type OwnLeases, releaseLock, renewLock, showLock, takeLock } from './lo
 import { BadRequest, Target } from './target.js';
 import { watchKeys } from './watch.js';
 
-export interface RestApiParts extends ApiParts {
+export interface RestApiDeps extends ApiDeps {
   readonly leases: OwnLeases;
 }
 
@@ -22,20 +22,20 @@ type Serve = (exchange: Exchange, target: Target, calls: Calls) => void | Promis
 const RENEW = /\/renew$/;
 
 /** Returns the handlers, by first path segment and HTTP method. */
-function handlersOf(parts: RestApiParts): ReadonlyMap<string, Record<string, Serve>> {
-  const { clock, leases, messageBytesMax } = parts;
+function handlersOf(deps: RestApiDeps): ReadonlyMap<string, Record<string, Serve>> {
+  const { clock, leases, messageBytesMax } = deps;
   const read: Serve = (exchange, target, calls) => (target.has('list') ? listKeys : readKey)(exchange, target, calls);
   // A handler that ignores the body still waits for the whole request, so that an aborted request has no effect.
   const whenComplete =
     (serve: Serve): Serve =>
     async (exchange, target, calls) => {
-      await readBody(exchange.request, messageBytesMax, parts);
+      await readBody(exchange.request, messageBytesMax, deps);
       await serve(exchange, target, calls);
     };
   const write: Serve = async (exchange, target, calls) =>
-    writeKey(exchange, target, calls, await readBody(exchange.request, messageBytesMax, parts));
+    writeKey(exchange, target, calls, await readBody(exchange.request, messageBytesMax, deps));
   const post: Serve = async (exchange, target, calls) =>
-    addOrAppend(exchange, target, calls, await readBody(exchange.request, messageBytesMax, parts));
+    addOrAppend(exchange, target, calls, await readBody(exchange.request, messageBytesMax, deps));
   return new Map<string, Record<string, Serve>>([
     ['kv', { GET: read, HEAD: read, PUT: write, POST: post, DELETE: whenComplete(deleteKey) }],
     ['watch', { GET: (exchange, target, calls) => watchKeys(exchange, target, calls, clock) }],
@@ -53,8 +53,8 @@ function handlersOf(parts: RestApiParts): ReadonlyMap<string, Record<string, Ser
 }
 
 /** Returns a function that serves a request, and resolves with false for a path outside this API. */
-export function restApi(parts: RestApiParts): (exchange: Exchange) => Promise<boolean> {
-  const handlers = handlersOf(parts);
+export function restApi(deps: RestApiDeps): (exchange: Exchange) => Promise<boolean> {
+  const handlers = handlersOf(deps);
   return async (exchange) => {
     const { method = '', url = '' } = exchange.request;
     const [, area = '', rest = '', query = ''] = /^\/([a-z]+)\/([^?]*)\??(.*)$/s.exec(url) ?? [];
@@ -65,7 +65,7 @@ export function restApi(parts: RestApiParts): (exchange: Exchange) => Promise<bo
     const serve = methods.includes(method) ? serves[method] : undefined;
     const name = method === 'PUT' && area === 'locks' ? rest.replace(RENEW, '') : rest;
     try {
-      if (serve !== undefined) await serve(exchange, new Target(name, query), new Calls(exchange, parts));
+      if (serve !== undefined) await serve(exchange, new Target(name, query), new Calls(exchange, deps));
       else reply(exchange, text(405, `${method} is not allowed for this path\n`), { allow: methods.join(', ') });
     } catch (error) {
       if (error instanceof CallFailed) replyWithFailure(exchange, error.status);

@@ -13,7 +13,7 @@ import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
 import { type Login, Logins } from './logins.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
-import { outcomeToError, type MemberParts, Requests } from '../requests.js';
+import { outcomeToError, type MemberDeps, Requests } from '../requests.js';
 import type { Secrets } from './secrets.js';
 import type { TokenScheme } from './tokens.js';
 
@@ -40,7 +40,7 @@ export type PasswordChange = {
   readonly password: string | { readonly hash: string } | undefined;
 };
 
-export interface AuthMemberParts extends MemberParts {
+export interface AuthMemberDeps extends MemberDeps {
   readonly secrets: Secrets;
   readonly tokens: TokenScheme;
   readonly logger: Logger;
@@ -64,7 +64,7 @@ export class NodeAuthMember {
   readonly #tokens: TokenScheme;
   readonly #logins: Logins;
 
-  constructor({ node, clock, clusterId, secrets, tokens, logger }: AuthMemberParts) {
+  constructor({ node, clock, clusterId, secrets, tokens, logger }: AuthMemberDeps) {
     this.#node = node;
     this.#clock = clock;
     this.#requests = new Requests({ node, clock, clusterId });

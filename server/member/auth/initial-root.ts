@@ -16,7 +16,7 @@ import { AS_MEMBER, LINEARIZABLE } from '../member.js';
 import { Requests } from '../requests.js';
 import type { Secrets } from './secrets.js';
 
-export interface InitialRootParts {
+export interface InitialRootDeps {
   readonly node: RaftNode;
   readonly clock: Clock;
   readonly clusterId: bigint;
@@ -33,7 +33,7 @@ const WARNING_INTERVAL_MS = 30_000;
 export class InitialRoot {
   /** Why the member rejects client requests while `isOpen` is false. */
   readonly reason = 'this member is waiting for authentication to be enabled';
-  readonly #parts: InitialRootParts;
+  readonly #deps: InitialRootDeps;
   readonly #readPassword: () => string;
   readonly #requests: Requests;
   readonly #opened = createDeferred<void>();
@@ -46,10 +46,10 @@ export class InitialRoot {
   #timer: Timer | undefined;
 
   /** Only a new cluster calls `readPassword`. While it throws, the member rejects clients. */
-  constructor(parts: InitialRootParts, readPassword: () => string) {
-    this.#parts = parts;
+  constructor(deps: InitialRootDeps, readPassword: () => string) {
+    this.#deps = deps;
     this.#readPassword = readPassword;
-    this.#requests = new Requests(parts);
+    this.#requests = new Requests(deps);
   }
 
   /** Whether the member may serve clients. Once true, it stays true. */
@@ -63,7 +63,7 @@ export class InitialRoot {
   }
 
   start(): void {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const { machine } = node;
     this.#warnedAt = clock.now();
     // A member that has served before needs no quorum to serve again, so operators can diagnose an outage.
@@ -79,7 +79,7 @@ export class InitialRoot {
 
   /** Retries without a limit: giving up could only mean serving clients without authentication. */
   async #attempt(): Promise<void> {
-    const { clock, logger } = this.#parts;
+    const { clock, logger } = this.#deps;
     try {
       await this.#setUp();
       if (!this.#isStopped) this.#open();
@@ -95,7 +95,7 @@ export class InitialRoot {
 
   /** Proposes the missing changes. Rejects if another member was faster, and the next attempt continues from there. */
   async #setUp(): Promise<void> {
-    const { node, secrets } = this.#parts;
+    const { node, secrets } = this.#deps;
     while (!node.machine.auth.isEnabled) {
       // A read without a leader would only wait, and would delay a shutdown.
       if (node.leader === 0n) throw new QuorateError('NO_LEADER');
@@ -110,7 +110,7 @@ export class InitialRoot {
   }
 
   #nextChange(hash: string): AuthChange {
-    const { node, secrets } = this.#parts;
+    const { node, secrets } = this.#deps;
     const root = node.machine.auth.user(ROOT);
     if (root === undefined) return { kind: 'addUser', name: ROOT, password: hash };
     if (!root.roles.includes(ROOT)) return { kind: 'grantRole', user: ROOT, role: ROOT };
@@ -122,7 +122,7 @@ export class InitialRoot {
   }
 
   #open(): void {
-    const { node, logger } = this.#parts;
+    const { node, logger } = this.#deps;
     if (!node.machine.auth.isEnabled) logger.warn(ROOT_PASSWORD_UNUSED);
     else if (this.#isNew) logger.info('enabled authentication with the initial root password');
     else logger.info('authentication is already enabled: the initial root password does not replace the current one');

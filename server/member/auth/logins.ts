@@ -11,7 +11,7 @@ import type { UserRecord } from '../../state/model/auth-records.js';
 import { stripPort, LoginLimits } from './login-limits.js';
 import type { Secrets } from './secrets.js';
 
-export interface LoginsParts {
+export interface LoginsDeps {
   readonly secrets: Secrets;
   readonly clock: Pick<Clock, 'now'>;
   readonly logger: Pick<Logger, 'warn'>;
@@ -30,7 +30,7 @@ const CACHE_TTL_MS = 10 * 60_000;
 const LOG_INTERVAL_MS = 60_000;
 
 export class Logins {
-  readonly #parts: LoginsParts;
+  readonly #deps: LoginsDeps;
   readonly #limits: LoginLimits;
   readonly #log: LogThrottle;
   /** A random secret that signs the keys of the login caches, so that the keys are useless outside this process. */
@@ -46,11 +46,11 @@ export class Logins {
   #running = 0;
   readonly #waiting: (() => void)[] = [];
 
-  constructor(parts: LoginsParts) {
-    this.#parts = parts;
-    this.#limits = new LoginLimits(parts.clock);
-    this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
-    this.#key = parts.secrets.newKey();
+  constructor(deps: LoginsDeps) {
+    this.#deps = deps;
+    this.#limits = new LoginLimits(deps.clock);
+    this.#log = new LogThrottle(deps.clock, LOG_INTERVAL_MS);
+    this.#key = deps.secrets.newKey();
   }
 
   /**
@@ -58,7 +58,7 @@ export class Logins {
    * or TOO_MANY_REQUESTS.
    */
   async check(login: Login, user: UserRecord | undefined): Promise<void> {
-    const { secrets } = this.#parts;
+    const { secrets } = this.#deps;
     const { name, password } = login;
     if (user?.password === '') throw this.#refusal(login, user, 'NO_PASSWORD_USER');
     const signature = secrets.sign(this.#key, JSON.stringify([name, user?.password, password]));
@@ -67,7 +67,7 @@ export class Logins {
   }
 
   #cached(signature: string): boolean | undefined {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     if ((this.#valid.get(signature) ?? 0) > now) return true;
     return (this.#invalid.get(signature) ?? 0) > now ? false : undefined;
   }
@@ -87,7 +87,7 @@ export class Logins {
 
   /** Computes the dummy hash once. After a failure, the next login tries again. */
   #dummy(): Promise<string> {
-    const { secrets } = this.#parts;
+    const { secrets } = this.#deps;
     return (this.#dummyHash ??= secrets.hash(secrets.newKey()).catch((error: unknown) => {
       this.#dummyHash = undefined;
       throw error;
@@ -99,7 +99,7 @@ export class Logins {
     user: UserRecord | undefined,
     signature: string,
   ): Promise<boolean> {
-    const { secrets, clock } = this.#parts;
+    const { secrets, clock } = this.#deps;
     this.#limits.check(name, address);
     const hash = user?.password ?? (await this.#dummy());
     return this.run(async () => {
@@ -120,7 +120,7 @@ export class Logins {
   ): QuorateError {
     const wrong = code === 'NO_PASSWORD_USER' ? 'the user has no password' : 'wrong password';
     const facts = user === undefined ? { caller, reason: 'no such user' } : { user: user.name, caller, reason: wrong };
-    if (this.#log.isDue(`${stripPort(caller)} ${user?.name}`)) this.#parts.logger.warn('login refused', facts);
+    if (this.#log.isDue(`${stripPort(caller)} ${user?.name}`)) this.#deps.logger.warn('login refused', facts);
     return new QuorateError(code);
   }
 

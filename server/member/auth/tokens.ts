@@ -19,7 +19,7 @@ export interface TokenScheme {
   loginOf(token: string, auth: AuthView, timeMs: number): Caller | undefined;
 }
 
-export interface TokensParts {
+export interface TokensDeps {
   readonly secrets: Pick<Secrets, 'sign' | 'isSigned'>;
   readonly ttlMs: number;
 }
@@ -37,15 +37,15 @@ const RADIX = 36;
 const FORM = /^([0-9a-z]{1,11})\.([0-9a-z]{1,11})\.([\w-]{43})$/;
 
 export class Tokens implements TokenScheme {
-  readonly #parts: TokensParts;
+  readonly #deps: TokensDeps;
   readonly #known = new LruMap<string, Known>(KNOWN_MAX);
 
-  constructor(parts: TokensParts) {
-    this.#parts = parts;
+  constructor(deps: TokensDeps) {
+    this.#deps = deps;
   }
 
   issue({ login }: UserRecord, { settings }: AuthView, timeMs: number): string {
-    const { secrets, ttlMs } = this.#parts;
+    const { secrets, ttlMs } = this.#deps;
     const content = `${login.toString(RADIX)}.${(timeMs + ttlMs).toString(RADIX)}`;
     return `${content}.${secrets.sign(settings.tokenKey, content)}`;
   }
@@ -56,13 +56,13 @@ export class Tokens implements TokenScheme {
     if (known === undefined || known.key !== key) return undefined;
     // The replicated clock advances in steps, so `expiresAt` may be up to one step too early. Allow for that step.
     if (known.expiresAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
-    known.expiresAt = Math.max(known.expiresAt, timeMs + this.#parts.ttlMs);
+    known.expiresAt = Math.max(known.expiresAt, timeMs + this.#deps.ttlMs);
     return known.login;
   }
 
   #checked(key: ByteString, token: string): Known | undefined {
     const [, login = '', expiresAt = '', signature = ''] = FORM.exec(token) ?? [];
-    if (signature === '' || !this.#parts.secrets.isSigned(key, `${login}.${expiresAt}`, signature)) return undefined;
+    if (signature === '' || !this.#deps.secrets.isSigned(key, `${login}.${expiresAt}`, signature)) return undefined;
     const known = { login: Number.parseInt(login, RADIX), key, expiresAt: Number.parseInt(expiresAt, RADIX) };
     this.#known.set(token, known);
     return known;

@@ -9,7 +9,7 @@ import {
   createdAt,
   deleteCommand,
   KeyQueue,
-  type KeyQueueParts,
+  type KeyQueueDeps,
   type Ownership,
   putCommand,
   retryRead,
@@ -29,15 +29,15 @@ export interface Observed {
 }
 
 export class Election {
-  readonly #parts: KeyQueueParts;
+  readonly #deps: KeyQueueDeps;
 
-  constructor(parts: KeyQueueParts) {
-    this.#parts = parts;
+  constructor(deps: KeyQueueDeps) {
+    this.#deps = deps;
   }
 
   /** Waits until the caller is elected. If the lease is already a candidate, its value is updated at once. */
   campaign(name: ByteString, lease: bigint, value: ByteString, options: RequestOptions): Promise<Ownership> {
-    return new KeyQueue(this.#parts, name).enter(lease, value, options);
+    return new KeyQueue(this.#deps, name).enter(lease, value, options);
   }
 
   /** Updates the election leader's value. Rejects with NOT_ELECTED if the leadership has ended. */
@@ -56,7 +56,7 @@ export class Election {
 
   /** Returns the election leader's key. Rejects with NO_ELECTED if there is no leader. */
   async leader(name: ByteString, options: RequestOptions): Promise<{ readonly header: Header; readonly kv: KeyValue }> {
-    const { header, kv } = await new KeyQueue(this.#parts, name).first(options);
+    const { header, kv } = await new KeyQueue(this.#deps, name).first(options);
     if (kv === undefined) throw new QuorateError('NO_ELECTED');
     return { header, kv };
   }
@@ -67,7 +67,7 @@ export class Election {
    * retried.
    */
   async *observe(name: ByteString, options: RequestOptions): AsyncGenerator<Observed, never> {
-    const queue = new KeyQueue(this.#parts, name);
+    const queue = new KeyQueue(this.#deps, name);
     for (;;) {
       const { header, kv } = await retryRead(() => queue.first(callerIn(options)), options.signal);
       if (kv === undefined) await this.#untilCandidate(queue, header.revision + 1, options);
@@ -77,17 +77,13 @@ export class Election {
 
   async #untilCandidate(queue: KeyQueue, from: number, options: RequestOptions): Promise<void> {
     const spec = { ...toWatchSpec(queue.prefix, queue.end, from), noDelete: true };
-    for await (const { kind } of watchOutputs(this.#parts.watches, [spec], options)) if (kind !== 'created') return;
+    for await (const { kind } of watchOutputs(this.#deps.watches, [spec], options)) if (kind !== 'created') return;
   }
 
   /** Yields the values that one election leader proclaims, until its key is deleted. */
   async *#follow(leader: KeyValue, revision: number, options: RequestOptions): AsyncGenerator<Observed, void> {
     yield { revision, kv: leader };
-    for await (const output of watchOutputs(
-      this.#parts.watches,
-      [toWatchSpec(leader.key, '', revision + 1)],
-      options,
-    )) {
+    for await (const output of watchOutputs(this.#deps.watches, [toWatchSpec(leader.key, '', revision + 1)], options)) {
       if (output.kind === 'canceled') return;
       if (output.kind !== 'events') continue;
       for (const event of output.events) {
@@ -99,6 +95,6 @@ export class Election {
 
   #asLeader({ key, createRevision }: Leadership, op: TxnOp, options: RequestOptions): Promise<TxnReply> {
     const compares = [createdAt(key, createRevision)];
-    return this.#parts.kv.txn({ kind: 'txn', compares, success: [op], failure: [] }, options);
+    return this.#deps.kv.txn({ kind: 'txn', compares, success: [op], failure: [] }, options);
   }
 }

@@ -15,7 +15,7 @@ import type { KeyValue } from '../../state/model/result.js';
 import type { Header, Member, RequestOptions, TxnReply, WatchSource } from '../member.js';
 import { toWatchSpec, watchOutputs } from '../watch/watch-outputs.js';
 
-export interface KeyQueueParts {
+export interface KeyQueueDeps {
   readonly kv: Pick<Member, 'txn'>;
   readonly watches: Pick<WatchSource, 'watch'>;
 }
@@ -47,12 +47,12 @@ interface Entered {
 }
 
 export class KeyQueue {
-  readonly #parts: KeyQueueParts;
+  readonly #deps: KeyQueueDeps;
   /** The common prefix of all keys in the queue. */
   readonly prefix: ByteString;
 
-  constructor(parts: KeyQueueParts, name: ByteString) {
-    this.#parts = parts;
+  constructor(deps: KeyQueueDeps, name: ByteString) {
+    this.#deps = deps;
     this.prefix = `${name}/`;
   }
 
@@ -96,7 +96,7 @@ export class KeyQueue {
       success: [putCommand(key, value ?? '', lease), keyQuery(key), this.#oldest()],
       failure: [value === undefined ? markOf(key) : putCommand(key, value, lease), keyQuery(key), this.#oldest()],
     };
-    const { header, succeeded, results } = await this.#parts.kv.txn(entering, caller);
+    const { header, succeeded, results } = await this.#deps.kv.txn(entering, caller);
     const [own, first] = results.flatMap((result) => (result.kind === 'range' ? [result.kvs[0]] : []));
     const createRevision = own?.createRevision ?? header.revision;
     return { place: { key, createRevision, lease, header }, isNew: succeeded, isFirst: first?.key === key };
@@ -121,12 +121,12 @@ export class KeyQueue {
   /** Resolves when one of `keys` is deleted or its watch is canceled. The caller should then reread the waiters. */
   async #untilDeleted(keys: readonly ByteString[], from: number, options: RequestOptions): Promise<void> {
     const specs = keys.map((key) => ({ ...toWatchSpec(key, '', from), noPut: true }));
-    for await (const { kind } of watchOutputs(this.#parts.watches, specs, options)) if (kind !== 'created') return;
+    for await (const { kind } of watchOutputs(this.#deps.watches, specs, options)) if (kind !== 'created') return;
   }
 
   /** Reads all `ranges` in one linearizable transaction. */
   #read(ranges: readonly RangeQuery[], options?: RequestOptions): Promise<TxnReply> {
-    return this.#parts.kv.txn({ kind: 'txn', compares: [], success: ranges, failure: [] }, options);
+    return this.#deps.kv.txn({ kind: 'txn', compares: [], success: ranges, failure: [] }, options);
   }
 
   #oldest(): RangeQuery {
@@ -144,7 +144,7 @@ export class KeyQueue {
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
     const compares: Compare[] = [{ key, rangeEnd: '', result: 'equal', target: 'mod', operand: createRevision }];
     try {
-      await this.#parts.kv.txn({ kind: 'txn', compares, success: [deleteCommand(key)], failure: [] }, caller);
+      await this.#deps.kv.txn({ kind: 'txn', compares, success: [deleteCommand(key)], failure: [] }, caller);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
     }

@@ -7,7 +7,7 @@ import type { PeerStatsTable } from '../../stats/peer-stats.js';
 import type { PeerTransport } from '../../node/ports.js';
 import type { NodeId } from '../../raft/types.js';
 
-export interface ContactsParts {
+export interface ContactsDeps {
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly peerStats: Pick<PeerStatsTable, 'all'>;
   /** Returns why a peer is not connected, if known. */
@@ -26,23 +26,23 @@ export interface Contact {
 }
 
 export class Contacts {
-  readonly #parts: ContactsParts;
+  readonly #deps: ContactsDeps;
   /** For each peer, the time since which a message from it is expected. The peer counts as silent until one arrives. */
   readonly #expectedSince = new Map<NodeId, number>();
   /** The last time at which each peer was seen to be connected. */
   readonly #connectedAt = new Map<NodeId, number>();
 
-  constructor(parts: ContactsParts) {
-    this.#parts = parts;
+  constructor(deps: ContactsDeps) {
+    this.#deps = deps;
   }
 
   lastContactAt(peer: NodeId): number | undefined {
-    return this.#parts.peerStats.all().get(peer)?.lastContactAt;
+    return this.#deps.peerStats.all().get(peer)?.lastContactAt;
   }
 
   /** Records that `peer` was sent a request that it should respond to immediately. */
   requestSent(peer: NodeId): void {
-    if (this.#silenceOf(peer) === undefined) this.#expectedSince.set(peer, this.#parts.clock.now());
+    if (this.#silenceOf(peer) === undefined) this.#expectedSince.set(peer, this.#deps.clock.now());
   }
 
   /**
@@ -50,7 +50,7 @@ export class Contacts {
    * disconnect is found by polling.
    */
   of(peer: NodeId, isLeader: boolean): Contact {
-    const { transport, problemOf, clock, electionMs } = this.#parts;
+    const { transport, problemOf, clock, electionMs } = this.#deps;
     const now = clock.now();
     const lastContactAt = this.lastContactAt(peer) ?? -Infinity;
     // Count the leader's silence from its last message, so that later requests to the leader do not restart the count.
@@ -70,7 +70,7 @@ export class Contacts {
   #silenceOf(peer: NodeId): number | undefined {
     const since = this.#expectedSince.get(peer);
     const isExpected = since !== undefined && (this.lastContactAt(peer) ?? -Infinity) <= since;
-    return isExpected ? this.#parts.clock.now() - since : undefined;
+    return isExpected ? this.#deps.clock.now() - since : undefined;
   }
 
   forget(peer: NodeId): void {

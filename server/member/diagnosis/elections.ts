@@ -7,7 +7,7 @@ import type { ClusterEvents } from './cluster-events.js';
 import type { Contacts } from './contacts.js';
 import { durationText } from './format.js';
 
-export interface ElectionsParts {
+export interface ElectionsDeps {
   readonly node: Pick<RaftNode, 'core' | 'id' | 'leader' | 'machine'>;
   readonly contacts: Contacts;
   readonly events: ClusterEvents;
@@ -28,7 +28,7 @@ interface Round {
 const JUST_STARTED = 'it has just started';
 
 export class Elections {
-  readonly #parts: ElectionsParts;
+  readonly #deps: ElectionsDeps;
   #leader: NodeId = 0n;
   #term: Term = 0;
   /** When this member last received a message from the current or most recent leader. */
@@ -40,14 +40,14 @@ export class Elections {
   #round: Round | undefined;
   #lastFailure = '';
 
-  constructor(parts: ElectionsParts) {
-    this.#parts = parts;
-    this.#lastLeaderContactAt = parts.clock.now();
+  constructor(deps: ElectionsDeps) {
+    this.#deps = deps;
+    this.#lastLeaderContactAt = deps.clock.now();
   }
 
   /** Time since the last message from a leader, or 0 if this member is the leader. */
   get leaderSilenceMs(): number {
-    const { node, contacts, clock } = this.#parts;
+    const { node, contacts, clock } = this.#deps;
     if (node.leader === node.id) return 0;
     const lastContactAt = node.leader === 0n ? undefined : contacts.lastContactAt(node.leader);
     return clock.now() - (lastContactAt ?? this.#lastLeaderContactAt);
@@ -56,7 +56,7 @@ export class Elections {
   leadershipChanged(leader: NodeId, term: Term): void {
     if (leader === 0n) return this.#lose();
     if (leader === this.#leader && term === this.#term) return;
-    const { node, events, nameOf } = this.#parts;
+    const { node, events, nameOf } = this.#deps;
     this.#leader = leader;
     this.#term = term;
     this.#round = undefined;
@@ -66,23 +66,23 @@ export class Elections {
   }
 
   sent(to: NodeId, message: Message): void {
-    if (message.type === 'heartbeat') this.#parts.contacts.requestSent(to);
-    else if (message.type === 'timeoutNow') this.#cause = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
+    if (message.type === 'heartbeat') this.#deps.contacts.requestSent(to);
+    else if (message.type === 'timeoutNow') this.#cause = `it is transferring leadership to ${this.#deps.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
       // Sending a vote request means that this member has lost its leader. Log that event now, so that it precedes the
       // election's event: the Raft node reports the loss only later.
       this.#lose();
-      this.#parts.contacts.requestSent(to);
+      this.#deps.contacts.requestSent(to);
       this.#roundOf(to, message.pre, message.term).votes.set(to, 'none');
     }
   }
 
   received(from: NodeId, message: Message): void {
     // Record the leader's last message here, because `peerStats` loses that time if the leader is removed.
-    if (from === this.#leader) this.#lastLeaderContactAt = this.#parts.clock.now();
+    if (from === this.#leader) this.#lastLeaderContactAt = this.#deps.clock.now();
     if (message.type === 'timeoutNow') this.#cause = 'it is transferring leadership to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
-      this.#cause = `it is transferring leadership to ${this.#parts.nameOf(from)}`;
+      this.#cause = `it is transferring leadership to ${this.#deps.nameOf(from)}`;
     } else if (message.type === 'voteResponse') {
       const { isPre, votes } = this.#round ?? {};
       if (isPre === message.pre && votes?.has(from) === true) {
@@ -97,14 +97,14 @@ export class Elections {
 
   /** Explains why there is no leader. Returns undefined if there is one, or for the first two election timeouts. */
   leaderlessReason(): string | undefined {
-    const { node, electionMs } = this.#parts;
+    const { node, electionMs } = this.#deps;
     const silenceMs = this.leaderSilenceMs;
     if (node.leader !== 0n || silenceMs < 2 * electionMs) return undefined;
     return `there has been no leader for ${durationText(silenceMs)}: ${this.#obstacle()}`;
   }
 
   #obstacle(): string {
-    const { node, nameOf } = this.#parts;
+    const { node, nameOf } = this.#deps;
     const { voters } = node.core.conf;
     if (voters.length === 0) return 'this member has had no contact with its cluster yet';
     const missing = voters.flatMap((id) => this.#absenceOf(id) ?? []);
@@ -121,7 +121,7 @@ export class Elections {
 
   /** Describes why a voter is unreachable, or returns undefined if it is reachable. */
   #absenceOf(id: NodeId): string | undefined {
-    const { node, contacts, electionMs, nameOf } = this.#parts;
+    const { node, contacts, electionMs, nameOf } = this.#deps;
     if (id === node.id) return undefined;
     const { silenceMs, problem } = contacts.of(id, false);
     const why = problem === undefined ? '' : ` (${problem})`;
@@ -131,8 +131,8 @@ export class Elections {
 
   #lose(): void {
     const former = this.#leader;
-    if (former === 0n || this.#parts.node.leader !== 0n) return;
-    const { node, contacts, clock, events, nameOf } = this.#parts;
+    if (former === 0n || this.#deps.node.leader !== 0n) return;
+    const { node, contacts, clock, events, nameOf } = this.#deps;
     const reason = this.#cause ?? this.#lossOf(former);
     this.#lastLeaderContactAt =
       former === node.id ? clock.now() : (contacts.lastContactAt(former) ?? this.#lastLeaderContactAt);
@@ -142,7 +142,7 @@ export class Elections {
   }
 
   #lossOf(former: NodeId): string {
-    const { node, contacts, clock, electionMs, diskCallMs } = this.#parts;
+    const { node, contacts, clock, electionMs, diskCallMs } = this.#deps;
     const { conf, term } = node.core;
     if (former !== node.id) {
       if (node.machine.removedMembers.has(former)) return 'it was removed from the cluster';
@@ -163,7 +163,7 @@ export class Elections {
     if (known?.isPre === isPre && known.term === term && !known.votes.has(to)) return known;
     const isNext = known?.isPre === true && !isPre && known.term === term;
     if (known === undefined) {
-      this.#parts.events.add('election-begun', `this member started an election, because ${this.#loss}`);
+      this.#deps.events.add('election-begun', `this member started an election, because ${this.#loss}`);
     } else if (!isNext) this.#failed(known);
     const round: Round = { isPre, term, votes: new Map() };
     this.#round = round;
@@ -174,7 +174,7 @@ export class Elections {
    * Records a failed election, unless the reason is unchanged: without a quorum, failures would flood the event log.
    */
   #failed({ votes }: Round): void {
-    const { events, nameOf } = this.#parts;
+    const { events, nameOf } = this.#deps;
     const named = (wanted: string): string =>
       [...votes].flatMap(([id, vote]) => (vote === wanted ? nameOf(id) : [])).join(' and ');
     const silent = named('none');

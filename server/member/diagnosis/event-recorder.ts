@@ -15,7 +15,7 @@ import type { ClusterEvents } from './cluster-events.js';
 import type { Contact, Contacts } from './contacts.js';
 import { durationText, nameIn } from './format.js';
 
-export interface EventRecorderParts {
+export interface EventRecorderDeps {
   readonly node: Pick<
     RaftNode,
     'core' | 'id' | 'leader' | 'machine' | 'onEvents' | 'onLeadershipChange' | 'stateListeners'
@@ -57,7 +57,7 @@ const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
 };
 
 export class EventRecorder extends PeriodicTask {
-  readonly #parts: EventRecorderParts;
+  readonly #deps: EventRecorderDeps;
   readonly #expiry: MassExpiry;
   readonly #failures: LogThrottle;
   readonly #startedAt: number;
@@ -67,10 +67,10 @@ export class EventRecorder extends PeriodicTask {
   /** The current warnings with their digits removed, so that a changing number does not count as a new warning. */
   #warned: readonly string[] = [];
 
-  constructor(parts: EventRecorderParts) {
-    super(parts.clock, () => CHECK_INTERVAL_MS);
-    const { node, clock, events } = parts;
-    this.#parts = parts;
+  constructor(deps: EventRecorderDeps) {
+    super(deps.clock, () => CHECK_INTERVAL_MS);
+    const { node, clock, events } = deps;
+    this.#deps = deps;
     this.#expiry = new MassExpiry(clock);
     this.#failures = new LogThrottle(clock, FAILURE_MS);
     this.#startedAt = clock.now();
@@ -87,19 +87,19 @@ export class EventRecorder extends PeriodicTask {
   }
 
   snapshotSent(to: NodeId, index: LogIndex): void {
-    const { events, nameOf } = this.#parts;
+    const { events, nameOf } = this.#deps;
     events.add('snapshot-sent', `${nameOf(to)} was far behind and received a snapshot at index ${index}`);
   }
 
   snapshotFailed(to: NodeId, error: unknown): void {
-    const name = this.#parts.nameOf(to);
+    const name = this.#deps.nameOf(to);
     if (!this.#failures.isDue(name)) return;
     const reason = messageOf(error);
-    this.#parts.events.add('snapshot-failed', `${name} is far behind, and sending it a snapshot failed: ${reason}`);
+    this.#deps.events.add('snapshot-failed', `${name} is far behind, and sending it a snapshot failed: ${reason}`);
   }
 
   protected check(): void {
-    const { node, events } = this.#parts;
+    const { node, events } = this.#deps;
     for (const { id } of this.#members) if (id !== node.id) this.#checkPeer(id);
     const expired = this.#expiry.take();
     if (expired !== undefined) {
@@ -112,7 +112,7 @@ export class EventRecorder extends PeriodicTask {
   }
 
   #checkPeer(id: NodeId): void {
-    const { node, contacts, clock, electionMs, events, nameOf } = this.#parts;
+    const { node, contacts, clock, electionMs, events, nameOf } = this.#deps;
     const contact = contacts.of(id, id === node.leader);
     const silenceMs = contact.silenceMs ?? clock.now() - this.#startedAt;
     const isLost = silenceMs >= electionMs;
@@ -127,16 +127,16 @@ export class EventRecorder extends PeriodicTask {
   }
 
   #checkWarnings(): void {
-    const warnings = this.#parts.warnings();
+    const warnings = this.#deps.warnings();
     const patterns = warnings.map((warning) => warning.replace(/\d+/g, ''));
     warnings.forEach((warning, index) => {
-      if (!this.#warned.includes(patterns[index] ?? '')) this.#parts.events.add('warning', warning);
+      if (!this.#warned.includes(patterns[index] ?? '')) this.#deps.events.add('warning', warning);
     });
     this.#warned = patterns;
   }
 
   #membersChanged({ members }: Leadership): void {
-    const { node, contacts, events } = this.#parts;
+    const { node, contacts, events } = this.#deps;
     const { conf } = node.core;
     if (members === this.#members && conf === this.#conf) return;
     // A joining member learns of all existing members at once. Do not report them as having just joined.
@@ -157,7 +157,7 @@ export class EventRecorder extends PeriodicTask {
   }
 
   #applied(command: Command, { outcome, writes }: Applied, caller: Caller): void {
-    const { events, nameOf } = this.#parts;
+    const { events, nameOf } = this.#deps;
     if (!outcome.ok) return;
     if (command.kind === 'grantForce') {
       const names = `${JSON.stringify(bytesFrom(command.name).toString())}, token ${command.token}${this.#by(caller)}`;
@@ -172,7 +172,7 @@ export class EventRecorder extends PeriodicTask {
   }
 
   #by(caller: Caller): string {
-    const user = this.#parts.node.machine.auth.userOf(caller);
+    const user = this.#deps.node.machine.auth.userOf(caller);
     return user === undefined ? '' : `, by ${JSON.stringify(user.name)}`;
   }
 }

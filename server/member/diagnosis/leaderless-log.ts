@@ -6,7 +6,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { PeriodicTask } from '../periodic-task.js';
 
-export interface LeaderlessLogParts {
+export interface LeaderlessLogDeps {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly logger: Pick<Logger, 'warn'>;
   /** Explains why there is no leader. Returns undefined if there is one, or an election may still be in progress. */
@@ -18,17 +18,17 @@ const CHECK_INTERVAL_MS = 10_000;
 const REPEAT_MS = 60_000;
 
 export class LeaderlessLog extends PeriodicTask {
-  readonly #parts: LeaderlessLogParts;
+  readonly #deps: LeaderlessLogDeps;
   /** When the current outage was last logged. */
   #loggedAt = -Infinity;
 
-  constructor(parts: LeaderlessLogParts) {
-    super(parts.clock, () => CHECK_INTERVAL_MS);
-    this.#parts = parts;
+  constructor(deps: LeaderlessLogDeps) {
+    super(deps.clock, () => CHECK_INTERVAL_MS);
+    this.#deps = deps;
   }
 
   protected check(): void {
-    const { clock, logger, leaderlessReason } = this.#parts;
+    const { clock, logger, leaderlessReason } = this.#deps;
     const reason = leaderlessReason();
     if (reason === undefined) this.#loggedAt = -Infinity;
     else if (clock.now() - this.#loggedAt >= REPEAT_MS) {

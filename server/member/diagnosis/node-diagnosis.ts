@@ -10,7 +10,7 @@ import { SESSIONS_MAX } from '../../state/session/session-limits.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { PressureEvent } from '../maintenance/pressure-compaction.js';
 import type { Header } from '../member.js';
-import { type MemberParts, Requests } from '../requests.js';
+import { type MemberDeps, Requests } from '../requests.js';
 import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
 import { EventRecorder } from './event-recorder.js';
 import { Contacts } from './contacts.js';
@@ -31,7 +31,7 @@ import { SlowLog } from './slow-log.js';
 import { SlowRequests } from './slow-requests.js';
 import { nameIn } from './format.js';
 
-export interface NodeDiagnosisParts extends MemberParts {
+export interface NodeDiagnosisDeps extends MemberDeps {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly transport: TransportTap;
   readonly stats: Stats;
@@ -60,7 +60,7 @@ const LONG_MS = 20;
 const SIZE_TIMEOUT_MS = 300;
 
 export class NodeDiagnosis implements Diagnosis {
-  readonly #parts: NodeDiagnosisParts;
+  readonly #deps: NodeDiagnosisDeps;
   readonly #requests: Requests;
   readonly #startedAt: number;
   readonly #events: ClusterEvents;
@@ -73,13 +73,13 @@ export class NodeDiagnosis implements Diagnosis {
   #dataBytes = 0;
 
   /** Must be created before the node starts. */
-  constructor(parts: NodeDiagnosisParts) {
-    const { node, transport, stats, clock, electionMs, diskCallMs, warnings } = parts;
-    this.#parts = parts;
-    this.#requests = new Requests(parts);
+  constructor(deps: NodeDiagnosisDeps) {
+    const { node, transport, stats, clock, electionMs, diskCallMs, warnings } = deps;
+    this.#deps = deps;
+    this.#requests = new Requests(deps);
     this.#startedAt = clock.now();
     this.#events = new ClusterEvents(clock);
-    this.#contacts = new Contacts({ ...parts, peerStats: stats.peers });
+    this.#contacts = new Contacts({ ...deps, peerStats: stats.peers });
     const shared = { node, contacts: this.#contacts, events: this.#events, clock, electionMs };
     const nameOf = (id: NodeId): string => nameIn(node.machine.members(), id);
     const elections = new Elections({ ...shared, nameOf, diskCallMs });
@@ -87,8 +87,8 @@ export class NodeDiagnosis implements Diagnosis {
     const causes = new SlowCauses(clock);
     this.#elections = elections;
     this.#recorder = recorder;
-    this.#slowLog = new SlowLog(parts);
-    this.#leaderlessLog = new LeaderlessLog({ ...parts, leaderlessReason: () => elections.leaderlessReason() });
+    this.#slowLog = new SlowLog(deps);
+    this.#leaderlessLog = new LeaderlessLog({ ...deps, leaderlessReason: () => elections.leaderlessReason() });
     this.#slow = new SlowRequests({
       calls: stats.calls,
       causes,
@@ -115,7 +115,7 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   start(): void {
-    const { name, version } = this.#parts.facts;
+    const { name, version } = this.#deps.facts;
     this.#events.add('member-started', `${name === '' ? 'this member' : name} has started with version ${version}`);
     this.#recorder.start();
     this.#leaderlessLog.start();
@@ -133,14 +133,14 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   async report(caller: Caller): Promise<MemberReport> {
-    const { node, clock, stats, facts, quotaBytes } = this.#parts;
+    const { node, clock, stats, facts, quotaBytes } = this.#deps;
     const dataBytes = await this.#stored();
     const { machine } = node;
     const { role, vote, leader, lastIndex, lastTerm, commitIndex, appliedIndex, conf } = node.status();
     const isRoot = this.isRoot(caller);
     return {
       ...facts,
-      ...this.#parts.spaceReport(),
+      ...this.#deps.spaceReport(),
       header: this.header(),
       upMs: clock.now() - this.#startedAt,
       wallTimeMs: clock.wallTime(),
@@ -157,17 +157,17 @@ export class NodeDiagnosis implements Diagnosis {
       loopDelays: stats.loopDelays.timings.lastMinute(),
       slowRequests: this.#slow.slowest().map((request) => (isRoot ? request : { ...request, caller: '' })),
       dataBytes,
-      disk: this.#parts.disk(),
+      disk: this.#deps.disk(),
       quotaBytes,
       usedBytes: machine.bytes,
-      certificateEndsMs: this.#parts.certificateEndsMs(),
+      certificateEndsMs: this.#deps.certificateEndsMs(),
       sessions: machine.sessions.openCount,
       sessionsUsedRatio: machine.sessions.size / SESSIONS_MAX,
-      watchersBehind: this.#parts.watchersBehind(),
+      watchersBehind: this.#deps.watchersBehind(),
       warnings: this.warnings(),
       compactRevision: machine.compactedRevision,
       requests: stats.calls.totals(),
-      folders: isRoot ? this.#parts.hotPrefixes() : [],
+      folders: isRoot ? this.#deps.hotPrefixes() : [],
     };
   }
 
@@ -180,7 +180,7 @@ export class NodeDiagnosis implements Diagnosis {
     if (leases.length > RENEWALS_MAX) {
       throw new QuorateError('INVALID_LEASE', `${leases.length} leases, at most ${RENEWALS_MAX}`);
     }
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const now = clock.now();
     const renewals = leases.flatMap((lease): readonly Renewal[] => {
       const { renewedAt, renewedBy = '' } = node.timedLease(lease) ?? {};
@@ -191,7 +191,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   warnings(): readonly string[] {
     const leaderless = this.#elections.leaderlessReason();
-    return [...(leaderless === undefined ? [] : [leaderless]), ...this.#parts.warnings()];
+    return [...(leaderless === undefined ? [] : [leaderless]), ...this.#deps.warnings()];
   }
 
   header(): Header {
@@ -199,11 +199,11 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   isRoot(caller: Caller): boolean {
-    return this.#parts.node.machine.authorize(caller, { kind: 'administer' }) === undefined;
+    return this.#deps.node.machine.authorize(caller, { kind: 'administer' }) === undefined;
   }
 
   #peers(): readonly PeerView[] {
-    const { node, stats } = this.#parts;
+    const { node, stats } = this.#deps;
     const { conf, leader, peers } = node.status();
     return node.machine
       .members()
@@ -227,7 +227,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   /** Returns the size of the store on disk, or the last known size if the engine is slow or fails. */
   #stored(): Promise<number> {
-    const { store, clock } = this.#parts;
+    const { store, clock } = this.#deps;
     return new Promise((resolve) => {
       const late = clock.setTimer(() => resolve(this.#dataBytes), SIZE_TIMEOUT_MS);
       const done = (): void => {

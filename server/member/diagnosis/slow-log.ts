@@ -7,7 +7,7 @@ import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
 import type { SlowCall } from '../../stats/call-stats.js';
 
-export interface SlowLogParts {
+export interface SlowLogDeps {
   readonly clock: Pick<Clock, 'setTimer'>;
   readonly logger: Pick<Logger, 'warn'>;
 }
@@ -27,13 +27,13 @@ interface Waiting {
 }
 
 export class SlowLog {
-  readonly #parts: SlowLogParts;
+  readonly #deps: SlowLogDeps;
   /** Slow requests that are not logged yet, by method name. The number of methods bounds its size. */
   readonly #waiting = new Map<string, Waiting>();
   #isStopped = false;
 
-  constructor(parts: SlowLogParts) {
-    this.#parts = parts;
+  constructor(deps: SlowLogDeps) {
+    this.#deps = deps;
   }
 
   /** Records a slow call. `reasonOf` runs only for the slowest call so far, which keeps this cheap under overload. */
@@ -63,7 +63,7 @@ export class SlowLog {
   #logAndWait(slowest: Slowest, count: number): void {
     const { name } = slowest.call;
     this.#log(slowest, count);
-    const timer = this.#parts.clock.setTimer(() => this.#due(name), SLOW_LOG_INTERVAL_MS);
+    const timer = this.#deps.clock.setTimer(() => this.#due(name), SLOW_LOG_INTERVAL_MS);
     this.#waiting.set(name, { count: 0, slowest: undefined, timer });
   }
 
@@ -76,6 +76,6 @@ export class SlowLog {
   #log({ call: { name: method, ms, origin }, reason }: Slowest, count: number): void {
     const trace = traceFields(origin.traceparent?.());
     const facts = { method, ms: Math.round(ms), reason, caller: origin.address(), count };
-    this.#parts.logger.warn('slow request', { ...facts, ...trace });
+    this.#deps.logger.warn('slow request', { ...facts, ...trace });
   }
 }

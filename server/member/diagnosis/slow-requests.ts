@@ -19,7 +19,7 @@ interface KeptRequest extends Omit<SlowRequest, 'wallTimeMs'> {
   readonly endedAt: number;
 }
 
-export interface SlowRequestsParts {
+export interface SlowRequestsDeps {
   readonly calls: Pick<CallStats, 'onSlow'>;
   readonly causes: SlowCauses;
   readonly log: SlowLog;
@@ -59,14 +59,14 @@ const OWN_WORK: ReadonlyMap<string, string> = new Map([
 ]);
 
 export class SlowRequests {
-  readonly #parts: SlowRequestsParts;
+  readonly #deps: SlowRequestsDeps;
   /** The requests of each time slot, slowest first. */
   readonly #slots: RecentSlots<KeptRequest[]>;
 
-  constructor(parts: SlowRequestsParts) {
-    this.#parts = parts;
-    this.#slots = new RecentSlots({ clock: parts.clock, slotMs: SLOT_MS, slots: SLOTS, make: () => [] });
-    parts.calls.onSlow(SLOW_MS, (call) => this.#ended(call));
+  constructor(deps: SlowRequestsDeps) {
+    this.#deps = deps;
+    this.#slots = new RecentSlots({ clock: deps.clock, slotMs: SLOT_MS, slots: SLOTS, make: () => [] });
+    deps.calls.onSlow(SLOW_MS, (call) => this.#ended(call));
   }
 
   /** Returns the slowest requests of the last hour, slowest first. */
@@ -75,26 +75,26 @@ export class SlowRequests {
       .flat()
       .sort((a, b) => b.ms - a.ms)
       .slice(0, SLOW_REQUESTS_MAX)
-      .map(({ endedAt, ...request }) => ({ ...request, wallTimeMs: wallTimeOf(endedAt, this.#parts.clock) }));
+      .map(({ endedAt, ...request }) => ({ ...request, wallTimeMs: wallTimeOf(endedAt, this.#deps.clock) }));
   }
 
   #ended(call: SlowCall): void {
     // Exclude diagnosis calls, so that an operator's query does not appear in its own results.
     if (call.name.startsWith(DIAGNOSIS)) return;
-    this.#parts.log.add(call, (slow) => this.#reasonOf(slow));
+    this.#deps.log.add(call, (slow) => this.#reasonOf(slow));
     const requests = this.#slots.current;
     const fastest = requests[SLOW_REQUESTS_MAX - 1];
     // Fast exit: under overload, most calls are not among the slowest.
     if (fastest !== undefined && call.ms <= fastest.ms) return;
     const { name: method, ms, origin } = call;
-    const endedAt = this.#parts.clock.now();
+    const endedAt = this.#deps.clock.now();
     requests.push({ method, ms, endedAt, caller: origin.address(), reason: this.#reasonOf(call) });
     requests.sort((a, b) => b.ms - a.ms);
     requests.splice(SLOW_REQUESTS_MAX);
   }
 
   #reasonOf({ name, ms, responseBytes: answerBytes }: SlowCall): string {
-    const { causes, diskCallMs, lateMs, hasOthers } = this.#parts;
+    const { causes, diskCallMs, lateMs, hasOthers } = this.#deps;
     const shares = causes.shares(ms, diskCallMs(), lateMs());
     const [main] = (['leader', 'disk', 'process'] as const).toSorted((a, b) => shares[b] - shares[a]);
     if (main !== undefined && shares[main] >= SHARE_MIN * ms) return REASONS[main];

@@ -27,7 +27,7 @@ const CHECK_MS = 1_000;
 
 const HOLD_FACTOR = 4;
 
-export interface AutoCompactionParts {
+export interface AutoCompactionDeps {
   readonly node: Pick<RaftNode, 'id' | 'leader' | 'machine'>;
   readonly member: Pick<Member, 'compact'>;
   readonly times: Pick<RevisionTimes, 'revisionBefore'>;
@@ -38,19 +38,19 @@ export interface AutoCompactionParts {
 }
 
 export class AutoCompaction extends PeriodicTask {
-  readonly #parts: AutoCompactionParts;
+  readonly #deps: AutoCompactionDeps;
   readonly #retention: Retention;
   readonly #cursors = new FeedCursors();
   #nextAt = -Infinity;
 
-  constructor(parts: AutoCompactionParts, retention: Retention) {
-    super(parts.clock, () => CHECK_MS);
-    this.#parts = parts;
+  constructor(deps: AutoCompactionDeps, retention: Retention) {
+    super(deps.clock, () => CHECK_MS);
+    this.#deps = deps;
     this.#retention = retention;
   }
 
   protected check(): Promise<void> | undefined {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     if (now < this.#nextAt || !this.#isDue(this.#target(1))) return undefined;
     const { ms } = this.#retention;
     this.#nextAt = now + (ms > 0 ? ms / COMPACTIONS_PER_PERIOD : INTERVAL_MS);
@@ -58,16 +58,16 @@ export class AutoCompaction extends PeriodicTask {
   }
 
   #isDue(revision: number): boolean {
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     return node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0);
   }
 
   async #compact(): Promise<void> {
-    const { node, member, clock, logger } = this.#parts;
+    const { node, member, clock, logger } = this.#deps;
     const wanted = this.#target(1);
     const forced = this.#target(HOLD_FACTOR);
     // Without compaction under pressure, nothing else would end an alarm that a feed's cursor causes.
-    const isFull = !this.#parts.hasPressureCompaction && node.machine.alarms.hasNoSpace;
+    const isFull = !this.#deps.hasPressureCompaction && node.machine.alarms.hasNoSpace;
     const held = isFull ? Infinity : await this.#cursors.lowest(node, clock, forced);
     const revision = Math.min(wanted, held);
     if (!this.#isDue(revision)) return;
@@ -83,7 +83,7 @@ export class AutoCompaction extends PeriodicTask {
 
   /** Returns the revision that keeps `factor` times the configured history, or 0 or less if all must be kept. */
   #target(factor: number): number {
-    const { node, times } = this.#parts;
+    const { node, times } = this.#deps;
     const { ms, revisions } = this.#retention;
     return revisions > 0 ? node.machine.revision - factor * revisions : times.revisionBefore(factor * ms);
   }

@@ -17,7 +17,7 @@ const USED_SHARE_MIN = 0.55;
 /** Defragment again only if the size on disk differs by more than this fraction from what the last run left. */
 const CHANGED_SHARE = 0.2;
 
-export interface AutoDefragParts {
+export interface AutoDefragDeps {
   readonly node: Pick<RaftNode, 'machine' | 'status'>;
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly member: Pick<Admin, 'defragment'>;
@@ -27,25 +27,25 @@ export interface AutoDefragParts {
 }
 
 export class AutoDefrag extends PeriodicTask {
-  readonly #parts: AutoDefragParts;
+  readonly #deps: AutoDefragDeps;
   /** The size on disk after the last defragmentation. */
   #leftBytes = 0;
 
-  constructor(parts: AutoDefragParts) {
+  constructor(deps: AutoDefragDeps) {
     // Add jitter, so that members do not all load their disks at the same time.
-    super(parts.clock, () => CHECK_INTERVAL_MS + parts.random.below(CHECK_INTERVAL_MS));
-    this.#parts = parts;
+    super(deps.clock, () => CHECK_INTERVAL_MS + deps.random.below(CHECK_INTERVAL_MS));
+    this.#deps = deps;
   }
 
   protected check(): Promise<void> {
-    const { logger } = this.#parts;
+    const { logger } = this.#deps;
     return this.#defragmentIfNeeded().catch((error: unknown) =>
       logger.warn('automatic defragmentation failed', { error }),
     );
   }
 
   async #defragmentIfNeeded(): Promise<void> {
-    const { node, store, member, logger } = this.#parts;
+    const { node, store, member, logger } = this.#deps;
     const usedBytes = node.machine.bytes + node.status().logBytes;
     if (usedBytes < BYTES_MIN || node.machine.hasCompactionWork) return;
     const allocatedBytes = await store.allocatedBytes();

@@ -49,7 +49,7 @@ export interface PressureOptions {
   readonly member: Pick<Member, 'compact'>;
 }
 
-interface PressureParts extends PressureOptions {
+interface PressureDeps extends PressureOptions {
   readonly node: Pick<RaftNode, 'id' | 'isServing' | 'leader' | 'machine'>;
   readonly space: Space;
   readonly clock: Clock;
@@ -60,20 +60,20 @@ export class PressureCompaction {
   /** The compactions that this process has proposed. */
   readonly counts: Record<Resource, number> = { quota: 0, disk: 0, memory: 0 };
   onCompacted: (event: PressureEvent) => void = () => undefined;
-  readonly #parts: PressureParts;
+  readonly #deps: PressureDeps;
   readonly #cursors = new FeedCursors();
   readonly #failures: LogThrottle;
   #isBusy = false;
   #lastFruitless = { at: -Infinity, share: 0 };
 
-  constructor(parts: PressureParts) {
-    this.#parts = parts;
-    this.#failures = new LogThrottle(parts.clock, FAILURE_LOG_MS);
+  constructor(deps: PressureDeps) {
+    this.#deps = deps;
+    this.#failures = new LogThrottle(deps.clock, FAILURE_LOG_MS);
   }
 
   /** Returns the part of a resource's used fraction that a compaction would free, or 0 if none would be proposed for it. */
   reclaimable(resource: Resource): number {
-    const { node, space, resources } = this.#parts;
+    const { node, space, resources } = this.#deps;
     if (!resources.includes(resource) || (resource === 'disk' && space.disk?.freeFiles !== undefined)) return 0;
     const { history, stuckHistory: stuck } = node.machine;
     const removable = { bytes: history.bytes - stuck.bytes, heapBytes: history.heapBytes - stuck.heapBytes };
@@ -82,14 +82,14 @@ export class PressureCompaction {
 
   /** Starts a compaction if one is needed. */
   check(): void {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const { machine } = node;
     // The space of the last compaction is free only when its versions are removed.
     if (this.#isBusy || !node.isServing || node.leader === 0n || machine.removedRevision < machine.compactedRevision)
       return;
-    const resource = this.#parts.resources.find((one) => this.#isPressed(one));
+    const resource = this.#deps.resources.find((one) => this.#isPressed(one));
     if (resource === undefined) return;
-    const share = this.#parts.space.share(resource, NO_SIZE);
+    const share = this.#deps.space.share(resource, NO_SIZE);
     if (clock.now() < this.#lastFruitless.at + RETRY_MS && share < this.#lastFruitless.share + GAIN_MIN / 2) return;
     this.#isBusy = true;
     void this.#compact(resource, share).then((isDone) => {
@@ -99,7 +99,7 @@ export class PressureCompaction {
   }
 
   #isPressed(resource: Resource): boolean {
-    const { node, space } = this.#parts;
+    const { node, space } = this.#deps;
     if (resource === 'disk' && !space.isDiskUseKnown) return false;
     const usual = node.leader === node.id || this.#hasAlarm ? PRESSURE_SHARE : FOLLOWER_SHARE;
     const from = resource === 'disk' && space.isDiskFull ? DISK_ENOUGH : usual;
@@ -107,13 +107,13 @@ export class PressureCompaction {
   }
 
   get #hasAlarm(): boolean {
-    const { id, machine } = this.#parts.node;
+    const { id, machine } = this.#deps.node;
     return machine.alarms.find(id, 'noSpace') !== undefined;
   }
 
   /** During an alarm, any compaction is worthwhile that can end it, or that the reserve needs to go on. */
   #gainMin(resource: Resource): number {
-    const { node, space } = this.#parts;
+    const { node, space } = this.#deps;
     if (!this.#hasAlarm) return GAIN_MIN;
     const endsAlarm = space.share(resource) - this.reclaimable(resource) < PRESSURE_SHARE;
     return endsAlarm || (node.machine.alarms.reserve?.writtenBytes ?? 0) >= REFILLED_BYTES ? 0 : GAIN_MIN;
@@ -121,7 +121,7 @@ export class PressureCompaction {
 
   /** Returns whether the history was compacted. Never rejects. */
   async #compact(resource: Resource, share: number): Promise<boolean> {
-    const { space, member, logger } = this.#parts;
+    const { space, member, logger } = this.#deps;
     const gain = await this.#plan(resource, share);
     if (gain === undefined) return false;
     const { revision } = gain;
@@ -143,7 +143,7 @@ export class PressureCompaction {
 
   /** Returns the compaction that frees as much as is needed, or undefined if none is worthwhile. */
   async #plan(resource: Resource, share: number): Promise<Gain | undefined> {
-    const { node, space, clock } = this.#parts;
+    const { node, space, clock } = this.#deps;
     const { machine } = node;
     const { compactedRevision } = machine;
     const isOutdated = (): boolean =>

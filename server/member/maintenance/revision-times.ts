@@ -18,7 +18,7 @@ export interface SavedRevisionTimes {
   save(samples: readonly RevisionTime[]): void;
 }
 
-export interface RevisionTimesParts {
+export interface RevisionTimesDeps {
   readonly node: { readonly machine: Pick<RaftNode['machine'], 'revision' | 'compactedRevision'> };
   readonly clock: Clock;
   /** Undefined for a member without a disk. */
@@ -40,7 +40,7 @@ interface Sample {
 }
 
 export class RevisionTimes extends PeriodicTask {
-  readonly #parts: RevisionTimesParts;
+  readonly #deps: RevisionTimesDeps;
   /** Oldest first, with rising revisions. */
   #samples: Sample[];
   #added = 0;
@@ -48,12 +48,12 @@ export class RevisionTimes extends PeriodicTask {
   #saveAt = -Infinity;
   #saveMs = SAMPLE_MS;
 
-  constructor(parts: RevisionTimesParts) {
-    super(parts.clock, () => SAMPLE_MS);
-    const { node, clock, saved } = parts;
+  constructor(deps: RevisionTimesDeps) {
+    super(deps.clock, () => SAMPLE_MS);
+    const { node, clock, saved } = deps;
     const now = clock.now();
     const wallTime = clock.wallTime();
-    this.#parts = parts;
+    this.#deps = deps;
     this.#samples = (saved?.loaded ?? [])
       .filter(({ revision }) => revision <= node.machine.revision)
       .map(({ wallTimeMs, revision }) => ({ at: now - Math.max(0, wallTime - wallTimeMs), revision }));
@@ -62,19 +62,19 @@ export class RevisionTimes extends PeriodicTask {
 
   /** Returns the newest revision that is known to be at least `ms` old, or 0 if there is none. */
   revisionBefore(ms: number): number {
-    const before = this.#parts.clock.now() - ms;
+    const before = this.#deps.clock.now() - ms;
     return this.#samples.findLast(({ at }) => at <= before)?.revision ?? 0;
   }
 
   /** The age of the oldest revision that can be read. It is a lower bound if the history is older than the samples. */
   get historyMs(): number {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const oldest = this.#samples.find(({ revision }) => revision >= node.machine.compactedRevision);
     return oldest === undefined ? 0 : clock.now() - oldest.at;
   }
 
   protected check(): void {
-    const { node, clock, saved } = this.#parts;
+    const { node, clock, saved } = this.#deps;
     const { revision } = node.machine;
     const now = clock.now();
     if (revision > (this.#samples.at(-1)?.revision ?? 0)) {
@@ -92,7 +92,7 @@ export class RevisionTimes extends PeriodicTask {
   }
 
   #thin(now: number): void {
-    const { compactedRevision } = this.#parts.node.machine;
+    const { compactedRevision } = this.#deps.node.machine;
     const kept: Sample[] = [];
     for (const [place, sample] of this.#samples.entries()) {
       const before = kept.at(-1);

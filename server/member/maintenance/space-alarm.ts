@@ -9,7 +9,7 @@ import { LogThrottle } from '../../lib/log-throttle.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type AlarmChange, type Admin, AS_MEMBER } from '../member.js';
 import { GAIN_MIN, PressureCompaction, type PressureOptions } from './pressure-compaction.js';
-import { type DiskUsage, RESOURCES, Space, type SpaceParts } from './space.js';
+import { type DiskUsage, RESOURCES, Space, type SpaceDeps } from './space.js';
 import { lastingShare, type SpaceUse, SpaceWarnings } from './space-warnings.js';
 
 const CHECK_INTERVAL_MS = 200;
@@ -19,7 +19,7 @@ const FAILURE_LOG_MS = 60_000;
 /** After this long without contact with a member, the leader clears the NOSPACE alarm that the member raised. */
 const MISSING_MS = 60_000;
 
-export interface SpaceAlarmParts extends SpaceParts {
+export interface SpaceAlarmDeps extends SpaceDeps {
   readonly node: Pick<
     RaftNode,
     'id' | 'isServing' | 'leader' | 'machine' | 'onEvents' | 'status' | 'trimTail' | 'written'
@@ -33,7 +33,7 @@ export interface SpaceAlarmParts extends SpaceParts {
 
 export class SpaceAlarm {
   readonly compaction: PressureCompaction | undefined;
-  readonly #parts: SpaceAlarmParts;
+  readonly #deps: SpaceAlarmDeps;
   readonly #warnings: SpaceWarnings;
   readonly #space: Space;
   readonly #failures: LogThrottle;
@@ -46,10 +46,10 @@ export class SpaceAlarm {
   /** When the leader last had contact with each member that has an alarm. */
   readonly #lastContactAt = new Map<bigint, number>();
 
-  constructor(parts: SpaceAlarmParts) {
-    this.#parts = parts;
-    const { node, pressure, clock, logger } = parts;
-    const space = new Space(parts);
+  constructor(deps: SpaceAlarmDeps) {
+    this.#deps = deps;
+    const { node, pressure, clock, logger } = deps;
+    const space = new Space(deps);
     this.#space = space;
     this.compaction = pressure && new PressureCompaction({ ...pressure, node, space, clock, logger });
     this.#warnings = new SpaceWarnings({ node, space, uses: () => this.uses(), logger });
@@ -58,7 +58,7 @@ export class SpaceAlarm {
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => void this.#check(), CHECK_INTERVAL_MS);
+    this.#timer = this.#deps.clock.setTimer(() => void this.#check(), CHECK_INTERVAL_MS);
   }
 
   stop(): void {
@@ -88,7 +88,7 @@ export class SpaceAlarm {
   #grown(): void {
     if (this.#isReached || this.#space.grownShare < 1) return;
     this.#isReached = true;
-    this.#parts.clock.defer(() => {
+    this.#deps.clock.defer(() => {
       if (this.#timer === undefined || this.#isChecking) return;
       this.#timer.cancel();
       void this.#check();
@@ -102,7 +102,7 @@ export class SpaceAlarm {
     this.#warnings.log();
     this.compaction?.check();
     // While a snapshot is installed, the size of the state is unknown.
-    const change = this.#parts.node.isServing ? (this.#ownChange() ?? this.#missingChange()) : undefined;
+    const change = this.#deps.node.isServing ? (this.#ownChange() ?? this.#missingChange()) : undefined;
     if (change !== undefined) await this.#propose(change);
     this.#isChecking = false;
     if (this.#timer !== undefined) this.start();
@@ -110,7 +110,7 @@ export class SpaceAlarm {
 
   /** Whether a resource is full, and a compaction either cannot free it or has had its time. */
   #isFull(): boolean {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     const full = this.uses().filter(({ usedRatio }) => usedRatio >= 1);
     this.#fullSince = full.length === 0 ? undefined : (this.#fullSince ?? now);
     const isLate = now - (this.#fullSince ?? now) >= COMPACTION_GRACE_MS;
@@ -118,7 +118,7 @@ export class SpaceAlarm {
   }
 
   #ownChange(): AlarmChange | undefined {
-    const { id: member, machine } = this.#parts.node;
+    const { id: member, machine } = this.#deps.node;
     const alarm = { member, type: 'noSpace', isOwn: true } as const;
     const raised = machine.alarms.find(member, 'noSpace');
     const isFull = this.#isFull();
@@ -131,7 +131,7 @@ export class SpaceAlarm {
    * MISSING_MS, so that writes resume. If that member returns and is still out of space, it raises the alarm again.
    */
   #missingChange(): AlarmChange | undefined {
-    const { node, clock } = this.#parts;
+    const { node, clock } = this.#deps;
     const alarms = node.machine.alarms.all().filter(({ member, isOwn }) => isOwn && member !== node.id);
     if (node.leader !== node.id || alarms.length === 0) {
       this.#lastContactAt.clear();
@@ -148,7 +148,7 @@ export class SpaceAlarm {
   }
 
   async #propose({ change, alarm }: AlarmChange): Promise<void> {
-    const { member, logger } = this.#parts;
+    const { member, logger } = this.#deps;
     const fields = { member: memberName(alarm.member), ...this.#space.describe() };
     try {
       await member.changeAlarm({ change, alarm }, AS_MEMBER);

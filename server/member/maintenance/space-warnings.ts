@@ -17,7 +17,7 @@ export interface SpaceUse {
   readonly reclaimableRatio: number;
 }
 
-interface SpaceWarningsParts {
+interface SpaceWarningsDeps {
   readonly node: Pick<RaftNode, 'machine'>;
   readonly space: Space;
   readonly uses: () => readonly SpaceUse[];
@@ -25,18 +25,18 @@ interface SpaceWarningsParts {
 }
 
 export class SpaceWarnings {
-  readonly #parts: SpaceWarningsParts;
+  readonly #deps: SpaceWarningsDeps;
   #hasWarnedOfHistory = false;
   /** The fraction of space in use (one of WARNED_SHARES) for which the last low-space warning was logged, or 0. */
   #warnedShare = 0;
 
-  constructor(parts: SpaceWarningsParts) {
-    this.#parts = parts;
+  constructor(deps: SpaceWarningsDeps) {
+    this.#deps = deps;
   }
 
   /** Returns the warnings for the member's status. `quoratectl doctor` recognizes their wording. */
   list(): readonly string[] {
-    const { node, space, uses } = this.#parts;
+    const { node, space, uses } = this.#deps;
     const { bytes, liveBytes } = node.machine;
     const { quotaBytes, heapBytes, heapLimitBytes, freeBytes, neededBytes, freeFiles } = space.describe();
     const textOf = ({ resource, usedRatio }: SpaceUse): string => {
@@ -54,7 +54,7 @@ export class SpaceWarnings {
 
   /** Logs each warning once. */
   log(): void {
-    const { node, space, uses, logger } = this.#parts;
+    const { node, space, uses, logger } = this.#deps;
     if (this.#hasMuchHistory && !this.#hasWarnedOfHistory) {
       const fields = { ...space.describe(), keyBytes: node.machine.liveBytes };
       logger.warn(
@@ -70,7 +70,7 @@ export class SpaceWarnings {
   }
 
   get #hasMuchHistory(): boolean {
-    const { bytes, liveBytes } = this.#parts.node.machine;
+    const { bytes, liveBytes } = this.#deps.node.machine;
     return bytes - liveBytes >= Math.max(liveBytes, HISTORY_BYTES_MIN);
   }
 }

@@ -40,7 +40,7 @@ const DISK_TIGHT = 0.7;
  */
 const RECLAIM_SHARE = 0.1;
 
-export interface SpaceParts {
+export interface SpaceDeps {
   readonly node: Pick<RaftNode, 'isServing' | 'machine' | 'status' | 'trimTail' | 'written'>;
   /** The quota for keys, values and their history, or 0 for no limit. */
   readonly quotaBytes: number;
@@ -61,7 +61,7 @@ export interface DiskUsage {
 }
 
 export class Space {
-  readonly #parts: SpaceParts;
+  readonly #deps: SpaceDeps;
   /** Consecutive checks that found the heap full. */
   #fullChecks = 0;
   /** The disk usage at the last check. */
@@ -77,8 +77,8 @@ export class Space {
   /** The disk space that compactions have freed, and that the storage engine has not returned yet. */
   #unreclaimedBytes = 0;
 
-  constructor(parts: SpaceParts) {
-    this.#parts = parts;
+  constructor(deps: SpaceDeps) {
+    this.#deps = deps;
   }
 
   get disk(): DiskUsage | undefined {
@@ -91,7 +91,7 @@ export class Space {
    */
   share(resource: Resource, removed?: Size): number {
     const freed = removed ?? NO_SIZE;
-    const { node, quotaBytes, heap } = this.#parts;
+    const { node, quotaBytes, heap } = this.#deps;
     // Only a further write lets a compaction remove these deleted keys, so they must not keep the alarm raised.
     const stuck = node.machine.stuckHistory;
     switch (resource) {
@@ -131,15 +131,15 @@ export class Space {
   }
 
   get hasEnough(): boolean {
-    const isDiskKnown = this.#parts.disk === undefined || this.#hasChecked;
+    const isDiskKnown = this.#deps.disk === undefined || this.#hasChecked;
     return isDiskKnown && this.grownShare < RECOVERED_SHARE && !this.#isDiskFull;
   }
 
   /** Measures heap and disk usage. If free disk space is low, starts reclaiming space without awaiting it. */
   async check(): Promise<void> {
-    const { disk } = this.#parts;
+    const { disk } = this.#deps;
     this.#fullChecks = this.share('memory') >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
-    if (this.#fullChecks === FULL_CHECKS_MAX) this.#parts.measureHeap?.();
+    if (this.#fullChecks === FULL_CHECKS_MAX) this.#deps.measureHeap?.();
     this.#isDiskFull = this.share('disk') >= (this.#isDiskFull ? DISK_ENOUGH : 1);
     if (disk === undefined || this.#isChecking) return;
     this.#isChecking = true;
@@ -152,7 +152,7 @@ export class Space {
   }
 
   async #reclaim(disk: DiskUsage): Promise<void> {
-    const { node, store } = this.#parts;
+    const { node, store } = this.#deps;
     const isNew = Math.abs(this.#keptBytes - this.#reclaimedAt) >= this.#neededBytes(disk) * RECLAIM_SHARE;
     const freedBytes = this.#unreclaimedBytes;
     if (this.#isReclaiming || !(isNew || freedBytes > 0) || node.machine.hasCompactionWork) return;
@@ -166,7 +166,7 @@ export class Space {
       .written()
       .then(() => store.reclaim())
       .catch(() => undefined);
-    this.#disk = await this.#parts.disk?.().catch(() => undefined);
+    this.#disk = await this.#deps.disk?.().catch(() => undefined);
     this.#unreclaimedBytes -= freedBytes;
     this.#hasReclaimed = true;
     this.#isReclaiming = false;
@@ -174,7 +174,7 @@ export class Space {
 
   /** Returns usage figures for logs and warnings. */
   describe(): Readonly<Record<string, number>> {
-    const { node, quotaBytes, heap } = this.#parts;
+    const { node, quotaBytes, heap } = this.#deps;
     return {
       usedBytes: node.machine.bytes,
       ...(quotaBytes > 0 && { quotaBytes }),
@@ -191,7 +191,7 @@ export class Space {
   }
 
   get #keptBytes(): number {
-    const { node } = this.#parts;
+    const { node } = this.#deps;
     return node.machine.bytes + node.status().logBytes;
   }
 }

@@ -13,13 +13,13 @@ import type { LoggedCommand } from '../codec/logged-command.js';
 import { commandsIn } from '../codec/entry-batch.js';
 import type { Leases } from '../lease/leases.js';
 import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../node-parts.js';
+import type { NodeObserver } from '../node-deps.js';
 import type { NodeOptions } from '../options.js';
 import type { Proposals } from '../propose/proposals.js';
 import type { SaveQueue } from '../persist/save-queue.js';
 import type { StateListeners } from './state-listeners.js';
 
-export interface ApplierParts {
+export interface ApplierDeps {
   readonly raft: Raft;
   readonly saveQueue: SaveQueue;
   readonly proposals: Proposals;
@@ -35,7 +35,7 @@ export interface ApplierParts {
 }
 
 export class Applier {
-  readonly #parts: ApplierParts;
+  readonly #deps: ApplierDeps;
   #machine: StateMachine;
   #point: AppliedPoint;
   #lastIndex: LogIndex;
@@ -48,11 +48,11 @@ export class Applier {
    */
   #waiting: { readonly index: LogIndex; readonly commands: readonly LoggedCommand[] } | undefined;
 
-  constructor(machine: StateMachine, point: AppliedPoint, parts: ApplierParts) {
+  constructor(machine: StateMachine, point: AppliedPoint, deps: ApplierDeps) {
     this.#machine = machine;
     this.#point = point;
     this.#lastIndex = point.index;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#removedRevision = machine.removedRevision;
   }
 
@@ -77,7 +77,7 @@ export class Applier {
 
   /** True from the first slice of a large deletion until the deletion is on disk. */
   get isDeletingMany(): boolean {
-    return this.#parts.saveQueue.writtenPoint.index < this.#largeDeletionIndex;
+    return this.#deps.saveQueue.writtenPoint.index < this.#largeDeletionIndex;
   }
 
   /**
@@ -85,7 +85,7 @@ export class Applier {
    * collected. The Raft core then returns the remaining entries again.
    */
   apply(entries: readonly Entry[]): void {
-    const { raft, saveQueue } = this.#parts;
+    const { raft, saveQueue } = this.#deps;
     const before = this.#point;
     for (const entry of entries) {
       const commands = this.#takeCommands(entry);
@@ -97,7 +97,7 @@ export class Applier {
       }
       this.#lastIndex = entry.index;
       if (commands.length > 0) for (const logged of commands) this.#applyCommand(entry, logged);
-      else this.#parts.proposals.entryApplied(entry.term, undefined, undefined);
+      else this.#deps.proposals.entryApplied(entry.term, undefined, undefined);
       this.#point = {
         index: entry.index,
         term: entry.term,
@@ -124,14 +124,14 @@ export class Applier {
 
   /** Whether an MVCC compaction step can run now: there is work, and the next disk batch has room for more deletes. */
   get hasCompactionWork(): boolean {
-    return this.#machine.hasCompactionWork && !this.#parts.saveQueue.hasEnoughMaintenance;
+    return this.#machine.hasCompactionWork && !this.#deps.saveQueue.hasEnoughMaintenance;
   }
 
   /** Removes a bounded number of compacted key versions. Returns whether another such step can run now. */
   compactSlice(): boolean {
     if (!this.hasCompactionWork) return false;
     const { writes } = this.#machine.compactionStep(LIMITS.compactionSliceKeys);
-    this.#parts.saveQueue.addMaintenance(writes);
+    this.#deps.saveQueue.addMaintenance(writes);
     this.#removedRevision = this.#machine.removedRevision;
     return this.hasCompactionWork;
   }
@@ -150,34 +150,34 @@ export class Applier {
   #mustPrepare(commands: readonly LoggedCommand[]): boolean {
     const command = commands[0]?.command;
     if (command === undefined || command.kind === 'put') return false;
-    return this.#machine.prepareDeletion(command, this.#parts.options.deletionSliceKeys ?? LIMITS.deletionSliceKeys);
+    return this.#machine.prepareDeletion(command, this.#deps.options.deletionSliceKeys ?? LIMITS.deletionSliceKeys);
   }
 
   #applyCommand(entry: Entry, { id, command, stamp, caller }: LoggedCommand): void {
     if (command.kind === 'raiseLevel') this.#checkLevel(command.level);
-    const { observer } = this.#parts;
+    const { observer } = this.#deps;
     observer?.applying();
     const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);
     observer?.applied(command, applied, stamp);
-    this.#parts.saveQueue.addWrites(applied.writes);
-    for (const events of byRevision(applied.events)) this.#parts.publish(events);
-    if (applied.grantNames !== undefined) this.#parts.changes.grantsChanged(applied.grantNames);
-    if (command.kind === 'changeAuth') this.#parts.changes.authChanged();
-    this.#parts.changes.applied(command, applied, caller);
-    if (applied.isReplay !== true) this.#parts.leases.applied(entry.index, command, applied);
-    this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
+    this.#deps.saveQueue.addWrites(applied.writes);
+    for (const events of byRevision(applied.events)) this.#deps.publish(events);
+    if (applied.grantNames !== undefined) this.#deps.changes.grantsChanged(applied.grantNames);
+    if (command.kind === 'changeAuth') this.#deps.changes.authChanged();
+    this.#deps.changes.applied(command, applied, caller);
+    if (applied.isReplay !== true) this.#deps.leases.applied(entry.index, command, applied);
+    this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
   }
 
   /** Throws if this release lacks the feature level `level`: it could misread later entries and diverge. */
   #checkLevel(level: number): void {
-    const { knownLevel } = this.#parts;
+    const { knownLevel } = this.#deps;
     if (level <= knownLevel) return;
     throw new NewerReleaseError(`the cluster uses feature level ${level}, this release knows ${knownLevel}`);
   }
 
   /** Returns the proposal's sequence number if this member proposed it since its last restart. */
   #ownSeq(id: ProposalId): number | undefined {
-    const { memberId, boot } = this.#parts.loaded;
+    const { memberId, boot } = this.#deps.loaded;
     return id.member === memberId && id.boot === boot ? id.seq : undefined;
   }
 }

@@ -18,7 +18,7 @@ import { LIMITS } from '../limits.js';
 import type { NodeOptions } from '../options.js';
 import type { PeerTransport, StateCheck } from '../ports.js';
 
-export interface HashCheckParts {
+export interface HashCheckDeps {
   readonly raft: Pick<Raft, 'id' | 'role' | 'term' | 'leader' | 'conf' | 'commitIndex' | 'isConfKnown'>;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly store: Pick<MemberStore, 'hashes' | 'markDiverged'>;
@@ -42,7 +42,7 @@ interface Round {
 }
 
 export class HashCheck {
-  readonly #parts: HashCheckParts;
+  readonly #deps: HashCheckDeps;
   #round: Round | undefined;
   /**
    * The connected peers, each with the first log index at which its state hash is comparable. A new member receives the
@@ -58,8 +58,8 @@ export class HashCheck {
   #equalAt: LogIndex = 0;
   #hasDiverged = false;
 
-  constructor(parts: HashCheckParts) {
-    this.#parts = parts;
+  constructor(deps: HashCheckDeps) {
+    this.#deps = deps;
   }
 
   receive(from: NodeId, check: StateCheck): void {
@@ -77,7 +77,7 @@ export class HashCheck {
 
   tick(now: number): void {
     this.#respond();
-    const { raft, options } = this.#parts;
+    const { raft, options } = this.#deps;
     if (raft.role !== 'leader') {
       this.#round = undefined;
       this.#connected.clear();
@@ -91,7 +91,7 @@ export class HashCheck {
       return;
     }
     const isOld = now - round.beganAt >= (options.stateCheckMs ?? LIMITS.stateCheckMs);
-    const isDue = isOld || round.compactedRevision !== this.#parts.state().compactedRevision;
+    const isDue = isOld || round.compactedRevision !== this.#deps.state().compactedRevision;
     // A newly connected peer lacks the state hash for the log index being compared, so start a new comparison. If the
     // hashes differ and none has a majority (a tie), keep the start time, so that the tie-break timeout is not reset.
     if (this.#hasNewlyConnected) this.#begin(now, this.#isTied(round) ? round.beganAt : now);
@@ -101,7 +101,7 @@ export class HashCheck {
   }
 
   #trackConnections(): void {
-    const { raft, transport } = this.#parts;
+    const { raft, transport } = this.#deps;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       if (id === raft.id) continue;
       if (transport.levelOf(id) === undefined) {
@@ -120,11 +120,11 @@ export class HashCheck {
    * check, because it may have restarted and loaded corrupt state.
    */
   get #hasNewlyConnected(): boolean {
-    return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.hashes.index));
+    return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#deps.store.hashes.index));
   }
 
   #isTied(round: Round): boolean {
-    return differs(round) && minorityOf(round.hashes, this.#parts.raft.conf.voters) === undefined;
+    return differs(round) && minorityOf(round.hashes, this.#deps.raft.conf.voters) === undefined;
   }
 
   #isComparable(id: NodeId, index: LogIndex): boolean {
@@ -132,7 +132,7 @@ export class HashCheck {
   }
 
   #begin(now: number, beganAt = now): void {
-    const { raft, store, state } = this.#parts;
+    const { raft, store, state } = this.#deps;
     const { compactedRevision } = state();
     const { index, latest: sum } = store.hashes;
     const hashes = new Map([[raft.id, sum.sum]]);
@@ -156,12 +156,12 @@ export class HashCheck {
     for (const id of this.#connected.keys()) {
       if (hashes.has(id) || !this.#isComparable(id, index)) continue;
       this.#newlyConnected.delete(id);
-      this.#parts.transport.send(id, { kind: 'stateCheck', purpose: 'ask', index, sum });
+      this.#deps.transport.send(id, { kind: 'stateCheck', purpose: 'ask', index, sum });
     }
   }
 
   #respond(): void {
-    const { raft, transport, store } = this.#parts;
+    const { raft, transport, store } = this.#deps;
     const request = this.#request;
     if (request === undefined || store.hashes.index < request.index) return;
     this.#request = undefined;
@@ -182,7 +182,7 @@ export class HashCheck {
   }
 
   #reportDiverged({ index, sum, hashes }: Round, diverged: readonly NodeId[]): void {
-    const { raft, logger, transport } = this.#parts;
+    const { raft, logger, transport } = this.#deps;
     for (const id of diverged) {
       const divergedHash = { origin: sum.origin, sum: hashes.get(id) ?? 0 };
       const check: StateCheck = { kind: 'stateCheck', purpose: 'refute', index, sum: divergedHash };
@@ -202,14 +202,14 @@ export class HashCheck {
   #divergedMembers(round: Round): readonly NodeId[] {
     if (!differs(round)) return [];
     const { hashes, beganAt } = round;
-    const { voters } = this.#parts.raft.conf;
+    const { voters } = this.#deps.raft.conf;
     const isWaiting =
-      voters.some((id) => !hashes.has(id)) && this.#parts.clock.now() - beganAt < LIMITS.stateTieTimeoutMs;
+      voters.some((id) => !hashes.has(id)) && this.#deps.clock.now() - beganAt < LIMITS.stateTieTimeoutMs;
     return minorityOf(hashes, voters) ?? (isWaiting ? [] : [...hashes.keys()]);
   }
 
   #stopAsDiverged({ index, sum }: StateCheck): void {
-    const { store, stop } = this.#parts;
+    const { store, stop } = this.#deps;
     const own = store.hashes.at(index);
     // Ignore the leader's report of divergence unless it quotes this member's hash at `index`. Otherwise the report is
     // about a state that has since been replaced.

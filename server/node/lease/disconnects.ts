@@ -18,7 +18,7 @@ const CONFIRM_EVERY_MS = 20;
 /** At most this much time between two confirmations counts toward a grace period. A longer gap indicates a stall. */
 const COUNTED_GAP_MS_MAX = 100;
 
-export interface DisconnectsParts {
+export interface DisconnectsDeps {
   readonly term: Term;
   readonly clock: Clock;
   /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
@@ -27,7 +27,7 @@ export interface DisconnectsParts {
 }
 
 export class Disconnects {
-  readonly #parts: DisconnectsParts;
+  readonly #deps: DisconnectsDeps;
   /** The newest renewal of each lease whose client sends bindings. */
   readonly #newest = new Map<bigint, { readonly epoch: string; sequence: bigint }>();
   /** The running grace periods by lease ID, each with the value of `#servedMs` at which it ends. */
@@ -39,8 +39,8 @@ export class Disconnects {
   #confirmedAt = -Infinity;
   #isConfirming = false;
 
-  constructor(parts: DisconnectsParts) {
-    this.#parts = parts;
+  constructor(deps: DisconnectsDeps) {
+    this.#deps = deps;
   }
 
   /** The leases whose grace period is over. */
@@ -58,7 +58,7 @@ export class Disconnects {
     let newest = this.#newest.get(id);
     if (newest === undefined) {
       this.#epochs += 1;
-      newest = { epoch: `${this.#parts.term}.${this.#epochs}`, sequence: binding.sequence };
+      newest = { epoch: `${this.#deps.term}.${this.#epochs}`, sequence: binding.sequence };
       this.#newest.set(id, newest);
     } else if (binding.sequence > newest.sequence) {
       newest.sequence = binding.sequence;
@@ -74,7 +74,7 @@ export class Disconnects {
     // The notice may have overtaken its own renewal, which must not cancel the grace period when it arrives.
     this.renewed(id, { epoch, sequence, graceMs });
     if (this.#graces.has(id) || this.#graces.size >= LIMITS.leaseGracesMax) return;
-    this.#graces.set(id, this.#servedMs + this.#gapMs(this.#parts.clock.now()) + graceMs);
+    this.#graces.set(id, this.#servedMs + this.#gapMs(this.#deps.clock.now()) + graceMs);
   }
 
   forget(id: bigint): void {
@@ -93,7 +93,7 @@ export class Disconnects {
     };
     this.#isConfirming = true;
     try {
-      this.#parts.read({ deadline: now + this.#parts.requestTimeoutMs, ready: () => this.#confirmed(), failed });
+      this.#deps.read({ deadline: now + this.#deps.requestTimeoutMs, ready: () => this.#confirmed(), failed });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       failed();
@@ -101,7 +101,7 @@ export class Disconnects {
   }
 
   #confirmed(): void {
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     this.#isConfirming = false;
     this.#servedMs += this.#gapMs(now);
     this.#confirmedAt = now;

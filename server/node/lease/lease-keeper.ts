@@ -20,10 +20,10 @@ import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied, LeaseInfo } from '../../state/model/result.js';
 import type { LeaseRequest, LeaseTime } from '../ports.js';
-import { Disconnects, type DisconnectsParts } from './disconnects.js';
+import { Disconnects, type DisconnectsDeps } from './disconnects.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../node-parts.js';
+import type { NodeObserver } from '../node-deps.js';
 
 export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   answered(time: LeaseTime): void;
@@ -31,7 +31,7 @@ export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   refused(): void;
 }
 
-export interface KeeperParts extends DisconnectsParts {
+export interface KeeperDeps extends DisconnectsDeps {
   readonly leases: LeaseView;
   /** Appends to this member's own log. It never forwards to another leader. */
   readonly propose: (command: Command) => ProposeResult;
@@ -45,7 +45,7 @@ const NO_LEASE: LeaseTime = { ttlMs: 0, leftMs: 0 };
 
 export class LeaseKeeper {
   readonly term: Term;
-  readonly #parts: KeeperParts;
+  readonly #deps: KeeperDeps;
   readonly #since: number;
   readonly #deadlines = new LeaseDeadlines();
   readonly #disconnects: Disconnects;
@@ -77,18 +77,18 @@ export class LeaseKeeper {
   #checkpointRetries: readonly TimedLease[] = [];
   #nextCheckpointAt: number;
 
-  constructor(parts: KeeperParts) {
-    this.#parts = parts;
-    this.term = parts.term;
-    this.#disconnects = new Disconnects(parts);
-    this.#since = parts.clock.now();
-    this.#untimed = parts.leases.all();
-    this.#nextCheckpointAt = this.#since + parts.checkpointMs;
+  constructor(deps: KeeperDeps) {
+    this.#deps = deps;
+    this.term = deps.term;
+    this.#disconnects = new Disconnects(deps);
+    this.#since = deps.clock.now();
+    this.#untimed = deps.leases.all();
+    this.#nextCheckpointAt = this.#since + deps.checkpointMs;
   }
 
   /** Returns a lease's deadline and last renewal, or undefined if the lease does not exist. */
   timed(id: bigint): TimedLease | undefined {
-    const lease = this.#parts.leases.get(id);
+    const lease = this.#deps.leases.get(id);
     return lease === undefined ? undefined : this.#timed(lease);
   }
 
@@ -141,7 +141,7 @@ export class LeaseKeeper {
   /** Tracks granted and revoked leases, and completes this leader's expiry and checkpoint proposals. */
   applied(index: LogIndex, command: Command, { outcome }: Applied): void {
     if (!outcome.ok) return;
-    if (command.kind === 'leaseGrant') this.#deadlines.add(command.id, this.#parts.clock.now() + command.ttlMs);
+    if (command.kind === 'leaseGrant') this.#deadlines.add(command.id, this.#deps.clock.now() + command.ttlMs);
     else if (command.kind === 'leaseRevoke') this.#ended(command.id);
     else if (command.kind === 'leaseExpire' && index === this.#expiry?.index) this.#expiryApplied();
     else if (command.kind === 'leaseCheckpoint' && index === this.#clear?.index) this.#clearApplied(this.#clear.ids);
@@ -152,7 +152,7 @@ export class LeaseKeeper {
 
   /** Starts or cancels a grace period as soon as the request arrives, without waiting for a quorum. */
   #trackBinding({ id, renew, binding }: KeeperRequest): void {
-    if (binding === undefined || this.#parts.leases.get(id) === undefined) return;
+    if (binding === undefined || this.#deps.leases.get(id) === undefined) return;
     if (renew) this.#disconnects.renewed(id, binding);
     else this.#disconnects.disconnected(id, binding);
   }
@@ -169,12 +169,12 @@ export class LeaseKeeper {
       for (const request of requests) this.#refuse(request);
     };
     try {
-      this.#parts.read({
-        deadline: now + this.#parts.requestTimeoutMs,
+      this.#deps.read({
+        deadline: now + this.#deps.requestTimeoutMs,
         ready: () => {
           // Refuse the requests if confirming leadership took too long, as after a process pause. Another member may
           // lead by now and expire the leases earlier than the responses would promise.
-          if (this.#parts.clock.now() - now > this.#parts.staleMs) refuseAll();
+          if (this.#deps.clock.now() - now > this.#deps.staleMs) refuseAll();
           else for (const request of requests) this.#serve(request);
         },
         failed: refuseAll,
@@ -189,7 +189,7 @@ export class LeaseKeeper {
   #serve(request: KeeperRequest): void {
     if (!this.#open.has(request)) return;
     const { id, renew } = request;
-    const lease = this.#parts.leases.get(id);
+    const lease = this.#deps.leases.get(id);
     if (lease === undefined) {
       this.#respond(request, NO_LEASE);
       return;
@@ -211,8 +211,8 @@ export class LeaseKeeper {
   #renew(lease: LeaseInfo, request: KeeperRequest): void {
     const timed = this.#timed(lease);
     const { caller = '' } = request;
-    timed.renewedAt = this.#parts.clock.now();
-    this.#parts.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
+    timed.renewedAt = this.#deps.clock.now();
+    this.#deps.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
     timed.deadline = timed.renewedAt + lease.ttlMs;
     timed.confirmedDeadline = timed.deadline;
     // Assign only if the address differs, so that the lease does not retain a new copy of the string from each message.
@@ -230,7 +230,7 @@ export class LeaseKeeper {
   }
 
   #left(lease: LeaseInfo): number {
-    return Math.max(0, this.#timed(lease).confirmedDeadline - this.#parts.clock.now());
+    return Math.max(0, this.#timed(lease).confirmedDeadline - this.#deps.clock.now());
   }
 
   // Deadlines
@@ -246,10 +246,10 @@ export class LeaseKeeper {
    * expired.
    */
   #postponeExpiry(id: bigint): void {
-    const lease = this.#parts.leases.get(id);
+    const lease = this.#deps.leases.get(id);
     if (lease === undefined) return;
     const timed = this.#timed(lease);
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     if (now < timed.deadline) timed.deadline = now + lease.ttlMs;
   }
 
@@ -288,7 +288,7 @@ export class LeaseKeeper {
     const disconnected = this.#disconnectedLeases(now, LIMITS.leasesPerExpiry - expired.length);
     if (expired.length + disconnected.length === 0) return;
     const leases = [...expired, ...disconnected].map(({ id }) => this.#granted(id));
-    const proposed = this.#parts.propose({ kind: 'leaseExpire', term: this.term, leases });
+    const proposed = this.#deps.propose({ kind: 'leaseExpire', term: this.term, leases });
     if (!proposed.ok) {
       for (const timed of expired) this.#deadlines.requeue(timed);
       return;
@@ -310,7 +310,7 @@ export class LeaseKeeper {
 
   /** Identifies a lease by id and grant index, because the id may be reused before a proposed command is applied. */
   #granted(id: bigint): LeaseGranted {
-    const lease = this.#parts.leases.get(id);
+    const lease = this.#deps.leases.get(id);
     assert(lease !== undefined, 'deadline of a lease that does not exist', { id });
     return { id, grantedIndex: lease.grantedIndex };
   }
@@ -318,12 +318,12 @@ export class LeaseKeeper {
   #expiryApplied(): void {
     const { taken = [], disconnected = [], waiting } = this.#expiry ?? {};
     for (const { id, isGone } of disconnected) {
-      if (isGone || this.#parts.leases.get(id) !== undefined) continue;
+      if (isGone || this.#deps.leases.get(id) !== undefined) continue;
       this.#ended(id);
-      this.#parts.observer?.expiredByDisconnect?.();
+      this.#deps.observer?.expiredByDisconnect?.();
     }
     for (const timed of taken) {
-      if (this.#parts.leases.get(timed.id) === undefined) this.#ended(timed.id);
+      if (this.#deps.leases.get(timed.id) === undefined) this.#ended(timed.id);
       // The expiry command hit its size limit before reaching this lease. Queue it for the next command.
       else if (!timed.isGone) this.#deadlines.requeue(timed);
     }
@@ -355,7 +355,7 @@ export class LeaseKeeper {
     if (this.#checkpointScan === undefined && now >= this.#nextCheckpointAt) {
       this.#checkpointScan = this.#deadlines.all();
       this.#checkpointRetries = [];
-      this.#nextCheckpointAt = now + this.#parts.checkpointMs;
+      this.#nextCheckpointAt = now + this.#deps.checkpointMs;
     }
     const checkpoints: LeaseCheckpointCommand['leases'][number][] = [];
     const included: TimedLease[] = [];
@@ -384,17 +384,17 @@ export class LeaseKeeper {
   }
 
   #remainingToCheckpoint({ id, deadline, isGone }: TimedLease, now: number): number | undefined {
-    const lease = this.#parts.leases.get(id);
+    const lease = this.#deps.leases.get(id);
     if (lease === undefined || isGone || this.#clearing.has(id) || this.#expiry?.waiting.has(id) === true)
       return undefined;
-    const { checkpointMs } = this.#parts;
+    const { checkpointMs } = this.#deps;
     const left = Math.ceil(deadline - now);
     const passed = (lease.remainingMs || lease.ttlMs) - left;
     return lease.ttlMs > checkpointMs && left > 0 && passed >= checkpointMs / 2 ? left : undefined;
   }
 
   #proposeCheckpoint(leases: LeaseCheckpointCommand['leases']): LogIndex | undefined {
-    const proposed = this.#parts.propose({ kind: 'leaseCheckpoint', term: this.term, leases });
+    const proposed = this.#deps.propose({ kind: 'leaseCheckpoint', term: this.term, leases });
     return proposed.ok ? proposed.id.index : undefined;
   }
 }

@@ -11,13 +11,13 @@ import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied } from '../../state/model/result.js';
 import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
 import type { TimedLease } from './lease-deadlines.js';
-import { type KeeperParts, type KeeperRequest, LeaseKeeper } from './lease-keeper.js';
+import { type KeeperDeps, type KeeperRequest, LeaseKeeper } from './lease-keeper.js';
 import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../node-parts.js';
+import type { NodeObserver } from '../node-deps.js';
 import { LEASE_CHECKPOINT_MS, type NodeOptions, requestTimeoutMs } from '../options.js';
 import type { LeaseAnswer, LeaseAnswers, LeaseRequest, LeaseQuestions, PeerTransport } from '../ports.js';
 
-export interface LeasesParts {
+export interface LeasesDeps {
   readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'proposeOwn'>;
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly clock: Clock;
@@ -26,7 +26,7 @@ export interface LeasesParts {
   readonly state: () => { readonly leases: LeaseView; readonly appliedTerm: Term };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
   readonly encode: (command: Command) => Uint8Array;
-  readonly read: KeeperParts['read'];
+  readonly read: KeeperDeps['read'];
   readonly options: NodeOptions;
   readonly observer?: NodeObserver;
 }
@@ -38,7 +38,7 @@ interface Outbox {
 }
 
 export class Leases {
-  readonly #parts: LeasesParts;
+  readonly #deps: LeasesDeps;
   readonly #requests: LeaseRequests;
   #keeper: LeaseKeeper | undefined;
   /** Responses to forwarded lease requests, by follower. They are sent at the end of the Raft loop's iteration. */
@@ -46,9 +46,9 @@ export class Leases {
   #lastLeader: NodeId = 0n;
   #lastTerm: Term = 0;
 
-  constructor(parts: LeasesParts) {
-    this.#parts = parts;
-    this.#requests = new LeaseRequests(parts.options.electionMs);
+  constructor(deps: LeasesDeps) {
+    this.#deps = deps;
+    this.#requests = new LeaseRequests(deps.options.electionMs);
   }
 
   /** The number of local requests that wait for the leader's response. */
@@ -75,7 +75,7 @@ export class Leases {
     const { boot } = message;
     if (message.kind === 'leaseQuestions') {
       for (const request of message.asks) this.#serve(request, () => this.#outbox(from, boot));
-    } else if (boot === this.#parts.boot) this.#requests.take(message, this.#parts.clock.now());
+    } else if (boot === this.#deps.boot) this.#requests.take(message, this.#deps.clock.now());
   }
 
   /** Does pending lease work. Runs in each loop iteration before the node takes the core's Ready. */
@@ -93,13 +93,13 @@ export class Leases {
   /** Sends the queued lease responses, one message per follower. Runs at the end of each Raft loop iteration. */
   flush(): void {
     for (const [to, { boot, answers, refused }] of this.#outboxes) {
-      this.#parts.transport.send(to, { kind: 'leaseAnswers', boot, answers, refused });
+      this.#deps.transport.send(to, { kind: 'leaseAnswers', boot, answers, refused });
     }
     this.#outboxes.clear();
   }
 
   tick(now: number): void {
-    const { raft, options } = this.#parts;
+    const { raft, options } = this.#deps;
     // A lease request needs only two round trips: one to the leader, and one from the leader to a quorum. If it has no
     // response after an election timeout, it is probably lost and is resent.
     this.#requests.tick(now, now - options.electionMs, raft.leader !== 0n);
@@ -107,7 +107,7 @@ export class Leases {
 
   /** Whether `step` has anything to do. */
   hasWork(now: number): boolean {
-    const { raft, state } = this.#parts;
+    const { raft, state } = this.#deps;
     const needsKeeper = raft.role === 'leader' && state().appliedTerm === raft.term;
     if (needsKeeper !== (this.#keeper !== undefined)) return true;
     return (this.#requests.hasUnsent && raft.leader !== 0n) || this.#keeper?.hasWork(now) === true;
@@ -120,12 +120,12 @@ export class Leases {
   }
 
   #isKeeperCurrent(): boolean {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     return raft.role === 'leader' && raft.term === this.#keeper?.term;
   }
 
   #followLeadership(): void {
-    const { raft, state } = this.#parts;
+    const { raft, state } = this.#deps;
     if (raft.leader !== this.#lastLeader || raft.term !== this.#lastTerm) {
       this.#lastLeader = raft.leader;
       this.#lastTerm = raft.term;
@@ -137,9 +137,9 @@ export class Leases {
     }
     const { leases, appliedTerm } = state();
     if (this.#keeper !== undefined || raft.role !== 'leader' || appliedTerm !== raft.term) return;
-    const { clock, read, options, encode, observer } = this.#parts;
+    const { clock, read, options, encode, observer } = this.#deps;
     const checkpointMs = options.leaseCheckpointMs ?? LEASE_CHECKPOINT_MS;
-    const propose: KeeperParts['propose'] = (command) => raft.proposeOwn(encode(command));
+    const propose: KeeperDeps['propose'] = (command) => raft.proposeOwn(encode(command));
     this.#keeper = new LeaseKeeper({
       term: raft.term,
       leases,
@@ -154,7 +154,7 @@ export class Leases {
   }
 
   #sendRequests(now: number): void {
-    const { raft, transport, boot } = this.#parts;
+    const { raft, transport, boot } = this.#deps;
     if (!this.#requests.hasUnsent || raft.leader === 0n) return;
     const unsent = this.#requests.takeUnsent(now);
     if (raft.role === 'leader') {
@@ -178,11 +178,11 @@ export class Leases {
       binding,
       answered: ({ ttlMs, leftMs, epoch }) => {
         const answer = { number, ttlMs, leftMs, epoch };
-        if (outbox === undefined) this.#requests.take({ answers: [answer], refused: [] }, this.#parts.clock.now());
+        if (outbox === undefined) this.#requests.take({ answers: [answer], refused: [] }, this.#deps.clock.now());
         else outbox().answers.push(answer);
       },
       refused: () => {
-        if (outbox === undefined) this.#requests.take({ answers: [], refused: [number] }, this.#parts.clock.now());
+        if (outbox === undefined) this.#requests.take({ answers: [], refused: [number] }, this.#deps.clock.now());
         else outbox().refused.push(number);
       },
     };

@@ -6,7 +6,7 @@ import type { NodeOptions } from '../options.js';
 import type { SaveQueue } from './save-queue.js';
 import type { Snapshots } from './snapshots.js';
 
-export interface HousekeepingParts {
+export interface HousekeepingDeps {
   readonly raft: Raft;
   readonly saveQueue: SaveQueue;
   readonly snapshots: Pick<Snapshots, 'neededIndex'>;
@@ -17,11 +17,11 @@ export interface HousekeepingParts {
 const NO_TAIL: TrimOptions = { snapshotCount: 0, snapshotCatchUpEntries: 0 };
 
 export class Housekeeping {
-  readonly #parts: HousekeepingParts;
+  readonly #deps: HousekeepingDeps;
   #checkedAt = 0;
 
-  constructor(parts: HousekeepingParts) {
-    this.#parts = parts;
+  constructor(deps: HousekeepingDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -29,7 +29,7 @@ export class Housekeeping {
    * The stall is measured as of the previous check: after a process pause, the write's completion may just be queued.
    */
   checkDisk(now: number): void {
-    const { raft, saveQueue, options, logger } = this.#parts;
+    const { raft, saveQueue, options, logger } = this.#deps;
     const waitingMs = this.#checkedAt - (saveQueue.writingSince ?? now);
     this.#checkedAt = now;
     if (waitingMs < options.electionMs + saveQueue.allowedMs || raft.role !== 'leader') return;
@@ -38,7 +38,7 @@ export class Housekeeping {
   }
 
   maybeTrim(): void {
-    this.#trim(this.#parts.options);
+    this.#trim(this.#deps.options);
   }
 
   /** Trims all applied entries that no active follower needs. */
@@ -47,7 +47,7 @@ export class Housekeeping {
   }
 
   #trim(options: TrimOptions): void {
-    const { raft, saveQueue, snapshots } = this.#parts;
+    const { raft, saveQueue, snapshots } = this.#deps;
     const durableIndex = saveQueue.durablePoint.index;
     // This runs after every disk write, so it avoids `status()`, which copies the progress of all peers.
     if (!isTrimDue(raft.logSize, durableIndex, options)) return;

@@ -12,7 +12,7 @@ import type { StateMachine } from '../../state/state-machine.js';
 import type { Features } from '../options.js';
 import type { PeerTransport } from '../ports.js';
 
-export interface ClusterLevelParts {
+export interface ClusterLevelDeps {
   readonly raft: Pick<Raft, 'id' | 'term' | 'conf' | 'proposeOwn'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly features: Pick<Features, 'known'>;
@@ -31,12 +31,12 @@ export const LEVEL_RAISED = 'feature level raised: older releases cannot join th
 export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
 export class ClusterLevel {
-  readonly #parts: ClusterLevelParts;
+  readonly #deps: ClusterLevelDeps;
   /** The last feature level that this member proposed, and the term in which it did. */
   #raised: { readonly term: Term; readonly level: number } = { term: 0, level: 0 };
 
-  constructor(parts: ClusterLevelParts) {
-    this.#parts = parts;
+  constructor(deps: ClusterLevelDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -45,7 +45,7 @@ export class ClusterLevel {
    * `isRepair`, disconnected members are not checked; if one returns with an older release, it stops with an error.
    */
   reach(level: number, isRepair = false): LevelResult {
-    const { raft, state, encode, logger } = this.#parts;
+    const { raft, state, encode, logger } = this.#deps;
     const { machine, applied } = state();
     if (level <= machine.level) return 'reached';
     // An unapplied entry of an earlier leader may raise the feature level, so wait until one of this term is applied.
@@ -61,7 +61,7 @@ export class ClusterLevel {
 
   /** Returns why not all members, learners included, are known to support `level`, or undefined if all do. */
   #whyNot(level: number, isRepair: boolean): string | undefined {
-    const { raft, transport, features } = this.#parts;
+    const { raft, transport, features } = this.#deps;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       const knows = id === raft.id ? features.known : transport.levelOf(id);
       if (knows === undefined && isRepair) continue;

@@ -10,7 +10,7 @@ import type { Command } from '../../state/model/command.js';
 import { CLUSTER_TIME_PERIOD_MS, FREED_ON_CLOSE_LEVEL } from '../../state/session/session-limits.js';
 import type { StateMachine } from '../../state/state-machine.js';
 
-export interface ClusterTimeParts {
+export interface ClusterTimeDeps {
   readonly raft: Pick<Raft, 'role' | 'term' | 'proposeOwn'>;
   /** Returns the current state machine and the last applied entry. */
   readonly state: () => {
@@ -30,15 +30,15 @@ interface LeaderTerm {
 }
 
 export class ClusterTime {
-  readonly #parts: ClusterTimeParts;
+  readonly #deps: ClusterTimeDeps;
   #leaderTerm: LeaderTerm | undefined;
 
-  constructor(parts: ClusterTimeParts) {
-    this.#parts = parts;
+  constructor(deps: ClusterTimeDeps) {
+    this.#deps = deps;
   }
 
   tick(now: number): void {
-    const { raft, state } = this.#parts;
+    const { raft, state } = this.#deps;
     const { machine, applied } = state();
     const { sessions, grants, auth } = machine;
     // Wait until an entry of this term is applied, and with it all `clusterTime` commands of earlier leaders.
@@ -57,7 +57,7 @@ export class ClusterTime {
   /** Whether this member leads and must advance cluster time by the monotonic time `at`. */
   isDue(at: number): boolean {
     if (this.#leaderTerm === undefined) return false;
-    const { machine } = this.#parts.state();
+    const { machine } = this.#deps.state();
     const { sessions, grants } = machine;
     const passed = at - this.#leaderTerm.advancedTo;
     const hasClosed = sessions.closedCount > 0 && machine.level >= FREED_ON_CLOSE_LEVEL;
@@ -66,7 +66,7 @@ export class ClusterTime {
   }
 
   #advance(leaderTerm: LeaderTerm, timeMs: number, passed: number, now: number): void {
-    const { raft, encode } = this.#parts;
+    const { raft, encode } = this.#deps;
     const ms = timeMs + Math.min(Math.floor(passed), CLUSTER_TIME_PERIOD_MS);
     const proposed = raft.proposeOwn(encode({ kind: 'clusterTime', term: leaderTerm.term, ms }));
     if (!proposed.ok) return;

@@ -18,7 +18,7 @@ import { decodeCommand } from '../codec/command-codec.js';
 import { isBatch } from '../codec/entry-batch.js';
 import type { PeerTransport, RefusedForward } from '../ports.js';
 
-export interface ConfChangesParts {
+export interface ConfChangesDeps {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   /** Returns the state machine. Its member list is current, because membership changes are applied one at a time. */
@@ -47,7 +47,7 @@ const FORGET_TICKS = 20;
 const CHANGES_LEVEL = levelOf({ kind: 'changeMember', change: 'promote', id: 0n, peerUrls: [] });
 
 export class ConfChanges {
-  readonly #parts: ConfChangesParts;
+  readonly #deps: ConfChangesDeps;
   /**
    * The voter whose removal is pending, and each peer's count of heartbeat responses when the removal was first
    * requested. The removal proceeds once the counts show that a quorum of the remaining voters has responded since.
@@ -55,8 +55,8 @@ export class ConfChanges {
   #leaving: { readonly id: NodeId; readonly term: Term; readonly answers: ReadonlyMap<NodeId, number> } | undefined;
   #idleTicks = 0;
 
-  constructor(parts: ConfChangesParts) {
-    this.#parts = parts;
+  constructor(deps: ConfChangesDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -64,14 +64,14 @@ export class ConfChanges {
    * the feature level (version of the log's command set) that the command requires.
    */
   append(data: Uint8Array, level: number): Appended {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     const logged = changeIn(data, level);
     if (logged === undefined) return raft.propose(data);
     // Wait until earlier membership changes are applied: an outdated member list could make a valid change fail.
     if (!raft.isConfKnown) return { ok: false, reason: 'confChangePending' };
     const { command, caller } = logged;
     // Validate now: a configuration change takes effect when it is appended, and cannot be rejected at apply time.
-    const refusal = this.#parts.machine().authorize(caller, command) ?? this.#refusal(command);
+    const refusal = this.#deps.machine().authorize(caller, command) ?? this.#refusal(command);
     if (refusal !== undefined) return { ok: false, reason: 'refused', refusal };
     if (!this.#isConfirmed(command)) return { ok: false, reason: 'unconfirmed' };
     const change = confChangeOf(command);
@@ -88,7 +88,7 @@ export class ConfChanges {
    * first requested. An open connection proves nothing, because a dead peer's connection looks open for a while.
    */
   #isConfirmed({ change, id, replaces }: ChangeMemberCommand): boolean {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     const leaving = change === 'replace' ? replaces : id;
     if ((change !== 'remove' && change !== 'replace') || leaving === undefined || isLearner(raft.conf, leaving))
       return true;
@@ -118,8 +118,8 @@ export class ConfChanges {
   }
 
   #refusal({ change, id, peerUrls, replaces = 0n }: ChangeMemberCommand): Refusal | undefined {
-    const { conf } = this.#parts.raft;
-    const records = this.#parts.machine().memberRecords();
+    const { conf } = this.#deps.raft;
+    const records = this.#deps.machine().memberRecords();
     const members = records.filter(({ isRemoved }) => isRemoved !== true);
     const isNew = change === 'add' || change === 'addLearner';
     // A delayed request to add a member can arrive after that member was added and removed again.
@@ -138,7 +138,7 @@ export class ConfChanges {
         return undefined;
       case 'addLearner': {
         const learners = conf.learners.filter((learner) => !this.#willVote(learner)).length;
-        const { learnersMax = LEARNERS_MAX } = this.#parts;
+        const { learnersMax = LEARNERS_MAX } = this.#deps;
         if (learners < learnersMax) return undefined;
         return refuse('TOO_MANY_LEARNERS', `${learners} of at most ${learnersMax}`);
       }
@@ -157,7 +157,7 @@ export class ConfChanges {
   }
 
   #checkPromotion(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
-    const { raft } = this.#parts;
+    const { raft } = this.#deps;
     if (isVoter(raft.conf, id)) return refuse('MEMBER_NOT_LEARNER', memberName(id));
     // Until a learner has started, any process with its URL and an empty disk can take its member ID. If it were
     // promoted now, two processes could vote under that ID.
@@ -201,19 +201,19 @@ export class ConfChanges {
 
   /** Returns the voters, including learners that will be promoted automatically. */
   #voters(): readonly NodeId[] {
-    const { voters, learners } = this.#parts.raft.conf;
+    const { voters, learners } = this.#deps.raft.conf;
     return [...voters, ...learners.filter((id) => this.#willVote(id))];
   }
 
   #willVote(id: NodeId): boolean {
-    return this.#parts
+    return this.#deps
       .machine()
       .memberRecords()
       .some((member) => member.id === id && member.willVote === true);
   }
 
   #isConnected(id: NodeId): boolean {
-    const { raft, transport } = this.#parts;
+    const { raft, transport } = this.#deps;
     return id === raft.id || transport.levelOf(id) !== undefined;
   }
 }

@@ -9,39 +9,39 @@ import type { ClusterLevel } from './cluster-level.js';
 import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
 import { SeenForwards } from './forwards.js';
 import { LIMITS } from '../limits.js';
-import { type Appended, ConfChanges, type ConfChangesParts, type Refusal } from './conf-changes.js';
+import { type Appended, ConfChanges, type ConfChangesDeps, type Refusal } from './conf-changes.js';
 import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForward } from '../ports.js';
 import type { Attempt, Proposal, Proposals } from './proposals.js';
 import type { WriteAdmission } from './write-admission.js';
 
-export interface ProposalRouterParts {
-  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & ConfChangesParts['raft'];
+export interface ProposalRouterDeps {
+  readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & ConfChangesDeps['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly level: Pick<ClusterLevel, 'reach'>;
   readonly admission?: Pick<WriteAdmission, 'admit'> | undefined;
-  readonly machine: ConfChangesParts['machine'];
-  readonly learnersMax?: ConfChangesParts['learnersMax'];
+  readonly machine: ConfChangesDeps['machine'];
+  readonly learnersMax?: ConfChangesDeps['learnersMax'];
   readonly boot: number;
   /** A forwarded proposal that the leader has not acknowledged for this long is probably lost, and is resent. */
   readonly resendMs: number;
 }
 
 export class ProposalRouter {
-  readonly #parts: ProposalRouterParts;
+  readonly #deps: ProposalRouterDeps;
   readonly #seen: SeenForwards;
   readonly #changes: ConfChanges;
 
   /** Must run at startup, when `raft.term` is the last term in which this member may have led before restarting. */
-  constructor(parts: ProposalRouterParts) {
-    this.#parts = parts;
-    this.#changes = new ConfChanges(parts);
-    this.#seen = new SeenForwards(parts.raft.term);
+  constructor(deps: ProposalRouterDeps) {
+    this.#deps = deps;
+    this.#changes = new ConfChanges(deps);
+    this.#seen = new SeenForwards(deps.raft.term);
   }
 
   /** Appends or forwards all waiting proposals, if a leader is known. */
   placeWaiting(now: number): void {
-    const { raft, proposals } = this.#parts;
+    const { raft, proposals } = this.#deps;
     if (!proposals.hasWaiting || raft.leader === 0n) return;
     const waiting = proposals.takeWaiting();
     if (raft.role === 'leader') {
@@ -57,7 +57,7 @@ export class ProposalRouter {
 
   #attempt(proposal: Proposal, now: number): Attempt {
     const { data, level } = proposal;
-    return { attempt: this.#parts.proposals.forwarded(proposal, this.#parts.raft.term, now), data, level };
+    return { attempt: this.#deps.proposals.forwarded(proposal, this.#deps.raft.term, now), data, level };
   }
 
   /**
@@ -66,7 +66,7 @@ export class ProposalRouter {
    */
   #isKnownToLeader(proposal: Proposal): boolean {
     if (proposal.level === 0) return true;
-    const { raft, proposals, transport } = this.#parts;
+    const { raft, proposals, transport } = this.#deps;
     const known = transport.levelOf(raft.leader);
     if (known === undefined) proposals.putBack(proposal);
     else if (known < proposal.level) proposals.fail(proposal, oldMembers('the leader runs an older release'));
@@ -75,7 +75,7 @@ export class ProposalRouter {
 
   /** Retries rejected proposals and resends unacknowledged forwarded ones, which the leader deduplicates. */
   tick(now: number): void {
-    const { raft, proposals, resendMs } = this.#parts;
+    const { raft, proposals, resendMs } = this.#deps;
     proposals.retryRefused();
     this.#changes.tick();
     if (raft.role !== 'leader' && raft.leader !== 0n) {
@@ -84,7 +84,7 @@ export class ProposalRouter {
   }
 
   take(from: NodeId, forward: Forward): void {
-    const { raft, transport, level } = this.#parts;
+    const { raft, transport, level } = this.#deps;
     const { term, boot } = forward;
     const accepted: { attempt: number; index: LogIndex }[] = [];
     const refused: RefusedForward[] = [];
@@ -121,8 +121,8 @@ export class ProposalRouter {
   }
 
   takeResult({ term, boot, accepted, refused }: ForwardResult): void {
-    const { proposals } = this.#parts;
-    if (boot !== this.#parts.boot) return;
+    const { proposals } = this.#deps;
+    if (boot !== this.#deps.boot) return;
     for (const { attempt, index } of accepted) proposals.forwardAccepted(term, attempt, index);
     for (const { attempt, reason, refusal } of refused) {
       const error = refusal === undefined ? errorsOfRefusals[reason]?.() : refusalToError(refusal);
@@ -132,7 +132,7 @@ export class ProposalRouter {
 
   /** Appends the proposals as one log entry. */
   #place(together: readonly Proposal[]): void {
-    const { proposals, level } = this.#parts;
+    const { proposals, level } = this.#deps;
     const needed = together[0]?.level ?? 0;
     const data = encodeBatch(together.map((proposal) => proposal.data));
     const result = needed === 0 ? 'reached' : level.reach(needed, this.#changes.isRepair(data, needed));
@@ -154,7 +154,7 @@ export class ProposalRouter {
 
   #append(data: Uint8Array, level: number): Appended {
     const append = (): Appended => this.#changes.append(data, level);
-    return this.#parts.admission?.admit(data, append) ?? append();
+    return this.#deps.admission?.admit(data, append) ?? append();
   }
 
   #forward(proposals: readonly Attempt[]): void {
@@ -178,7 +178,7 @@ export class ProposalRouter {
 
   /** Forwards proposals to the leader in one message. They must all require the same feature level. */
   #send(attempts: readonly Attempt[]): void {
-    const { raft, transport, boot } = this.#parts;
+    const { raft, transport, boot } = this.#deps;
     const proposals = attempts.map(({ attempt, data }) => ({ attempt, data }));
     transport.send(raft.leader, { kind: 'forward', term: raft.term, boot, level: attempts[0]?.level ?? 0, proposals });
   }

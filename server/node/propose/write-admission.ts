@@ -17,7 +17,7 @@ import { commandsIn } from '../codec/entry-batch.js';
 import type { HeapReport, PeerTransport } from '../ports.js';
 import type { Appended } from './conf-changes.js';
 
-export interface WriteAdmissionParts {
+export interface WriteAdmissionDeps {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'leader' | 'term' | 'status'>;
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly heap: HeapAccount;
@@ -44,7 +44,7 @@ interface Room {
 }
 
 export class WriteAdmission {
-  readonly #parts: WriteAdmissionParts;
+  readonly #deps: WriteAdmissionDeps;
   readonly #reports = new Map<NodeId, HeapReport & { readonly at: number }>();
   #reported = { leader: 0n, at: -Infinity };
   /** The growth of the entries that this member has appended in `#term` and not applied yet, oldest first. */
@@ -56,12 +56,12 @@ export class WriteAdmission {
   /** The growth of the proposals that wait for room, so that a retry need not decode them again. */
   readonly #waiting = new WeakMap<Uint8Array, Growth>();
 
-  constructor(parts: WriteAdmissionParts) {
-    this.#parts = parts;
+  constructor(deps: WriteAdmissionDeps) {
+    this.#deps = deps;
   }
 
   tick(now: number): void {
-    const { raft, transport, heap, state } = this.#parts;
+    const { raft, transport, heap, state } = this.#deps;
     for (const [member, { at }] of this.#reports) if (now - at > REPORT_VALID_MS) this.#reports.delete(member);
     const { leader } = raft;
     if (leader === this.#reported.leader && now - this.#reported.at < REPORT_MS) return;
@@ -91,7 +91,7 @@ export class WriteAdmission {
   }
 
   #growthOf(data: Uint8Array): Admitted | Appended {
-    const { heap, state } = this.#parts;
+    const { heap, state } = this.#deps;
     const pendingBytes = this.#pendingBytes();
     // Most entries fit even in the worst case, and need not be decoded.
     const worstBytes = data.length * GROWTH_PER_BYTE_MAX;
@@ -110,7 +110,7 @@ export class WriteAdmission {
 
   /** Decides about an entry that fits only if it also frees memory. */
   #netGrowthOf(data: Uint8Array, room: Room, pendingBytes: number): Admitted | Appended {
-    const { raft, state } = this.#parts;
+    const { raft, state } = this.#deps;
     const { machine, applied } = state();
     const bytes = commandsOf(data).reduce((sum, command) => sum + netGrowthOf(command, machine), 0);
     const roomBytes = Math.max(0, Math.floor(room.bytes));
@@ -127,7 +127,7 @@ export class WriteAdmission {
 
   /** Returns the growth of the entries that are in the log but not applied. */
   #pendingBytes(): number {
-    const { raft, state } = this.#parts;
+    const { raft, state } = this.#deps;
     const { applied } = state();
     if (this.#term !== raft.term) [this.#term, this.#unapplied, this.#unappliedBytes] = [raft.term, [], 0];
     while ((this.#unapplied[0]?.index ?? Infinity) <= applied.index)
@@ -137,7 +137,7 @@ export class WriteAdmission {
   }
 
   #leastRoom(use: HeapUse): Room {
-    const { raft, heap, state } = this.#parts;
+    const { raft, heap, state } = this.#deps;
     const { machine } = state();
     const roomIn = (load: HeapLoad): number =>
       use === 'data' ? roomFor(use, load) : guaranteedRoomFor(use, load, machine.heapBytesOf(use));

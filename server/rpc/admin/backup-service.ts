@@ -6,12 +6,12 @@ import type { AuthMember } from '../../member/auth/auth-member.js';
 import type { Admin, Backup } from '../../member/member.js';
 import { audit } from '../call/audit.js';
 import { withRequest } from '../call/message-stream.js';
-import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
 import { methodPath } from '../call/registry.js';
 import { encodeWith } from '../framing/codec.js';
 import { headerToWire } from '../kv/kv-response.js';
 
-export interface BackupPorts extends StreamPorts {
+export interface BackupDeps extends StreamDeps {
   readonly member: Pick<Admin, 'openBackup'>;
   readonly clock: Clock;
   readonly auth: Pick<AuthMember, 'allow' | 'nameOf'>;
@@ -25,8 +25,8 @@ const EMPTY = Buffer.alloc(0);
 /** A backup fails if the client reads nothing for this long. */
 const STALLED_MS = 60_000;
 
-export function serveBackups(ports: BackupPorts): void {
-  const { streams, member, auth, clock, logger } = ports;
+export function serveBackups(deps: BackupDeps): void {
+  const { streams, member, auth, clock, logger } = deps;
   const { snapshot } = MaintenanceDefinition.methods;
   const path = methodPath(MaintenanceDefinition, snapshot);
   let running = 0;
@@ -44,7 +44,7 @@ export function serveBackups(ports: BackupPorts): void {
     }
   };
   const serve = withRequest((stream) =>
-    openStream(stream, ports, snapshot.name, async (writer, options) => {
+    openStream(stream, deps, snapshot.name, async (writer, options) => {
       const audited = { path, user: auth.nameOf(options.caller), credentials: stream.credentials };
       try {
         await backUp(writer, options);

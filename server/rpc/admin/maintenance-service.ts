@@ -21,7 +21,7 @@ import type { UnaryCalls } from '../call/unary-calls.js';
 /** A hash holds one slice of the history at a time. */
 const HASHING = { workBytes: 4 * 1024 * 1024 } as const;
 
-export interface MaintenancePorts {
+export interface MaintenanceDeps {
   readonly auth: Pick<AuthMember, 'allow'>;
   /** Returns the conditions that an operator should know about even though the member works. */
   readonly warnings: () => readonly string[];
@@ -33,7 +33,7 @@ export interface MaintenancePorts {
 export function serveMaintenance(
   calls: UnaryCalls,
   member: Admin,
-  { auth, warnings, quotaBytes, logger }: MaintenancePorts,
+  { auth, warnings, quotaBytes, logger }: MaintenanceDeps,
 ): void {
   const { alarm, defragment, downgrade, status, hash, hashKV, moveLeader } = MaintenanceDefinition.methods;
 

@@ -8,7 +8,7 @@ import type { StreamCalls } from './registry.js';
 import type { StreamGuard } from './stream-guard.js';
 
 /** The dependencies of a service's streaming methods. */
-export interface StreamPorts {
+export interface StreamDeps {
   readonly streams: StreamCalls;
   readonly guard: StreamGuard;
   readonly logger: Logger;
@@ -65,7 +65,7 @@ export class ResponseWriter implements Pick<StreamReader, 'drained' | 'closed'> 
  */
 export function openStream(
   stream: MessageStream,
-  { guard, logger }: StreamPorts,
+  { guard, logger }: StreamDeps,
   method: string,
   work: (writer: ResponseWriter, options: StreamOptions) => Promise<void>,
 ): ResponseWriter {

@@ -10,7 +10,7 @@ import type { LeaderLoss } from './leader-loss.js';
 import type { LongCalls } from './long-calls.js';
 import type { CallInfo } from './unary-call.js';
 
-export interface StreamGuardParts {
+export interface StreamGuardDeps {
   readonly member: Pick<Member, 'isLearner'>;
   readonly longCalls: LongCalls;
   readonly leaderLoss: LeaderLoss;
@@ -18,16 +18,16 @@ export interface StreamGuardParts {
 }
 
 export class StreamGuard {
-  readonly #parts: StreamGuardParts;
+  readonly #deps: StreamGuardDeps;
 
-  constructor(parts: StreamGuardParts) {
-    this.#parts = parts;
+  constructor(deps: StreamGuardDeps) {
+    this.#deps = deps;
   }
 
   /** Returns the user that opened the stream, or NOBODY for an invalid token (`subscribe` ends such a stream). */
   callerOf(call: CallInfo): Caller {
     try {
-      return this.#parts.auth.callerOf(call.credentials);
+      return this.#deps.auth.callerOf(call.credentials);
     } catch (error) {
       if (error instanceof QuorateError) return NOBODY;
       throw error;
@@ -50,20 +50,20 @@ export class StreamGuard {
       unsubscribeAll();
       end(error);
     };
-    if (this.#parts.member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
-    if (!isOver) subscriptions.push(this.#parts.longCalls.subscribe(endOnce));
-    if (!isOver) subscriptions.push(this.#parts.leaderLoss.subscribe(call.requiresLeader, endOnce));
+    if (this.#deps.member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
+    if (!isOver) subscriptions.push(this.#deps.longCalls.subscribe(endOnce));
+    if (!isOver) subscriptions.push(this.#deps.leaderLoss.subscribe(call.requiresLeader, endOnce));
     if (!isOver) subscriptions.push(this.#subscribeToUser(call, endOnce));
     return unsubscribeAll;
   }
 
   #subscribeToUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
-      const caller = this.#parts.auth.callerOf(call.credentials);
+      const caller = this.#deps.auth.callerOf(call.credentials);
       // End the stream unless the user is valid. The check is asynchronous: before it denies access, the member catches
       // up with the leader, because its own auth state may be stale.
-      this.#parts.auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
-      return this.#parts.auth.onCallerRevoked(caller, end);
+      this.#deps.auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
+      return this.#deps.auth.onCallerRevoked(caller, end);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       end(error);

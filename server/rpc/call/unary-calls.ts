@@ -94,7 +94,7 @@ interface ServedMethod<Request, Response> {
   readonly methodStats: MethodStats;
 }
 
-export interface CallsPorts {
+export interface CallsDeps {
   readonly methods: MethodRegistry;
   readonly limiter: RequestLimiter;
   readonly longCalls: LongCalls;
@@ -108,10 +108,10 @@ export interface CallsPorts {
 }
 
 export class UnaryCalls {
-  readonly #ports: CallsPorts;
+  readonly #deps: CallsDeps;
 
-  constructor(ports: CallsPorts) {
-    this.#ports = ports;
+  constructor(deps: CallsDeps) {
+    this.#deps = deps;
   }
 
   serve<Request, Response>(
@@ -120,7 +120,7 @@ export class UnaryCalls {
     handler: UnaryHandler<Request, Response>,
     traits: MethodTraits<Request> = {},
   ): void {
-    const { methods, ruleOf, stats } = this.#ports;
+    const { methods, ruleOf, stats } = this.#deps;
     const path = methodPath(service, method);
     const methodStats = stats.method(path, 'unary');
     const served = { path, rule: ruleOf(path), method, handler, traits, methodStats };
@@ -130,13 +130,13 @@ export class UnaryCalls {
   /** Serves one call. Rejects only with an InvariantError, which is left unhandled so that it ends the process. */
   async #serve<Request, Response>(call: UnaryCall, served: ServedMethod<Request, Response>): Promise<void> {
     const bytes = call.request.length;
-    const { limiter, member, clock, auth, logger } = this.#ports;
+    const { limiter, member, clock, auth, logger } = this.#deps;
     const { method, handler, traits, methodStats, path } = served;
     const startedAt = clock.now();
     methodStats.started += 1;
     let context: Context | undefined;
     const fail = (status: WireStatus): void => {
-      this.#ports.stats.refused(status.quorateCode ?? '');
+      this.#deps.stats.refused(status.quorateCode ?? '');
       const hasWaited = context?.hasWaited === true;
       // A deadline that expires while waiting for a lock counts as a cancellation, so that it does not trigger alerts.
       const code = hasWaited && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
@@ -163,7 +163,7 @@ export class UnaryCalls {
       const request = traits.read?.(call.request) ?? decodeMessage(method.requestType, call.request, traits.shape);
       if (member.isLearner && traits.isForLearners?.(request) !== true) throw new QuorateError('NOT_ON_LEARNER');
       if (call.requiresLeader && !member.isReady) throw new QuorateError('NO_LEADER');
-      context = new Context(call, caller, memory, this.#ports);
+      context = new Context(call, caller, memory, this.#deps);
       const response = await handler(request, context);
       encoded = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, 'done');
@@ -184,7 +184,7 @@ export class UnaryCalls {
 
   /** Rejects unless the caller has the permission that the method's access rule requires. */
   async #authorize(caller: Caller, rule: AccessRule): Promise<void> {
-    const { auth } = this.#ports;
+    const { auth } = this.#deps;
     const action = ACTIONS[rule];
     if (rule === 'userHere' || rule === 'rootHere') await auth.allowLocally(ACTIONS[rule], { caller });
     else if (action !== undefined) await auth.allow(action, { caller });
@@ -194,7 +194,7 @@ export class UnaryCalls {
     const status = wireStatusOf(error);
     if (status.isUnexpected) {
       const trace = traceFields(traceparent?.());
-      this.#ports.logger.error('request failed with an unexpected error', { method, error, ...trace });
+      this.#deps.logger.error('request failed with an unexpected error', { method, error, ...trace });
     }
     return status;
   }
@@ -226,11 +226,11 @@ class Context implements CallContext {
   reserved = 0;
   hasWaited = false;
   readonly #call: UnaryCall;
-  readonly #ports: CallsPorts;
+  readonly #deps: CallsDeps;
 
-  constructor(call: UnaryCall, caller: Caller, memory: RequestMemory, ports: CallsPorts) {
+  constructor(call: UnaryCall, caller: Caller, memory: RequestMemory, deps: CallsDeps) {
     this.#call = call;
-    this.#ports = ports;
+    this.#deps = deps;
     this.requestBytes = call.request.length;
     this.credentials = call.credentials;
     this.options = call.deadline === undefined ? { caller, memory } : { caller, memory, deadline: call.deadline };
@@ -246,7 +246,7 @@ class Context implements CallContext {
 
   reserve(bytes: number): void {
     if (this.isGone) throw new QuorateError('CANCELED');
-    this.#ports.limiter.reserve(bytes);
+    this.#deps.limiter.reserve(bytes);
     this.reserved += bytes;
   }
 
@@ -257,7 +257,7 @@ class Context implements CallContext {
   async waiting<T>(work: (options: RequestOptions) => Promise<T>): Promise<T> {
     this.hasWaited = true;
     const aborter = this.#aborter();
-    const unsubscribe = this.#ports.longCalls.subscribe((error) => aborter.abort(error));
+    const unsubscribe = this.#deps.longCalls.subscribe((error) => aborter.abort(error));
     try {
       const { caller = NOBODY } = this.options;
       return await work({ caller, signal: aborter.signal });
@@ -268,7 +268,7 @@ class Context implements CallContext {
 
   #aborter(): AbortController {
     const aborter = new AbortController();
-    const { clock } = this.#ports;
+    const { clock } = this.#deps;
     const { deadline } = this.options;
     // The call closed during the authorization check, so `onClosed` would never fire.
     if (this.#call.isClosed) {

@@ -27,17 +27,17 @@ import {
 } from './grant-request.js';
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
 import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.js';
 import { needsSlices } from '../kv/large-response.js';
 
-export interface CoordinationPorts extends StreamPorts {
+export interface CoordinationDeps extends StreamDeps {
   readonly grants: GrantMember;
 }
 
-export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, limits: KvLimits): void {
+export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, limits: KvLimits): void {
   const { acquire, release, proclaim, force, describe } = CoordinationDefinition.methods;
-  const { grants, logger } = ports;
+  const { grants, logger } = deps;
 
   calls.serve(
     CoordinationDefinition,
@@ -102,7 +102,7 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
     return listing(await grants.ranked(ranking, limit, options, consistency), context);
   });
 
-  serveObserve(ports);
+  serveObserve(deps);
 }
 
 /** Encodes a listing of locks. Throws RESPONSE_TOO_LARGE or TOO_MANY_REQUESTS. */
@@ -113,16 +113,16 @@ function listing(reply: QueuesReply & Partial<RankedReply>, context: CallContext
 }
 
 /** Observe takes exactly one request. It is bidirectional so that a client can end it by half-closing. */
-function serveObserve(ports: CoordinationPorts): void {
+function serveObserve(deps: CoordinationDeps): void {
   const { observe: method } = CoordinationDefinition.methods;
-  ports.streams.serve(CoordinationDefinition, method, (stream) => {
+  deps.streams.serve(CoordinationDefinition, method, (stream) => {
     const request = createDeferred<Buffer>();
     let hasRequest = false;
-    const writer = openStream(stream, ports, method.name, async (responses, options) => {
+    const writer = openStream(stream, deps, method.name, async (responses, options) => {
       const { signal } = options;
       signal.throwIfAborted();
       signal.addEventListener('abort', () => request.reject(signal.reason), { once: true });
-      await observe(responses, await request.promise, ports.grants, options);
+      await observe(responses, await request.promise, deps.grants, options);
     });
     return {
       message(bytes) {

@@ -17,24 +17,24 @@ import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { withRequest } from '../call/message-stream.js';
 import { headerToWire, keyValueToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import type { LockPorts } from './lock-service.js';
-import { openStream, type StreamPorts } from '../call/open-stream.js';
+import type { LockDeps } from './lock-service.js';
+import { openStream, type StreamDeps } from '../call/open-stream.js';
 import { withLease } from '../lease/own-lease.js';
 import { withUnknownStatus } from './unknown-status.js';
 import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 
-export interface ElectionPorts extends LockPorts, StreamPorts {
+export interface ElectionDeps extends LockDeps, StreamDeps {
   readonly header: (revision: number) => Header;
 }
 
 /** Proclaim and Resign requests both hold a nested LeaderKey message in field 1. */
 const leaderTraits = { shape: { 1: FLAT } };
 
-export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: KvLimits): void {
+export function serveElections(unary: UnaryCalls, deps: ElectionDeps, limits: KvLimits): void {
   const { campaign, proclaim, leader, resign } = ElectionDefinition.methods;
   const calls = withUnknownStatus(unary);
-  const election = new Election(ports);
+  const election = new Election(deps);
 
   calls.serve(
     ElectionDefinition,
@@ -44,7 +44,7 @@ export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: 
       const name = byteStringFrom(request.name);
       const value = byteStringFrom(request.value);
       const won = await context.waiting((options) =>
-        withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
+        withLease(deps.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
       );
       const { key, createRevision, lease, header } = won;
       const leaderKey = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
@@ -57,7 +57,7 @@ export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: 
     assertFits(context, limits);
     const leadership = leadershipFrom(request.leader);
     const value = byteStringFrom(request.value);
-    const header = await withLease(ports.leases, leadership.lease, context.options, (lease) =>
+    const header = await withLease(deps.leases, leadership.lease, context.options, (lease) =>
       election.proclaim({ ...leadership, lease }, value, context.options),
     );
     return { header: headerToWire(header) };
@@ -75,7 +75,7 @@ export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: 
   };
   calls.serve(ElectionDefinition, resign, serveResign, leaderTraits);
 
-  serveObserve(election, ports);
+  serveObserve(election, deps);
 }
 
 function leadershipFrom(leaderKey: LeaderKey | undefined): Leadership {
@@ -85,16 +85,16 @@ function leadershipFrom(leaderKey: LeaderKey | undefined): Leadership {
 }
 
 /** Streams the leader of an election until the call is aborted. Sends nothing further while the client does not read. */
-function serveObserve(election: Election, ports: ElectionPorts): void {
+function serveObserve(election: Election, deps: ElectionDeps): void {
   const { observe } = ElectionDefinition.methods;
   const serve = withRequest((stream, request) =>
-    openStream(stream, ports, observe.name, async (writer, options) => {
+    openStream(stream, deps, observe.name, async (writer, options) => {
       const { name } = decodeMessage(LeaderRequest, request);
       for await (const { revision, kv } of election.observe(byteStringFrom(name), options)) {
-        const response = { header: headerToWire(ports.header(revision)), kv: keyValueToWire(kv) };
+        const response = { header: headerToWire(deps.header(revision)), kv: keyValueToWire(kv) };
         await writer.send(encodeMessage(LeaderResponse, response));
       }
     }),
   );
-  ports.streams.serve(ElectionDefinition, observe, serve);
+  deps.streams.serve(ElectionDefinition, observe, serve);
 }

@@ -8,7 +8,7 @@ import { KVDefinition, RangeRequest, RangeStreamResponse } from '@quorate/proto/
 import type { Member, RangeReply, RequestOptions } from '../../member/member.js';
 import type { RangeQuery } from '../../state/model/command.js';
 import { withRequest } from '../call/message-stream.js';
-import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
+import { openStream, type ResponseWriter, type StreamOptions, type StreamDeps } from '../call/open-stream.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
 import { nextSlice } from '../call/time-slices.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
@@ -16,7 +16,7 @@ import { rangeFrom } from './kv-request.js';
 import { keyValueToWire, rangeToWire } from './kv-response.js';
 import { RequestMemory } from '../../lib/request-memory.js';
 
-export interface RangeStreamPorts extends StreamPorts {
+export interface RangeStreamDeps extends StreamDeps {
   readonly member: Pick<Member, 'rangeChunk'>;
   readonly limiter: RequestLimiter;
 }
@@ -27,11 +27,11 @@ type Chunk = RangeReply | Pick<RangeReply, 'kvs'>;
 /** An estimate of the encoded size of a key's revisions, version, lease and field tags. */
 const KEY_OVERHEAD_BYTES = 48;
 
-export function serveRangeStream(ports: RangeStreamPorts): void {
-  const { streams, member, limiter } = ports;
+export function serveRangeStream(deps: RangeStreamDeps): void {
+  const { streams, member, limiter } = deps;
   const { rangeStream } = KVDefinition.methods;
   const serve = withRequest((stream, request) =>
-    openStream(stream, ports, rangeStream.name, async (writer, options) => {
+    openStream(stream, deps, rangeStream.name, async (writer, options) => {
       options.signal.throwIfAborted();
       const query = rangeFrom(decodeMessage(RangeRequest, request));
       const unsupported = unsupportedIn(query);
@@ -66,7 +66,7 @@ function unsupportedIn(query: RangeQuery): string | undefined {
 
 /** Yields the chunks of a stream. The last has the header of the first read, and the count of the whole range. */
 async function* chunksOf(
-  member: RangeStreamPorts['member'],
+  member: RangeStreamDeps['member'],
   query: RangeQuery,
   options: StreamOptions & RequestOptions,
 ): AsyncGenerator<Chunk> {

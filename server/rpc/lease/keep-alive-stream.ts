@@ -23,7 +23,7 @@ interface Renewal {
   error: unknown;
 }
 
-export interface KeepAliveParts {
+export interface KeepAliveDeps {
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'boundLeases'>;
   readonly caller: Caller;
   readonly limiter: RequestLimiter;
@@ -33,7 +33,7 @@ export interface KeepAliveParts {
 
 export class KeepAliveStream implements StreamReader {
   readonly #stream: MessageStream;
-  readonly #parts: KeepAliveParts;
+  readonly #deps: KeepAliveDeps;
   readonly #encoder = new RenewalEncoder();
   /** Renewals whose response has not been written, in request order. */
   readonly #waiting: Renewal[] = [];
@@ -45,9 +45,9 @@ export class KeepAliveStream implements StreamReader {
   #isBlocked = false;
   #isOver = false;
 
-  constructor(stream: MessageStream, parts: KeepAliveParts) {
+  constructor(stream: MessageStream, deps: KeepAliveDeps) {
     this.#stream = stream;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   halfClosed(): void {
@@ -74,7 +74,7 @@ export class KeepAliveStream implements StreamReader {
 
   message(bytes: Buffer): void {
     if (this.#isOver) return;
-    const { limiter, leases, caller } = this.#parts;
+    const { limiter, leases, caller } = this.#deps;
     const address = this.#stream.credentials.address();
     try {
       limiter.enter(bytes.length);
@@ -103,7 +103,7 @@ export class KeepAliveStream implements StreamReader {
   /** Returns `binding`, or undefined if the lease cannot be bound to this stream. */
   #bind(id: bigint, binding: LeaseBinding): LeaseBinding | undefined {
     if (this.#stream.isDisconnected === undefined) return undefined;
-    this.#bound ??= this.#parts.leases.boundLeases(this.#parts.caller, () => {
+    this.#bound ??= this.#deps.leases.boundLeases(this.#deps.caller, () => {
       this.#needsRebind = true;
       this.#flushSoon();
     });
@@ -130,7 +130,7 @@ export class KeepAliveStream implements StreamReader {
         failure = error;
         break;
       }
-      this.#parts.limiter.leave(bytes);
+      this.#deps.limiter.leave(bytes);
       bundle.add(this.#encoder.encode(result));
       decided += 1;
     }
@@ -149,7 +149,7 @@ export class KeepAliveStream implements StreamReader {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#bound?.close(isDisconnect);
-    for (const { bytes } of this.#waiting.splice(0)) this.#parts.limiter.leave(bytes);
-    this.#parts.ended(status);
+    for (const { bytes } of this.#waiting.splice(0)) this.#deps.limiter.leave(bytes);
+    this.#deps.ended(status);
   }
 }

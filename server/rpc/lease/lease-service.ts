@@ -5,18 +5,18 @@ import type { LeaseGrantReply, LeaseMember, LeaseTimeToLiveReply } from '../../m
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { KeepAliveStream } from './keep-alive-stream.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
-import type { StreamPorts } from '../call/open-stream.js';
+import type { StreamDeps } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 import { encodeWith } from '../framing/codec.js';
 
 /** The protobuf tag of `LeaseTimeToLiveResponse.keys`: field 5, length-delimited. */
 const KEYS_TAG = (5 << 3) | 2;
 
-export interface LeasePorts extends StreamPorts {
+export interface LeaseDeps extends StreamDeps {
   readonly limiter: RequestLimiter;
 }
 
-export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: LeasePorts): void {
+export function serveLeases(calls: UnaryCalls, leases: LeaseMember, deps: LeaseDeps): void {
   const { leaseGrant, leaseRevoke, leaseTimeToLive, leaseLeases } = LeaseDefinition.methods;
 
   calls.serve(LeaseDefinition, leaseGrant, async ({ ID, TTL }, { options }) =>
@@ -36,7 +36,7 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: Lease
     return { header: headerToWire(header), leases: ids.map((ID) => ({ ID })) };
   });
 
-  serveKeepAlive(leases, ports);
+  serveKeepAlive(leases, deps);
 }
 
 export function leaseGrantToWire({ header, id, ttl }: LeaseGrantReply) {
@@ -56,7 +56,7 @@ export function encodeTimeToLive(reply: LeaseTimeToLiveReply): Buffer {
   });
 }
 
-function serveKeepAlive(leases: LeaseMember, { streams, limiter, guard, logger }: LeasePorts): void {
+function serveKeepAlive(leases: LeaseMember, { streams, limiter, guard, logger }: LeaseDeps): void {
   const { leaseKeepAlive } = LeaseDefinition.methods;
   streams.serve(LeaseDefinition, leaseKeepAlive, (stream) => {
     let unsubscribe = (): void => undefined;

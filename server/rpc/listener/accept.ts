@@ -30,7 +30,7 @@ const TCP_KEEPALIVE_MS = 30_000;
 const DISCONNECTED =
   'the client disconnected before its first request: it may not accept the certificate of this member';
 
-export interface AcceptorParts {
+export interface AcceptorDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   /** The TLS certificates for `https` addresses. */
@@ -58,7 +58,7 @@ interface PendingConnection {
 }
 
 export class Acceptor {
-  readonly #parts: AcceptorParts;
+  readonly #deps: AcceptorDeps;
   readonly #log: LogThrottle;
   readonly #tls: TlsServer | undefined;
   /**
@@ -67,10 +67,10 @@ export class Acceptor {
    */
   readonly #pending = new Map<string, PendingConnection>();
 
-  constructor(parts: AcceptorParts) {
-    this.#parts = parts;
-    this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
-    this.#tls = parts.certificates === undefined ? undefined : this.#createTls(parts.certificates);
+  constructor(deps: AcceptorDeps) {
+    this.#deps = deps;
+    this.#log = new LogThrottle(deps.clock, LOG_INTERVAL_MS);
+    this.#tls = deps.certificates === undefined ? undefined : this.#createTls(deps.certificates);
   }
 
   receive(socket: Socket, isSecure: boolean): void {
@@ -98,7 +98,7 @@ export class Acceptor {
   #track(socket: Socket): PendingConnection {
     const key = connectionKey(socket);
     const isPending = (): boolean => this.#pending.get(key) === pending;
-    const timer = this.#parts.clock.setTimer(() => {
+    const timer = this.#deps.clock.setTimer(() => {
       pending.refusal ??= `no handshake within ${arrivalMs} ms`;
       socket.destroy();
     }, arrivalMs);
@@ -116,7 +116,7 @@ export class Acceptor {
     this.#pending.set(key, pending);
     socket.once('close', () => {
       // A client that disconnects without sending anything is a TCP probe, and is not logged.
-      const reason = pending.refusal ?? (pending.hasSentData && !this.#parts.isPeerPort ? DISCONNECTED : undefined);
+      const reason = pending.refusal ?? (pending.hasSentData && !this.#deps.isPeerPort ? DISCONNECTED : undefined);
       if (isPending() && reason !== undefined) this.#logRejection(pending.caller, reason);
       untrack();
     });
@@ -137,7 +137,7 @@ export class Acceptor {
 
   #createTls(certificates: Certificates): TlsServer {
     const tls = createServer({
-      ALPNProtocols: this.#parts.onHttp1 === undefined ? ['h2'] : ['h2', 'http/1.1'],
+      ALPNProtocols: this.#deps.onHttp1 === undefined ? ['h2'] : ['h2', 'http/1.1'],
       requestCert: certificates.settings.requiresCallerCert,
       // We check the certificate ourselves, because Node.js would disconnect without telling the client why.
       rejectUnauthorized: false,
@@ -171,7 +171,7 @@ export class Acceptor {
 
   #ready(pending: PendingConnection, socket: Socket, firstBytes: Buffer): void {
     pending.untrack();
-    const { onConnection, onHttp1 } = this.#parts;
+    const { onConnection, onHttp1 } = this.#deps;
     const negotiatedHttp2 = socket instanceof TLSSocket && socket.alpnProtocol === 'h2';
     if (onHttp1 === undefined || negotiatedHttp2 || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
       // HTTP/2 forbids TLS renegotiation (RFC 9113, 9.2.1). Node.js reports it as an error, but leaves the socket open.
@@ -186,12 +186,12 @@ export class Acceptor {
   #refuse(pending: PendingConnection, socket: Socket, firstBytes: Buffer, reason: string): void {
     pending.untrack();
     this.#logRejection(pending.caller, reason);
-    rejectConnection(socket, firstBytes, reason, this.#parts.clock);
+    rejectConnection(socket, firstBytes, reason, this.#deps.clock);
   }
 
   #logRejection(caller: string, reason: string): void {
     const host = caller.slice(0, caller.lastIndexOf(':'));
-    if (this.#log.isDue(`${host} ${reason}`)) this.#parts.logger.warn('caller refused', { caller, reason });
+    if (this.#log.isDue(`${host} ${reason}`)) this.#deps.logger.warn('caller refused', { caller, reason });
   }
 }
 

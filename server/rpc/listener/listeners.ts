@@ -12,13 +12,13 @@ import { CloseLog } from './close-log.js';
 import { ConnectionMemory } from './connection-memory.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax, peerConnectionsMax } from './connection-limits.js';
-import { Acceptor, type AcceptorParts } from './accept.js';
+import { Acceptor, type AcceptorDeps } from './accept.js';
 import { nameUnixClient } from './unix-socket.js';
 
 /** Minimum time between two warnings about connections dropped for the same limit. */
 const dropLogIntervalMs = 10_000;
 
-export interface ListenersPorts extends AcceptorParts {
+export interface ListenersDeps extends AcceptorDeps {
   /** Maximum connections per listen address. Default: the limit for peer ports with `isPeerPort`, else for client ports. */
   readonly connectionsMax?: number;
   /** Counts the connections. Default, as on a peer port: a full heap closes none. */
@@ -26,7 +26,7 @@ export interface ListenersPorts extends AcceptorParts {
 }
 
 export class Listeners {
-  readonly #ports: ListenersPorts;
+  readonly #deps: ListenersDeps;
   readonly #acceptor: Acceptor;
   readonly #memory: ConnectionMemory | undefined;
   readonly #drops: LogThrottle;
@@ -37,18 +37,18 @@ export class Listeners {
   readonly #open = new Map<string, number>();
   #allClosed = createDeferred<void>();
 
-  constructor(ports: ListenersPorts) {
-    this.#ports = ports;
-    this.#acceptor = new Acceptor(ports);
-    this.#memory = ports.heap && new ConnectionMemory(ports.heap, new CloseLog(ports.clock, ports.logger));
-    this.#drops = new LogThrottle(ports.clock, dropLogIntervalMs);
+  constructor(deps: ListenersDeps) {
+    this.#deps = deps;
+    this.#acceptor = new Acceptor(deps);
+    this.#memory = deps.heap && new ConnectionMemory(deps.heap, new CloseLog(deps.clock, deps.logger));
+    this.#drops = new LogThrottle(deps.clock, dropLogIntervalMs);
   }
 
   /** Binds every URL and returns them with the bound ports. On failure, closes all and rejects with ListenError. */
   async listen(endpoints: readonly EndpointUrl[]): Promise<readonly EndpointUrl[]> {
     try {
       return await bindAll(endpoints, {
-        logger: this.#ports.logger,
+        logger: this.#deps.logger,
         create: ({ path }) => (path === undefined ? createServer() : createServer((socket) => nameUnixClient(socket))),
         onBound: (server, endpoint, address) => this.#serve(server, isSecure(endpoint), address),
       });
@@ -77,9 +77,9 @@ export class Listeners {
   /** Accepts the connections of a bound server. Servers with an equal `address` share one connection limit. */
   #serve(server: Server, isTls: boolean, address: BoundAddress): void {
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
-    server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
+    server.on('error', (error) => this.#deps.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);
-    const most = this.#ports.connectionsMax ?? (this.#ports.isPeerPort ? peerConnectionsMax() : connectionsMax());
+    const most = this.#deps.connectionsMax ?? (this.#deps.isPeerPort ? peerConnectionsMax() : connectionsMax());
     const key = Object.values(address).join(' ');
     const open = (): number => this.#open.get(key) ?? 0;
     server.on('connection', (socket) => {
@@ -121,6 +121,6 @@ export class Listeners {
 
   #logDrop(fields: Readonly<Record<string, string | number>>): void {
     if (this.#drops.isDue(String(fields['host'] ?? fields['path'] ?? fields['caller'])))
-      this.#ports.logger.warn('too many connections: refusing more', fields);
+      this.#deps.logger.warn('too many connections: refusing more', fields);
   }
 }

@@ -13,7 +13,7 @@ import { UNLIMITED } from '../call/partial-message.js';
 import { MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { GrpcJsServer } from '../grpc-js/server.js';
-import { Listeners, type ListenersPorts } from '../listener/listeners.js';
+import { Listeners, type ListenersDeps } from '../listener/listeners.js';
 import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
 import { helloIn } from './peer-frames.js';
 
@@ -83,7 +83,7 @@ export class BootstrapPeerServer {
   /** `onHello` is called when a member opens a Raft stream to this process. The stream is then rejected. */
   constructor(
     describe: Describe,
-    parts: Pick<ListenersPorts, 'certificates' | 'clock' | 'logger'>,
+    deps: Pick<ListenersDeps, 'certificates' | 'clock' | 'logger'>,
     onHello?: (hello: Hello) => void,
   ) {
     const methods = new MethodRegistry();
@@ -97,9 +97,9 @@ export class BootstrapPeerServer {
       },
     }));
     const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, budget: UNLIMITED, streamsMax: 1_000 };
-    this.#server = new GrpcJsServer({ methods, clock: parts.clock, ...limits });
+    this.#server = new GrpcJsServer({ methods, clock: deps.clock, ...limits });
     this.#listeners = new Listeners({
-      ...parts,
+      ...deps,
       onConnection: (socket) => this.#server.accept(socket),
       isPeerPort: true,
     });

@@ -12,7 +12,7 @@ import type { PeerChannel } from './peer-frames.js';
 const PROBE_MS = 1_000;
 const REFUSAL_CODES: ReadonlySet<string | undefined> = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
-export interface ExitDetectorParts {
+export interface ExitDetectorDeps {
   readonly clock: Clock;
   /** Returns the route of the outgoing stream to the peer if that stream is closed, and otherwise undefined. */
   readonly closedRoute: () => PeerRoute | undefined;
@@ -20,15 +20,15 @@ export interface ExitDetectorParts {
 }
 
 export class ExitDetector {
-  readonly #parts: ExitDetectorParts;
+  readonly #deps: ExitDetectorDeps;
   /** The newest incoming stream of each channel. Older streams may be half-open after a partition, and do not count. */
   readonly #incoming = new Map<PeerChannel, object>();
   /** Whether the peer has used a new stream since the last probe. Each outage gets one probe. */
   #isArmed = false;
   #cancelProbe: (() => void) | undefined;
 
-  constructor(parts: ExitDetectorParts) {
-    this.#parts = parts;
+  constructor(deps: ExitDetectorDeps) {
+    this.#deps = deps;
   }
 
   /** Records that `stream` has delivered its first message after the handshake. */
@@ -45,7 +45,7 @@ export class ExitDetector {
 
   /** Probes the peer's port if no stream is left. */
   check(): void {
-    const { clock, closedRoute, exited } = this.#parts;
+    const { clock, closedRoute, exited } = this.#deps;
     const route = closedRoute();
     if (!this.#isArmed || this.#incoming.size > 0 || route === undefined) return;
     this.#isArmed = false;

@@ -42,7 +42,7 @@ const LINK_LIMITS = {
   refusalLogMs: 60_000,
 } as const;
 
-export interface PeerLinkParts {
+export interface PeerLinkDeps {
   readonly identity: PeerIdentity;
   readonly peer: bigint;
   readonly lane: PeerChannel;
@@ -72,7 +72,7 @@ interface QueuedMessage {
 }
 
 export class PeerLink {
-  readonly #parts: PeerLinkParts;
+  readonly #deps: PeerLinkDeps;
   /** The connection whose handshake has confirmed the expected cluster ID and member ID. */
   #open: Connection | undefined;
   /** The attempt in progress that dials a URL. */
@@ -95,9 +95,9 @@ export class PeerLink {
   #retry: Timer | undefined;
   readonly #refusals: LogThrottle;
 
-  constructor(parts: PeerLinkParts) {
-    this.#parts = parts;
-    this.#refusals = new LogThrottle(parts.clock, LINK_LIMITS.refusalLogMs);
+  constructor(deps: PeerLinkDeps) {
+    this.#deps = deps;
+    this.#refusals = new LogThrottle(deps.clock, LINK_LIMITS.refusalLogMs);
   }
 
   /** The route in use, or the URL tried last. The membership may list a different URL by now. */
@@ -144,7 +144,7 @@ export class PeerLink {
     if (this.#open === undefined) return;
     if (this.#queue.length >= LINK_LIMITS.queueItemsMax || this.#queueBytes >= LINK_LIMITS.queueBytesMax) {
       this.#clearQueue();
-      this.#parts.broken('the queue is full');
+      this.#deps.broken('the queue is full');
       return;
     }
     const bytes = estimateMessageBytes(message);
@@ -172,7 +172,7 @@ export class PeerLink {
       const messages = this.#queue.splice(0, count).map(({ message }) => message);
       this.#queueBytes -= bytes;
       for (const frame of encodeFrames(messages)) {
-        for (const { length } of frame) this.#parts.peerStats.sentBytes += length;
+        for (const { length } of frame) this.#deps.peerStats.sentBytes += length;
         this.#isBlocked = !stream.write(...frame) || this.#isBlocked;
       }
     }
@@ -192,7 +192,7 @@ export class PeerLink {
       this.#byHint = this.#begin(this.#hint);
     }
     if (this.#byUrl !== undefined) return;
-    const urls = this.#parts.urls();
+    const urls = this.#deps.urls();
     const url = urls[this.#attempt % urls.length];
     // No URL to dial: the peer is not in our membership, and its latest handshake advertised none.
     if (url === undefined) return this.#reconnect();
@@ -201,7 +201,7 @@ export class PeerLink {
   }
 
   #begin(route: PeerRoute): Connection {
-    const { identity, peer, lane, clock, peerStats } = this.#parts;
+    const { identity, peer, lane, clock, peerStats } = this.#deps;
     const stream = this.#dial(route, {
       message: (bytes) => this.#receiveHello(connection, helloIn(bytes)),
       drained: () => {
@@ -220,7 +220,7 @@ export class PeerLink {
   }
 
   #dial(route: PeerRoute, handler: DialHandler): LinkStream {
-    const { certificates, clock, grpcServer } = this.#parts;
+    const { certificates, clock, grpcServer } = this.#deps;
     const options = { ...route, clock, keepaliveMs: LINK_LIMITS.keepaliveMs };
     if (grpcServer === 'grpc-js') return new GrpcJsPeerStream({ ...options, certificates }, handler);
     const tls = certificates?.dialOptions;
@@ -232,7 +232,7 @@ export class PeerLink {
 
   /** Handles the peer's handshake reply, which is the only message that the peer sends on this stream. */
   #receiveHello(connection: Connection, hello: Hello | undefined): void {
-    const { peer, logger, lane } = this.#parts;
+    const { peer, logger, lane } = this.#deps;
     const { route, handshake } = connection;
     handshake.cancel();
     if (hello === undefined || !this.#isExpected(hello, route)) {
@@ -254,7 +254,7 @@ export class PeerLink {
   }
 
   #isExpected(hello: Hello, route: PeerRoute): boolean {
-    const { identity, peer } = this.#parts;
+    const { identity, peer } = this.#deps;
     if (route.ip !== undefined && hello.directoryId !== route.directoryId) return false;
     if (installationRefusal(hello, identity) !== undefined) return false;
     return hello.clusterId === identity.clusterId && hello.from === peer;
@@ -265,12 +265,12 @@ export class PeerLink {
     const wasHint = connection === this.#byHint;
     if (!wasOpen && !wasHint && connection !== this.#byUrl) return;
     this.#discard(connection);
-    const { peer, lane, logger, broken } = this.#parts;
+    const { peer, lane, logger, broken } = this.#deps;
     const fields = { peer, lane, ...connection.route, reason };
     // Behind NAT or a proxy, hints are always wrong. The attempt by URL reports problems and schedules the retry.
     if (wasHint) return logger.debug('peer not reached at its address hint', fields);
     this.#problem = reason;
-    if (wasOpen && lane === 'control') this.#parts.peerStats.disconnects += 1;
+    if (wasOpen && lane === 'control') this.#deps.peerStats.disconnects += 1;
     if (wasOpen) logger.warn('peer stream broke', fields);
     else if (isRefusal && lane === 'control' && this.#refusals.isDue(reason)) logger.warn('peer not reached', fields);
     else logger.debug('peer not reached', fields);
@@ -280,7 +280,7 @@ export class PeerLink {
 
   #reconnect(): void {
     this.#attempt += 1;
-    this.#retry = this.#parts.clock.setTimer(() => this.#connect(), LINK_LIMITS.reconnectMs);
+    this.#retry = this.#deps.clock.setTimer(() => this.#connect(), LINK_LIMITS.reconnectMs);
   }
 
   /** Closes a connection without reporting it. */

@@ -32,7 +32,7 @@ export interface PeerReport extends InspectReply {
 
 export type DelegatedTask = Omit<DelegateRequest, 'hello'>;
 
-export interface PeerReportsParts {
+export interface PeerReportsDeps {
   readonly identity: PeerIdentity;
   /** Returns the reason for denying the sender of `hello`, or undefined if it is a member. */
   readonly refusalOf: (hello: Hello | undefined) => string | undefined;
@@ -41,13 +41,13 @@ export interface PeerReportsParts {
 }
 
 export class PeerReports {
-  readonly #parts: PeerReportsParts;
+  readonly #deps: PeerReportsDeps;
   readonly #pending = new Map<bigint, Promise<PeerReport>>();
   #own: () => Promise<InspectReply> = starting;
   #perform: (task: DelegatedTask) => Promise<DelegateReply> = starting;
 
-  constructor(methods: MethodRegistry, parts: PeerReportsParts) {
-    this.#parts = parts;
+  constructor(methods: MethodRegistry, deps: PeerReportsDeps) {
+    this.#deps = deps;
     const serve = (path: string, reply: (request: Buffer) => Promise<Buffer>): void => {
       methods.unary.set(path, (call) => {
         reply(call.request).then(
@@ -71,9 +71,9 @@ export class PeerReports {
 
   /** Has a peer perform a task. Rejects with an Error that names the reason. */
   async delegate(peer: bigint, task: DelegatedTask): Promise<DelegateReply> {
-    const target = this.#parts.targetOf(peer);
+    const target = this.#deps.targetOf(peer);
     if (typeof target === 'string') throw new Error(target);
-    const greeting = hello(this.#parts.identity, peer, 'inspect', target.directoryId);
+    const greeting = hello(this.#deps.identity, peer, 'inspect', target.directoryId);
     const request = encodeMessage(DelegateRequest, { ...task, hello: greeting });
     const timeoutMs = task.transferTo === 0n ? TIMEOUT_MS : TRANSFER_TIMEOUT_MS;
     const reply = await callPeer(target, DELEGATE_PATH, request, timeoutMs).catch((error: Partial<ServiceError>) => {
@@ -96,9 +96,9 @@ export class PeerReports {
   }
 
   async #request(peer: bigint): Promise<PeerReport> {
-    const target = this.#parts.targetOf(peer);
+    const target = this.#deps.targetOf(peer);
     if (typeof target === 'string') return noReport(target);
-    const greeting = hello(this.#parts.identity, peer, 'inspect', target.directoryId);
+    const greeting = hello(this.#deps.identity, peer, 'inspect', target.directoryId);
     const request = encodeMessage(InspectRequest, { hello: greeting });
     try {
       const reply = await callPeer(target, INSPECT_PATH, request, TIMEOUT_MS);
@@ -113,7 +113,7 @@ export class PeerReports {
   }
 
   #assertMember(greeting: Hello | undefined): void {
-    const refusal = this.#parts.refusalOf(greeting);
+    const refusal = this.#deps.refusalOf(greeting);
     if (refusal !== undefined) throw new Error(refusal);
   }
 

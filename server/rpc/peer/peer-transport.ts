@@ -51,7 +51,7 @@ const SNAPSHOT_STALL_MS = 30_000;
 /** The URLs of each peer, by member ID. Connection attempts rotate through them. */
 export type PeerUrls = ReadonlyMap<bigint, readonly string[]>;
 
-export interface PeerTransportParts {
+export interface PeerTransportDeps {
   readonly identity: PeerIdentity;
   readonly listen: readonly EndpointUrl[];
   /** The TLS certificates for listening on and connecting to `https` URLs. */
@@ -81,7 +81,7 @@ export interface PeerTransportParts {
 export class GrpcPeerTransport implements PeerTransport {
   /** Exchanges diagnosis reports with the peers. */
   readonly reports: PeerReports;
-  readonly #parts: PeerTransportParts;
+  readonly #deps: PeerTransportDeps;
   readonly #hints: AddressHints;
   readonly #server: GrpcServer;
   readonly #links = new Map<bigint, Readonly<Record<PeerChannel, PeerLink> & { exits: ExitDetector }>>();
@@ -96,14 +96,14 @@ export class GrpcPeerTransport implements PeerTransport {
   #listening: readonly EndpointUrl[] = [];
   #receiver: PeerReceiver | undefined;
 
-  constructor(parts: PeerTransportParts) {
-    this.#hints = parts.hints ?? memoryHints();
+  constructor(deps: PeerTransportDeps) {
+    this.#hints = deps.hints ?? memoryHints();
     const { directoryId } = this.#hints;
-    const identity = { ...parts.identity, directoryId, processId: randomBytes(8).readBigUInt64BE() };
-    this.#parts = { ...parts, identity };
-    this.#peers = parts.peers;
-    this.#stats = parts.stats ?? new PeerStatsTable(parts.clock);
-    const { describe, admit, openState, clock, logger } = parts;
+    const identity = { ...deps.identity, directoryId, processId: randomBytes(8).readBigUInt64BE() };
+    this.#deps = { ...deps, identity };
+    this.#peers = deps.peers;
+    this.#stats = deps.stats ?? new PeerStatsTable(deps.clock);
+    const { describe, admit, openState, clock, logger } = deps;
     const methods = new MethodRegistry();
     methods.streams.set(EXCHANGE_PATH, (stream) => this.#exchange(stream));
     methods.streams.set(SNAPSHOT_PATH, (stream) => this.#install(stream));
@@ -117,7 +117,7 @@ export class GrpcPeerTransport implements PeerTransport {
     });
     // No read throttle: a leader's messages to this follower must not wait behind this member's clients.
     const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, budget: UNLIMITED, windowBytes: WINDOW_BYTES };
-    this.#server = createGrpcServer(parts.grpcServer, { methods, clock, logger, ...limits });
+    this.#server = createGrpcServer(deps.grpcServer, { methods, clock, logger, ...limits });
   }
 
   /** The URLs of `listen`, in order, with port 0 replaced by the port that was bound. */
@@ -128,8 +128,8 @@ export class GrpcPeerTransport implements PeerTransport {
   /** Binds the peer URLs. Call it before `start`. Rejects with ListenError if an address cannot be bound. */
   async listen(): Promise<void> {
     const onConnection = (socket: Socket): void => this.#server.accept(socket);
-    this.#listeners = new Listeners({ ...this.#parts, onConnection, isPeerPort: true });
-    this.#listening = await this.#listeners.listen(this.#parts.listen);
+    this.#listeners = new Listeners({ ...this.#deps, onConnection, isPeerPort: true });
+    this.#listening = await this.#listeners.listen(this.#deps.listen);
   }
 
   async start(receiver: PeerReceiver): Promise<void> {
@@ -152,7 +152,7 @@ export class GrpcPeerTransport implements PeerTransport {
       ...new Set([...(this.#peers.get(peer) ?? []), ...(this.#advertisedUrls.get(peer) ?? [])]),
     ];
     if (receiver === undefined || this.#links.has(peer) || urls().length === 0) return;
-    const { identity, certificates, grpcServer, clock, logger, onRemoved } = this.#parts;
+    const { identity, certificates, grpcServer, clock, logger, onRemoved } = this.#deps;
     const peerStats = this.#stats.of(peer);
     const exits = new ExitDetector({
       clock,
@@ -165,8 +165,8 @@ export class GrpcPeerTransport implements PeerTransport {
       exits.check();
       if (reason.includes(REMOVED)) onRemoved?.();
     };
-    const parts = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, peerStats };
-    const link = (lane: PeerChannel): PeerLink => new PeerLink({ ...parts, lane });
+    const deps = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, peerStats };
+    const link = (lane: PeerChannel): PeerLink => new PeerLink({ ...deps, lane });
     const links = { control: link('control'), bulk: link('bulk'), exits };
     this.#links.set(peer, links);
     for (const lane of CHANNELS) links[lane].start(this.#hintOf(peer));
@@ -190,7 +190,7 @@ export class GrpcPeerTransport implements PeerTransport {
   #connectedTarget(peer: bigint): (PeerTarget & PeerRoute) | string {
     const link = this.#links.get(peer)?.control;
     if (link?.level === undefined) return link?.problem ?? 'not connected';
-    return { ...link.route, certificates: this.#parts.certificates };
+    return { ...link.route, certificates: this.#deps.certificates };
   }
 
   #forget(peer: bigint): void {
@@ -223,14 +223,10 @@ export class GrpcPeerTransport implements PeerTransport {
   async sendSnapshot(to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
     const route = this.#links.get(to)?.control.route;
     if (route === undefined) throw new Error(`no address of member ${to.toString(16)}`);
-    const client = peerClient({ ...route, certificates: this.#parts.certificates });
+    const client = peerClient({ ...route, certificates: this.#deps.certificates });
     const { snapshots } = this.#stats.of(to);
     try {
-      const index = await this.#stream(
-        client,
-        hello(this.#parts.identity, to, 'snapshot', route.directoryId),
-        snapshot,
-      );
+      const index = await this.#stream(client, hello(this.#deps.identity, to, 'snapshot', route.directoryId), snapshot);
       snapshots.sent += 1;
       return index;
     } catch (error) {
@@ -250,7 +246,7 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   #stream(client: Client, greeting: Hello, snapshot: OutgoingSnapshot): Promise<number> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     return new Promise<number>((resolve, reject) => {
       const call = client.makeClientStreamRequest(SNAPSHOT_PATH, passBytes, passBytes, (error, reply?: Buffer) => {
         stall.cancel();
@@ -334,13 +330,13 @@ export class GrpcPeerTransport implements PeerTransport {
 
   /** Validates and answers a peer's handshake. Returns the peer's member ID, or undefined if it is rejected. */
   #acceptHello(stream: MessageStream, greeting: Hello | undefined): bigint | undefined {
-    const { identity } = this.#parts;
+    const { identity } = this.#deps;
     const refusal = helloRefusal(greeting, identity, (id) => this.#removed.has(id));
     if (refusal !== undefined || greeting === undefined) {
       const isHinted = greeting !== undefined && greeting.toDirectoryId !== 0n;
       this.#refuse(stream, refusal ?? 'no hello', isHinted ? 'debug' : 'error');
       if (greeting !== undefined && greeting.clusterId !== identity.clusterId)
-        this.#parts.onOtherCluster?.(greeting.peerUrls.flatMap(canonical));
+        this.#deps.onOtherCluster?.(greeting.peerUrls.flatMap(canonical));
       return undefined;
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));
@@ -358,7 +354,7 @@ export class GrpcPeerTransport implements PeerTransport {
   #countReceived(from: bigint, bytes: number): void {
     if (!this.#links.has(from)) return;
     const peerStats = this.#stats.of(from);
-    peerStats.lastContactAt = this.#parts.clock.now();
+    peerStats.lastContactAt = this.#deps.clock.now();
     peerStats.receivedBytes += bytes;
   }
 
@@ -372,12 +368,12 @@ export class GrpcPeerTransport implements PeerTransport {
 
   /** Returns the reason for denying a state transfer or a report. Only members, which hold the data anyway, get them. */
   #refusalOf(greeting: Hello | undefined): string | undefined {
-    const refusal = helloRefusal(greeting, this.#parts.identity, (id) => this.#removed.has(id));
+    const refusal = helloRefusal(greeting, this.#deps.identity, (id) => this.#removed.has(id));
     return refusal ?? (this.#peers.has(greeting?.from ?? 0n) ? undefined : 'the sender is not a member');
   }
 
   #refuse(stream: MessageStream, reason: string, level: 'debug' | 'error' = 'error'): void {
-    this.#parts.logger[level]('peer refused', { peer: stream.credentials.address(), reason });
+    this.#deps.logger[level]('peer refused', { peer: stream.credentials.address(), reason });
     stream.end({ code: status.FAILED_PRECONDITION, details: reason });
   }
 
@@ -400,7 +396,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const { value: first } = await iterator.next();
     const chunk = first && decodeMessage(SnapshotChunk, first).chunk;
     const opening = chunk?.$case === 'opening' ? chunk.value : undefined;
-    const refusal = helloRefusal(opening?.hello, this.#parts.identity, (id) => this.#removed.has(id));
+    const refusal = helloRefusal(opening?.hello, this.#deps.identity, (id) => this.#removed.has(id));
     if (opening?.hello === undefined || refusal !== undefined) throw new Error(refusal);
     const { from } = opening.hello;
     const snapshots = this.#links.has(from) ? this.#stats.of(from).snapshots : undefined;

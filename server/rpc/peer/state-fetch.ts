@@ -19,7 +19,7 @@ export interface StateSource {
   close(): Promise<void>;
 }
 
-export interface FetchPorts {
+export interface FetchDeps {
   /** Returns the reason for denying the sender of `hello`, or undefined if it may fetch the state. */
   readonly refusalOf: (hello: Hello | undefined) => string | undefined;
   /** Opens a snapshot. Rejects unless this member is the leader. */
@@ -27,10 +27,10 @@ export interface FetchPorts {
   readonly clock: Clock;
 }
 
-export function serveState(methods: MethodRegistry, ports: FetchPorts): void {
+export function serveState(methods: MethodRegistry, deps: FetchDeps): void {
   const serve = withRequest((stream, request) => {
     const writer = new ResponseWriter(stream);
-    sendState(writer, request, ports).then(
+    sendState(writer, request, deps).then(
       () => stream.end(),
       (error: unknown) => stream.end({ code: status.FAILED_PRECONDITION, details: String(error) }),
     );
@@ -39,14 +39,14 @@ export function serveState(methods: MethodRegistry, ports: FetchPorts): void {
   methods.streams.set(FETCH_PATH, serve);
 }
 
-async function sendState(writer: ResponseWriter, request: Buffer, ports: FetchPorts): Promise<void> {
-  const refusal = ports.refusalOf(decodeMessage(FetchStateRequest, request).hello);
+async function sendState(writer: ResponseWriter, request: Buffer, deps: FetchDeps): Promise<void> {
+  const refusal = deps.refusalOf(decodeMessage(FetchStateRequest, request).hello);
   if (refusal !== undefined) throw new Error(refusal);
-  const state = await ports.openState();
+  const state = await deps.openState();
   try {
     for (let data = await state.nextChunk(); data !== undefined; data = await state.nextChunk()) {
       const message = encodeMessage(SnapshotChunk, { chunk: { $case: 'data', value: data } });
-      const stall = ports.clock.setTimer(() => writer.abort(new Error('the receiver stopped reading')), STALLED_MS);
+      const stall = deps.clock.setTimer(() => writer.abort(new Error('the receiver stopped reading')), STALLED_MS);
       await writer.send(message).finally(() => stall.cancel());
     }
   } finally {

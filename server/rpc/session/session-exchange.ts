@@ -41,7 +41,7 @@ export const protocolVersion = 1;
 /** Maximum requests in flight on one client stream. At this limit, the member stops reading from the stream. */
 export const requestsInFlightMax = 1_024;
 
-export interface ExchangeParts {
+export interface ExchangeDeps {
   readonly member: Pick<Member, 'isLearner'>;
   readonly sessions: SessionMember;
   readonly requests: SessionRequests;
@@ -99,7 +99,7 @@ const LOGIN_CODES: ReadonlySet<string> = new Set(['USER_EMPTY', 'INVALID_AUTH_TO
 
 export class Exchange implements SessionExchange {
   readonly #sink: SessionSink;
-  readonly #parts: ExchangeParts;
+  readonly #deps: ExchangeDeps;
   readonly #caller: Caller;
   readonly #address: string;
   readonly #origin: Origin;
@@ -118,13 +118,13 @@ export class Exchange implements SessionExchange {
   #stopListening = noop;
   #unsubscribe = noop;
 
-  constructor(sink: SessionSink, parts: ExchangeParts, caller: Caller, origin: Origin) {
-    const { limiter, clock, longCalls } = parts;
+  constructor(sink: SessionSink, deps: ExchangeDeps, caller: Caller, origin: Origin) {
+    const { limiter, clock, longCalls } = deps;
     this.#caller = caller;
     this.#address = origin.address();
     this.#origin = origin;
     this.#sink = sink;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#replies = new SessionReplies({
       sink,
       limiter,
@@ -137,7 +137,7 @@ export class Exchange implements SessionExchange {
 
   receive(bytes: Buffer): void {
     if (this.#stage === 'leaving' || this.#stage === 'over') return;
-    const admission = new FrameAdmission(this.#parts.limiter.heap);
+    const admission = new FrameAdmission(this.#deps.limiter.heap);
     try {
       const frame = admission.read(bytes);
       if (frame.kind === 'requests') return this.#take(frame.requests, Number(frame.settled), bytes.length, admission);
@@ -184,10 +184,10 @@ export class Exchange implements SessionExchange {
     if (version !== protocolVersion) {
       throw new QuorateError('UNSUPPORTED_VERSION', `${version}, this member speaks ${protocolVersion}`);
     }
-    if (this.#parts.member.isLearner) throw new QuorateError('NOT_ON_LEARNER');
+    if (this.#deps.member.isLearner) throw new QuorateError('NOT_ON_LEARNER');
     this.#stage = 'opening';
     this.#flow();
-    const { sessions } = this.#parts;
+    const { sessions } = this.#deps;
     const found =
       sessionId === 0n
         ? sessions.register(clientName, { caller: this.#caller })
@@ -203,7 +203,7 @@ export class Exchange implements SessionExchange {
 
   /** Looks up a session to resume. The client name must match too, because a new cluster reuses session IDs. */
   async #find(id: number, clientName: string): Promise<SessionInfo | undefined> {
-    const session = await this.#parts.sessions.find(id, { caller: this.#caller });
+    const session = await this.#deps.sessions.find(id, { caller: this.#caller });
     if (session === undefined) return undefined;
     const isNamed = clientName !== '' && session.clientName !== '';
     const isSame = session.clientName === clientName;
@@ -215,7 +215,7 @@ export class Exchange implements SessionExchange {
 
   #welcome({ id, ttlMs, applied, settled }: SessionInfo): void {
     if (this.#stage !== 'opening') return;
-    const { sessions } = this.#parts;
+    const { sessions } = this.#deps;
     this.#stage = 'open';
     this.#session = id;
     this.#settled = settled;
@@ -232,7 +232,7 @@ export class Exchange implements SessionExchange {
       windowBytes: BigInt(sessions.window.bytes),
       requestsInFlight: requestsInFlightMax,
       appliedSequence: BigInt(applied),
-      requestBytesMax: this.#parts.requests.bytesMax,
+      requestBytesMax: this.#deps.requests.bytesMax,
     };
     this.#replies.begin(serverFrame({ $case: 'welcome', value }));
     this.#stopListening = sessions.onLeadershipChange((changed) => this.#notifyLeadership(changed));
@@ -254,7 +254,7 @@ export class Exchange implements SessionExchange {
     if (!Number.isSafeInteger(settled)) throw new QuorateError('INVALID_FRAME', `settled up to ${settled}`);
     let refusal: QuorateError | undefined;
     try {
-      this.#parts.limiter.enter(bytes);
+      this.#deps.limiter.enter(bytes);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       refusal = error;
@@ -313,12 +313,12 @@ export class Exchange implements SessionExchange {
     }
     const caller = this.#caller;
     const address = this.#address;
-    const deadline = timeoutMs === 0 ? undefined : this.#parts.clock.now() + timeoutMs;
+    const deadline = timeoutMs === 0 ? undefined : this.#deps.clock.now() + timeoutMs;
     const { memory } = entry;
     const options: RequestOptions =
       deadline === undefined ? { caller, address, memory } : { caller, address, memory, deadline };
     const writer = { session: this.#session, settled: this.#settled };
-    const { answer, abandon } = this.#parts.requests.start(sized, writer, options);
+    const { answer, abandon } = this.#deps.requests.start(sized, writer, options);
     entry.abandon = abandon;
     void answer.then(
       (content) => this.#reply(entry, content),
@@ -332,10 +332,10 @@ export class Exchange implements SessionExchange {
       frame,
       isWrite: request.sequence !== 0n,
       traceparent: request.traceparent,
-      methodStats: this.#parts.statsOf(request.request?.$case),
+      methodStats: this.#deps.statsOf(request.request?.$case),
       isWait: request.request?.$case === 'grantAwait',
-      startedAt: this.#parts.clock.now(),
-      memory: new RequestMemory(this.#parts.limiter.heap),
+      startedAt: this.#deps.clock.now(),
+      memory: new RequestMemory(this.#deps.limiter.heap),
       abandon: noop,
       isAnswered: false,
     };
@@ -346,7 +346,7 @@ export class Exchange implements SessionExchange {
 
   #record({ methodStats, isWait, startedAt, traceparent }: InFlight, code: status): void {
     const origin = traceparent === '' ? this.#origin : { address: () => this.#address, traceparent: () => traceparent };
-    methodStats.end(code, this.#parts.clock.now() - startedAt, isWait, 0, origin);
+    methodStats.end(code, this.#deps.clock.now() - startedAt, isWait, 0, origin);
   }
 
   /** Cancels a request in flight. If its reply is already queued, the client still receives the reply. */
@@ -374,14 +374,14 @@ export class Exchange implements SessionExchange {
     // On an auth error, end the stream so that the client logs in again and resends. Failing only this write would
     // leave a gap in the session's write sequence numbers.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
-    this.#parts.stats.refused(known.code);
-    const failure = toSessionFailure(known, entry.isWrite, this.#parts.sessions.revision);
+    this.#deps.stats.refused(known.code);
+    const failure = toSessionFailure(known, entry.isWrite, this.#deps.sessions.revision);
     this.#reply(entry, small({ $case: 'failure', value: failure }), wireErrors[known.code].status);
   }
 
   #unexpected(error: unknown, traceparent?: string): QuorateError {
     const trace = traceFields(traceparent);
-    this.#parts.logger.error('request failed with an unexpected error', { method: 'Exchange', error, ...trace });
+    this.#deps.logger.error('request failed with an unexpected error', { method: 'Exchange', error, ...trace });
     return new QuorateError('OUTCOME_UNKNOWN', 'internal error');
   }
 
@@ -402,7 +402,7 @@ export class Exchange implements SessionExchange {
 
   #leaveLimiter({ refusal, bytes, admission }: Frame): void {
     admission.close();
-    if (refusal === undefined) this.#parts.limiter.leave(bytes);
+    if (refusal === undefined) this.#deps.limiter.leave(bytes);
   }
 
   #flow(): void {

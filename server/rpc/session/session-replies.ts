@@ -22,7 +22,7 @@ export interface PendingReply {
   readonly written: () => void;
 }
 
-export interface SessionRepliesParts {
+export interface SessionRepliesDeps {
   readonly sink: SessionSink;
   readonly limiter: Pick<RequestLimiter, 'hold' | 'release'>;
   readonly clock: Pick<Clock, 'defer' | 'wallTime'>;
@@ -33,7 +33,7 @@ export interface SessionRepliesParts {
 }
 
 export class SessionReplies {
-  readonly #parts: SessionRepliesParts;
+  readonly #deps: SessionRepliesDeps;
   #small: PendingReply[] = [];
   readonly #large: PendingReply[] = [];
   /** A large reply that is encoded but not written yet. */
@@ -52,8 +52,8 @@ export class SessionReplies {
   #held = 0;
   #unsent = 0;
 
-  constructor(parts: SessionRepliesParts) {
-    this.#parts = parts;
+  constructor(deps: SessionRepliesDeps) {
+    this.#deps = deps;
   }
 
   get isIdle(): boolean {
@@ -110,10 +110,10 @@ export class SessionReplies {
     try {
       this.#writeSome();
     } catch (error) {
-      this.#parts.failed(error);
+      this.#deps.failed(error);
       return;
     }
-    if (this.isIdle) this.#parts.idle();
+    if (this.isIdle) this.#deps.idle();
   }
 
   #writeSome(): void {
@@ -133,7 +133,7 @@ export class SessionReplies {
     this.#encodeNext();
     if (this.#small.length === 0 || this.#isBlocked || this.#isScheduled || this.isGone) return;
     this.#isScheduled = true;
-    this.#parts.clock.defer(() => this.#flush());
+    this.#deps.clock.defer(() => this.#flush());
   }
 
   #writeFrame(): number {
@@ -169,18 +169,18 @@ export class SessionReplies {
       },
       (error: unknown) => {
         done();
-        if (!(this.isGone && error instanceof QuorateError)) this.#parts.failed(error);
+        if (!(this.isGone && error instanceof QuorateError)) this.#deps.failed(error);
       },
     );
   }
 
   /** The wall-clock time as the protocol requires it: whole milliseconds, and 0 (unknown) for a time before 1970. */
   get #wallTime(): number {
-    return Math.max(0, Math.floor(this.#parts.clock.wallTime()));
+    return Math.max(0, Math.floor(this.#deps.clock.wallTime()));
   }
 
   #write(frame: Buffer, replies: readonly PendingReply[]): void {
-    this.#isBlocked = !this.#parts.sink.write(frame);
+    this.#isBlocked = !this.#deps.sink.write(frame);
     let counted = 0;
     for (const { content } of replies) if (content.bytes >= countedBytesMin) counted += content.bytes;
     if (this.#isBlocked) this.#unsent += counted;
@@ -191,12 +191,12 @@ export class SessionReplies {
   #hold({ content: { bytes } }: PendingReply): void {
     if (bytes < countedBytesMin) return;
     this.#held += bytes;
-    this.#parts.limiter.hold(bytes);
+    this.#deps.limiter.hold(bytes);
   }
 
   #release(bytes: number): void {
     this.#held -= bytes;
-    if (bytes > 0) this.#parts.limiter.release(bytes);
+    if (bytes > 0) this.#deps.limiter.release(bytes);
   }
 }
 

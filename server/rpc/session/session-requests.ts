@@ -24,7 +24,7 @@ import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { type Content, rangeContent, small, timeToLiveContent, txnContent, writeContent } from './reply-content.js';
 import type { SizedRequest } from './session-frames.js';
 
-export interface SessionRequestsParts {
+export interface SessionRequestsDeps {
   readonly member: Pick<Member, 'txn'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
@@ -57,15 +57,15 @@ const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set([
 const noop = (): void => undefined;
 
 export class SessionRequests {
-  readonly #parts: SessionRequestsParts;
+  readonly #deps: SessionRequestsDeps;
 
-  constructor(parts: SessionRequestsParts) {
-    this.#parts = parts;
+  constructor(deps: SessionRequestsDeps) {
+    this.#deps = deps;
   }
 
   /** The maximum size of one write request. */
   get bytesMax(): number {
-    return this.#parts.limits.maxRequestBytes;
+    return this.#deps.limits.maxRequestBytes;
   }
 
   /** Starts any request except a cancel. Never throws: an invalid request rejects the returned promise. */
@@ -89,11 +89,11 @@ export class SessionRequests {
 
   async #read({ range, consistency }: Read, options: RequestOptions): Promise<Content> {
     const query = rangeFrom(range ?? RangeRequest.fromPartial({}));
-    return rangeContent(await this.#parts.sessions.read(query, consistencyFrom(consistency), options));
+    return rangeContent(await this.#deps.sessions.read(query, consistencyFrom(consistency), options));
   }
 
   async #readTxn(request: Parameters<typeof txnFrom>[0], options: RequestOptions): Promise<Content> {
-    const { member, limits } = this.#parts;
+    const { member, limits } = this.#deps;
     const command = txnFrom(request, limits.maxTxnOps);
     if (!isReadOnlyTxn(command))
       throw new QuorateError('INVALID_SEQUENCE', 'a transaction that writes needs a sequence number');
@@ -101,18 +101,18 @@ export class SessionRequests {
   }
 
   async #keepAlive(leaseId: bigint, options: RequestOptions): Promise<Content> {
-    const { header, id, ttl } = await this.#parts.leases.keepAlive(leaseId, options);
+    const { header, id, ttl } = await this.#deps.leases.keepAlive(leaseId, options);
     return small({ $case: 'leaseKeepAlive', value: { header: headerToWire(header), ID: id, TTL: ttl } });
   }
 
   async #timeToLive(request: { readonly ID: bigint; readonly keys: boolean }, options: RequestOptions) {
-    return timeToLiveContent(await this.#parts.leases.timeToLive({ id: request.ID, keys: request.keys }, options));
+    return timeToLiveContent(await this.#deps.leases.timeToLive({ id: request.ID, keys: request.keys }, options));
   }
 
   #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): PendingWrite<Content> {
     const aborter = new AbortController();
     const { answer } = reading(sequence, async () => {
-      const granted = await this.#parts.grants.granted(placeFrom(request), { ...options, signal: aborter.signal });
+      const granted = await this.#deps.grants.granted(placeFrom(request), { ...options, signal: aborter.signal });
       return small({ $case: 'grantAwait', value: awaitToWire(granted) });
     });
     return { answer, abandon: () => aborter.abort(new QuorateError('CANCELED')) };
@@ -128,12 +128,12 @@ export class SessionRequests {
     let command: SessionWrite;
     try {
       command = this.#commandOf(operation);
-      assertFits({ requestBytes: sized.bytes }, this.#parts.limits);
+      assertFits({ requestBytes: sized.bytes }, this.#deps.limits);
     } catch (error) {
       return error instanceof QuorateError ? this.#consumeSequence(error, stamp, options) : refused(error);
     }
     const physical = operation?.$case === 'compact' && operation.value.physical;
-    const { answer, abandon } = this.#parts.sessions.write({ command, stamp, physical }, options);
+    const { answer, abandon } = this.#deps.sessions.write({ command, stamp, physical }, options);
     const failed = (error: unknown): Content | Promise<Content> => {
       // Closing a session discards all its stored replies, including the reply to the close. So for a close,
       // SEQUENCE_SETTLED (the reply was discarded) means success.
@@ -156,7 +156,7 @@ export class SessionRequests {
   /** If a lock request did not get the lock, adds the holder that blocks it to the result. */
   #withHolder(written: WriteReply, command: SessionWrite, options: RequestOptions): WriteReply {
     if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0) return written;
-    const holder = this.#parts.grants.blockingHolder(command.attempt, options);
+    const holder = this.#deps.grants.blockingHolder(command.attempt, options);
     return { ...written, answer: { ...written.answer, holder } };
   }
 
@@ -166,7 +166,7 @@ export class SessionRequests {
    * its stored result instead of `refusal`.
    */
   #consumeSequence(refusal: QuorateError, stamp: Stamp, options: RequestOptions): PendingWrite<Content> {
-    const { answer, abandon } = this.#parts.sessions.write({ command: VOID, stamp }, options);
+    const { answer, abandon } = this.#deps.sessions.write({ command: VOID, stamp }, options);
     const outcome = answer.then(
       (written: WriteReply) => {
         if (written.kind === 'void') throw refusal;
@@ -188,11 +188,11 @@ export class SessionRequests {
       case 'deleteRange':
         return deleteRangeFrom(operation.value);
       case 'txn':
-        return txnFrom(operation.value, this.#parts.limits.maxTxnOps);
+        return txnFrom(operation.value, this.#deps.limits.maxTxnOps);
       case 'compact':
         return compactFrom(operation.value);
       case 'leaseGrant':
-        return this.#parts.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL });
+        return this.#deps.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL });
       case 'leaseRevoke':
         return { kind: 'leaseRevoke', id: operation.value.ID };
       case 'grantAcquire':

@@ -9,20 +9,20 @@ import { wireStatusOf } from '../call/errors.js';
 import { IGNORING_READER } from '../call/message-stream.js';
 import type { StreamCalls } from '../call/registry.js';
 import { requestStats } from './request-stats.js';
-import { Exchange, type ExchangeParts } from './session-exchange.js';
+import { Exchange, type ExchangeDeps } from './session-exchange.js';
 import type { SessionExchange, SessionSink, SessionSource } from './session-port.js';
-import { SessionRequests, type SessionRequestsParts } from './session-requests.js';
+import { SessionRequests, type SessionRequestsDeps } from './session-requests.js';
 
 /** Creates the Exchange of each client's session stream. All share the request limits and metrics. */
 export class MemberSessions implements SessionSource {
-  readonly #parts: ExchangeParts;
+  readonly #deps: ExchangeDeps;
 
-  constructor(parts: Omit<ExchangeParts, 'requests' | 'statsOf'> & SessionRequestsParts) {
-    this.#parts = { ...parts, requests: new SessionRequests(parts), statsOf: requestStats(parts.stats) };
+  constructor(deps: Omit<ExchangeDeps, 'requests' | 'statsOf'> & SessionRequestsDeps) {
+    this.#deps = { ...deps, requests: new SessionRequests(deps), statsOf: requestStats(deps.stats) };
   }
 
   open(sink: SessionSink, caller = NOBODY, origin: Origin = { address: () => HERE }): SessionExchange {
-    return new Exchange(sink, this.#parts, caller, origin);
+    return new Exchange(sink, this.#deps, caller, origin);
   }
 }
 

@@ -28,7 +28,7 @@ import type { LargeResponses, PoolUser } from './large-responses.js';
 import { eventBytes, type WatchEncoder } from './watch-response.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
-export interface WatchCallParts {
+export interface WatchCallDeps {
   readonly source: WatchSource;
   readonly caller: Caller;
   readonly clock: Clock;
@@ -59,7 +59,7 @@ interface JoinedResponse {
 
 export class WatchCall implements StreamReader {
   readonly #call: MessageStream;
-  readonly #parts: WatchCallParts;
+  readonly #deps: WatchCallDeps;
   readonly #stream: WatchStream;
   readonly #user: PoolUser;
   #timer: Timer | undefined;
@@ -73,10 +73,10 @@ export class WatchCall implements StreamReader {
   #joined: JoinedResponse | undefined;
   #isOver = false;
 
-  constructor(call: MessageStream, parts: WatchCallParts) {
+  constructor(call: MessageStream, deps: WatchCallDeps) {
     this.#call = call;
-    this.#parts = parts;
-    const { joined, single } = parts.large;
+    this.#deps = deps;
+    const { joined, single } = deps.large;
     const reader = {
       readable: () => this.#pump(),
       isBlocked: () => this.#isBlocked || joined.isWaiting(this.#user) || single.isWaiting(this.#user),
@@ -84,11 +84,11 @@ export class WatchCall implements StreamReader {
       stalledMs: () => this.#stalledMs(),
       ended: () => this.end(new QuorateError('STOPPED', 'this member cannot read its history')),
     };
-    this.#stream = parts.source.watch(reader, parts.caller);
+    this.#stream = deps.source.watch(reader, deps.caller);
     this.#user = {
       bytesMax: this.#stream.limits.unsentBytesMax,
       stalledMs: reader.stalledMs,
-      wake: () => parts.clock.defer(reader.readable),
+      wake: () => deps.clock.defer(reader.readable),
       reset: () => {
         call.reset?.();
         this.end(new QuorateError('TIMEOUT', 'the client did not read a large watch response'));
@@ -147,12 +147,12 @@ export class WatchCall implements StreamReader {
   #stalledMs(): number {
     if (!this.#isFull) return 0;
     if (this.#call.readProgress?.() !== this.#readProgress) this.#noteRead();
-    return this.#parts.clock.now() - this.#lastReadAt;
+    return this.#deps.clock.now() - this.#lastReadAt;
   }
 
   #noteRead(): void {
     this.#readProgress = this.#call.readProgress?.();
-    this.#lastReadAt = this.#parts.clock.now();
+    this.#lastReadAt = this.#deps.clock.now();
   }
 
   #pump(): void {
@@ -161,12 +161,12 @@ export class WatchCall implements StreamReader {
     this.#isPaused = false;
     // Defer `resume`: it may synchronously deliver requests that add or cancel watchers, and this code can run while
     // the member is notifying its watchers.
-    this.#parts.clock.defer(() => this.#isPaused || this.#call.resume());
+    this.#deps.clock.defer(() => this.#isPaused || this.#call.resume());
   }
 
   /** Writes one batch of queued events and responses. Returns false if nothing was queued. */
   #writeSome(): boolean {
-    const { encoder, stats, large } = this.#parts;
+    const { encoder, stats, large } = this.#deps;
     if (!this.#isFull) large.single.release(this.#user);
     if (this.#joined === undefined) large.joined.release(this.#user);
     const bundle = new MessageBundle();
@@ -201,12 +201,12 @@ export class WatchCall implements StreamReader {
     const output = this.#stream.take();
     if (output?.kind !== 'events') return output;
     const bytes = output.events.reduce((sum, event) => sum + eventSize(event, output.spec.prevKv), 0);
-    this.#parts.large[kind].add(this.#user, bytes);
+    this.#deps.large[kind].add(this.#user, bytes);
     return output;
   }
 
   #requestMemory(kind: LargeKind): boolean {
-    if (this.#parts.large[kind].request(this.#user)) return true;
+    if (this.#deps.large[kind].request(this.#user)) return true;
     this.#stream.markDelayed();
     return false;
   }
@@ -215,11 +215,11 @@ export class WatchCall implements StreamReader {
   #send(output: WatchOutput): void {
     if (this.#joined !== undefined && output.kind === 'events') return this.#addPart(this.#joined, output);
     this.#joined = undefined;
-    this.#writeEach(this.#parts.encoder.encode(output));
+    this.#writeEach(this.#deps.encoder.encode(output));
   }
 
   #addPart(response: JoinedResponse, part: WatchBatch): void {
-    const { encoder } = this.#parts;
+    const { encoder } = this.#deps;
     const { responseBytesMax } = this.#stream.limits;
     const events = encoder.eventsOf(part);
     response.parts.push(events);
@@ -239,7 +239,7 @@ export class WatchCall implements StreamReader {
     const end = Math.min(events.length, from + sliceEvents);
     for (const event of events.slice(from, end)) eventBytes(event, spec.prevKv);
     this.#isEncoding = true;
-    this.#parts.clock.defer(() => {
+    this.#deps.clock.defer(() => {
       if (end < events.length) {
         this.#encodeSliced(output, end);
         return;
@@ -266,7 +266,7 @@ export class WatchCall implements StreamReader {
   }
 
   #armTimer(): void {
-    const { clock, random, progressIntervalMs } = this.#parts;
+    const { clock, random, progressIntervalMs } = this.#deps;
     // Jitter keeps streams that were opened together from always sending their progress notifications together.
     const jitterMs = random.below(Math.ceil(progressIntervalMs / 10));
     this.#timer = clock.setTimer(() => {
@@ -280,10 +280,10 @@ export class WatchCall implements StreamReader {
     this.#isOver = true;
     this.#timer?.cancel();
     this.#joined = undefined;
-    this.#parts.large.joined.leave(this.#user);
-    this.#parts.large.single.leave(this.#user);
+    this.#deps.large.joined.leave(this.#user);
+    this.#deps.large.single.leave(this.#user);
     this.#stream.close();
-    this.#parts.over();
+    this.#deps.over();
   }
 }
 

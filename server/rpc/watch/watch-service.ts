@@ -4,9 +4,9 @@ import type { StreamCalls } from '../call/registry.js';
 import type { StreamGuard } from '../call/stream-guard.js';
 import { LargeResponses } from './large-responses.js';
 import { WatchEncoder } from './watch-response.js';
-import { WatchCall, type WatchCallParts } from './watch-call.js';
+import { WatchCall, type WatchCallDeps } from './watch-call.js';
 
-export interface WatchServiceOptions extends Omit<WatchCallParts, 'caller' | 'encoder' | 'large' | 'over'> {
+export interface WatchServiceOptions extends Omit<WatchCallDeps, 'caller' | 'encoder' | 'large' | 'over'> {
   readonly streams: StreamCalls;
   readonly guard: StreamGuard;
   /** Responses are split at this size for watchers that allow fragments. */
@@ -24,13 +24,13 @@ export class WatchCalls extends Set<WatchCall> {
   }
 }
 
-export function serveWatches({ streams, guard, fragmentBytes, watchCalls, ...parts }: WatchServiceOptions): void {
-  const encoder = new WatchEncoder({ headerAt: (revision) => parts.source.header(revision), fragmentBytes });
-  const large = new LargeResponses(parts.clock);
+export function serveWatches({ streams, guard, fragmentBytes, watchCalls, ...deps }: WatchServiceOptions): void {
+  const encoder = new WatchEncoder({ headerAt: (revision) => deps.source.header(revision), fragmentBytes });
+  const large = new LargeResponses(deps.clock);
   streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
     let unsubscribe = (): void => undefined;
     const call: WatchCall = new WatchCall(stream, {
-      ...parts,
+      ...deps,
       encoder,
       large,
       caller: guard.callerOf(stream),

@@ -251,7 +251,7 @@ class RestoredHistory {
   }
 }
 
-interface OwnStateParts {
+interface OwnStateDeps {
   readonly leases: ReadonlySet<bigint>;
   /** Returns a counter from the backup, raised above any value that the old cluster may have issued since. */
   readonly bumped: (number: number) => number;
@@ -261,7 +261,7 @@ interface OwnStateParts {
 /** Restores the counters of client sessions and locks, and the held locks. Returns the number of restored holders. */
 async function restoreOwnState(
   backup: BoltReader,
-  { leases, bumped, isCurrent }: OwnStateParts,
+  { leases, bumped, isCurrent }: OwnStateDeps,
   write: Write,
 ): Promise<number> {
   let sessions: SessionClock = { timeMs: 0, lastId: 0 };

@@ -98,7 +98,7 @@ it('kv.scan reduces its page size after RESPONSE_TOO_LARGE', async () => {
     return decode(new ResponseReader(RangeResponse.encode(page).finish()));
   };
   const writes = { begun: 0, unknownOutcomes: 0, settled: () => undefined };
-  const ports = {
+  const deps = {
     caller: { call, writes, close: () => Promise.resolve() },
     requests: new Requests(undefined),
     timeoutMs: 5_000,
@@ -108,7 +108,7 @@ it('kv.scan reduces its page size after RESPONSE_TOO_LARGE', async () => {
     logger: silentLogger,
     streamRange: () => expect.unreachable(),
   };
-  const kv = new Kv({ ...ports, expiring: new ExpiringWrites(ports), releases: new TxnReleases(ports) });
+  const kv = new Kv({ ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) });
   const keys: string[] = [];
   for await (const { key } of kv.scan({ prefix: '' }, { pageSize: 10 })) keys.push(key);
   expect([keys, limits]).toEqual([

@@ -18,7 +18,7 @@ const failingCaller = {
   writes: { begun: 0, unknownOutcomes: 0, settled: () => undefined },
   close: () => Promise.resolve(),
 };
-const ports = {
+const deps = {
   logger: silentLogger,
   caller: failingCaller,
   clock: systemClock,
@@ -28,11 +28,11 @@ const ports = {
 };
 const txn = (isExactlyOnce = true): Txn =>
   new Txn({
-    ...ports,
+    ...deps,
     isExactlyOnce,
     requests: new Requests(undefined),
-    expiring: new ExpiringWrites(ports),
-    releases: new TxnReleases(ports),
+    expiring: new ExpiringWrites(deps),
+    releases: new TxnReleases(deps),
   });
 
 describe('client.txn()', () => {

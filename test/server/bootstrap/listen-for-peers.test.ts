@@ -9,24 +9,24 @@ import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.js';
 import { helloFrame } from '../../../server/rpc/peer/peer-frames.js';
 import { freePort } from '../../harness/ports.js';
 
-const parts = { certificates: undefined, logger: silentLogger, signal: undefined };
+const deps = { certificates: undefined, logger: silentLogger, signal: undefined };
 const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
 const config = createConfig({ 'listen-peer-urls': url });
 const OTHER_ID = 7n;
 
 /** Runs `listenForPeers` until it has received one handshake for each list of URLs. */
 function listen(clusterId: bigint, to: bigint, urlLists: readonly string[][]): Promise<readonly string[] | undefined> {
-  return listenForPeers({ ...parts, config }, async () => {
+  return listenForPeers({ ...deps, config }, async () => {
     for (const peerUrls of urlLists) {
       const hello = helloFrame({ clusterId, memberId: 2n, peerUrls }, to, 'control');
-      await expect(callPeer({ ...parts, url }, EXCHANGE_PATH, hello, 30_000)).rejects.toThrow('no member yet');
+      await expect(callPeer({ ...deps, url }, EXCHANGE_PATH, hello, 30_000)).rejects.toThrow('no member yet');
     }
   });
 }
 
 it('the startup check for an existing cluster finds none if no peer connects within several reconnect intervals', async () => {
   const startedAt = performance.now();
-  expect(await listenForPeers({ ...parts, config })).toBeUndefined();
+  expect(await listenForPeers({ ...deps, config })).toBeUndefined();
   expect(performance.now() - startedAt).toBeGreaterThan(600);
 });
 
@@ -48,7 +48,7 @@ it.each([
     onTestFinished(() => peer.close());
     const members = [{ id: OTHER_ID, name: 'a', peerUrls: [listed], clientUrls: [] }];
     const { listenPeerUrls } = createConfig({ 'listen-peer-urls': peerUrl });
-    await peer.open(listenPeerUrls, parts, () => ({ clusterId: OTHER_ID, members, bootstrapDisks: new Map() }));
+    await peer.open(listenPeerUrls, deps, () => ({ clusterId: OTHER_ID, members, bootstrapDisks: new Map() }));
     expect(await listen(OTHER_ID, OTHER_ID, [[peerUrl]])).toEqual(expected);
   },
 );

@@ -24,9 +24,9 @@ export const openAuth: AuthMember = {
 
 /** Like `openAuth`, but every call runs as the member itself. */
 export const memberAuth: AuthMember = { ...openAuth, callerOf: () => MEMBER };
-export const memberCallPorts = { auth: memberAuth, ruleOf: accessRuleOf, stats: new CallStats() };
+export const memberCallDeps = { auth: memberAuth, ruleOf: accessRuleOf, stats: new CallStats() };
 
-export const openCallPorts = { auth: openAuth, ruleOf: accessRuleOf, stats: new CallStats() };
+export const openCallDeps = { auth: openAuth, ruleOf: accessRuleOf, stats: new CallStats() };
 
 export const noCredentials: Credentials = {
   token: undefined,

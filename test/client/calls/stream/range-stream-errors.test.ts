@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type RangeStreamParts, streamRange } from '../../../../client/calls/stream/range-stream.js';
+import { type RangeStreamDeps, streamRange } from '../../../../client/calls/stream/range-stream.js';
 import type { Connection } from '../../../../client/transport/transport.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
@@ -12,7 +12,7 @@ it("the SDK's RangeStream reader logs a malformed response, cancels the stream a
     resume: () => undefined,
     cancel: () => void events.push('canceled'),
   });
-  const parts = {
+  const deps = {
     clock: new VirtualClock(),
     logger: { warn: (text: string) => events.push(text) },
     rotation: { current: 'a:1' },
@@ -20,7 +20,7 @@ it("the SDK's RangeStream reader logs a malformed response, cancels the stream a
     tokens: { metadata: () => ({}) },
     namespaceLength: 0,
     closed: new AbortController().signal,
-  } as unknown as RangeStreamParts;
-  expect(await streamRange(parts, new Uint8Array(0), { timeout: 1_000 }).next()).toMatchObject({ done: true });
+  } as unknown as RangeStreamDeps;
+  expect(await streamRange(deps, new Uint8Array(0), { timeout: 1_000 }).next()).toMatchObject({ done: true });
   expect(events).toEqual([expect.stringContaining('cannot decode a RangeStream response from a:1'), 'canceled']);
 });

@@ -1,6 +1,6 @@
 import { RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
 import { describe, expect, it } from 'vitest';
-import { type RangeStreamParts, streamRange } from '../../../../client/calls/stream/range-stream.js';
+import { type RangeStreamDeps, streamRange } from '../../../../client/calls/stream/range-stream.js';
 import type { Connection, StreamHandler } from '../../../../client/transport/transport.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
@@ -19,7 +19,7 @@ async function afterFirstChunk(header?: { revision: bigint }) {
       handler.onEnd({ name: 'CANCELLED', text: '', wasSent: true });
     },
   });
-  const parts = {
+  const deps = {
     clock,
     rotation: { current: 'a:1' },
     connectionTo: () => ({ stream }),
@@ -27,8 +27,8 @@ async function afterFirstChunk(header?: { revision: bigint }) {
     namespaceLength: 0,
     timeoutMs: 10_000,
     closed: new AbortController().signal,
-  } as unknown as RangeStreamParts;
-  const chunks = streamRange(parts, new Uint8Array(0), {});
+  } as unknown as RangeStreamDeps;
+  const chunks = streamRange(deps, new Uint8Array(0), {});
   expect(await chunks.next()).toMatchObject({ done: false });
   return { clock, call, chunks };
 }

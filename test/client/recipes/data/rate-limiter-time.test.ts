@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { pause } from '../../../../client/calls/waiting.js';
-import { type RateDecision, RateLimiter, type RateLimiterPorts } from '../../../../client/recipes/data/rate-limiter.js';
+import { type RateDecision, RateLimiter, type RateLimiterDeps } from '../../../../client/recipes/data/rate-limiter.js';
 import { Reservations } from '../../../../client/recipes/data/reservations.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
@@ -17,9 +17,9 @@ function createLimiter(startTime: number) {
     knownOffset = member.offset;
     return { ok: true, value: 1 };
   };
-  const ports = { clock, kv: { add }, isExactlyOnce: true, memberTime: () => clock.now() + knownOffset };
+  const deps = { clock, kv: { add }, isExactlyOnce: true, memberTime: () => clock.now() + knownOffset };
   const options = { limit: 100, window: HOUR };
-  const limiter = new RateLimiter(ports as unknown as RateLimiterPorts, new Reservations(clock), 'r', options);
+  const limiter = new RateLimiter(deps as unknown as RateLimiterDeps, new Reservations(clock), 'r', options);
   const take = (timeout: number): Promise<RateDecision | 'pending'> =>
     Promise.all([
       Promise.race([limiter.take(1, { timeout }), pause(clock, timeout, undefined)]),

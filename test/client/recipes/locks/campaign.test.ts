@@ -35,7 +35,7 @@ class Setup {
     };
     const pool = new LeasePool({ grant: async () => lease() }, this, 5_000);
     const name = Buffer.from('election/n');
-    const ports = {
+    const deps = {
       caller,
       pool,
       clock: this.clock,
@@ -48,7 +48,7 @@ class Setup {
       tasks: new RunningTasks(),
       nameOf: () => name,
     };
-    this.election = new Election(ports, name, () => undefined as unknown as ObserveStream);
+    this.election = new Election(deps, name, () => undefined as unknown as ObserveStream);
   }
 
   #answer<Answer>({ kind }: Request<unknown>): Promise<Answer> {

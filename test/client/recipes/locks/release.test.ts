@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import type { Lease } from '../../../../client/api/lease.js';
 import type { Caller } from '../../../../client/calls/caller.js';
 import { Grant } from '../../../../client/recipes/locks/grant.js';
-import { type ReleasePorts, releaseAbandoned } from '../../../../client/recipes/locks/release.js';
+import { type ReleaseDeps, releaseAbandoned } from '../../../../client/recipes/locks/release.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import type { LeaseUse } from '../../../../client/recipes/runtime/lease-pool.js';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../../../client/index.js';
@@ -41,7 +41,7 @@ class Setup {
     },
   } as unknown as Caller;
 
-  get ports(): ReleasePorts {
+  get deps(): ReleaseDeps {
     return { caller: this.caller, clock: this.clock, random: seededRandom(1) };
   }
 
@@ -50,9 +50,9 @@ class Setup {
   }
 
   grant(): Grant {
-    const { ports, use } = this;
+    const { deps, use } = this;
     return new Grant({
-      ports: { ...ports, logger: silentLogger },
+      deps: { ...deps, logger: silentLogger },
       use,
       names: [Buffer.from('n')],
       attempt: 'a',
@@ -80,7 +80,7 @@ describe('releasing a lock', () => {
 
   it('is retried if the request is rejected with the overload error TOO_MANY_WAITING', async () => {
     const setup = new Setup('TOO_MANY_WAITING', 'TOO_MANY_WAITING', true);
-    void releaseAbandoned(setup.ports, 'a', setup.use);
+    void releaseAbandoned(setup.deps, 'a', setup.use);
     await setup.clock.advance(50 + 100);
     expect([setup.releases, setup.ends]).toEqual([3, [true]]);
   });
@@ -88,13 +88,13 @@ describe('releasing a lock', () => {
   it('sends no request if the lease is already lost', async () => {
     const setup = new Setup('DEADLINE_EXCEEDED', true);
     setup.leaseState = 'lost';
-    await releaseAbandoned(setup.ports, 'a', setup.use);
+    await releaseAbandoned(setup.deps, 'a', setup.use);
     expect([setup.releases, setup.ends]).toEqual([0, [false]]);
   });
 
   it('is not retried after the client is closed', async () => {
     const setup = new Setup('CLOSED', true);
-    await releaseAbandoned(setup.ports, 'a', setup.use);
+    await releaseAbandoned(setup.deps, 'a', setup.use);
     expect([setup.releases, setup.ends]).toEqual([1, [false]]);
   });
 

@@ -19,8 +19,8 @@ it("a call that needs the client's shared lease times out if every retry fails w
     if (attempts > 1_000) throw new Error('it asks without end');
     throw new QuorateError('LEASE_AT_RISK');
   };
-  const ports = { pool: { take } as unknown as LeasePool, clock, random: seededRandom(1) };
-  const ended = underSharedLease(ports, { ttl: 10_000, timeout: 400 }, async () => 'done').catch(
+  const deps = { pool: { take } as unknown as LeasePool, clock, random: seededRandom(1) };
+  const ended = underSharedLease(deps, { ttl: 10_000, timeout: 400 }, async () => 'done').catch(
     (error: unknown) => error,
   );
   await clock.advance(400);

@@ -73,8 +73,8 @@ async function compactions(
   };
   for (let minute = 0; minute < minutes; minute += restartMinutes) {
     const times = new RevisionTimes({ node, clock, saved });
-    const parts = { node, member, times, hasPressureCompaction, clock, logger: silentLogger };
-    const tasks = [times, new AutoCompaction(parts, { ms: 0, revisions: 0, ...kept })];
+    const deps = { node, member, times, hasPressureCompaction, clock, logger: silentLogger };
+    const tasks = [times, new AutoCompaction(deps, { ms: 0, revisions: 0, ...kept })];
     for (const task of tasks) task.start();
     await clock.advance(restartMinutes * MINUTE);
     for (const task of tasks) task.stop();

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { RESOURCES } from '../../../../server/member/maintenance/space.js';
-import { SpaceAlarm, type SpaceAlarmParts } from '../../../../server/member/maintenance/space-alarm.js';
+import { SpaceAlarm, type SpaceAlarmDeps } from '../../../../server/member/maintenance/space-alarm.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { del, put } from '../../node/requests.js';
 
@@ -21,7 +21,7 @@ async function start(members: number): Promise<void> {
   await cluster.quiet();
 }
 
-function watchSpace(member: RunningMember, parts: Partial<SpaceAlarmParts> = { quotaBytes: QUOTA }): SpaceAlarm {
+function watchSpace(member: RunningMember, deps: Partial<SpaceAlarmDeps> = { quotaBytes: QUOTA }): SpaceAlarm {
   const { node, store, kv, process: clock } = member;
   const pressure = { resources: RESOURCES, member: kv };
   const space = new SpaceAlarm({
@@ -32,7 +32,7 @@ function watchSpace(member: RunningMember, parts: Partial<SpaceAlarmParts> = { q
     logger: silentLogger,
     quotaBytes: 0,
     pressure,
-    ...parts,
+    ...deps,
   });
   space.start();
   return space;

@@ -37,7 +37,7 @@ function proposed(kind: PlaceKind) {
   return { proposals, proposal, waiter, attempt };
 }
 
-type ProposalEvent = (parts: ReturnType<typeof proposed>) => void;
+type ProposalEvent = (deps: ReturnType<typeof proposed>) => void;
 
 const EVENTS: readonly (readonly [string, ProposalEvent, Readonly<Record<PlaceKind, Waiter['outcomes']>>])[] = [
   [
@@ -112,15 +112,15 @@ describe('a Raft proposal', () => {
   for (const [name, trigger, outcomes] of EVENTS) {
     for (const kind of ['waiting', 'forwarded', 'placed'] as const) {
       it(`never gets two results: in state "${kind}", it ${outcomes[kind].length === 0 ? 'stays pending' : 'completes once'} when ${name}`, () => {
-        const parts = proposed(kind);
-        trigger(parts);
-        expect(parts.waiter.outcomes).toEqual(outcomes[kind]);
-        expect(parts.proposals.size).toBe(outcomes[kind].length === 0 ? 1 : 0);
+        const deps = proposed(kind);
+        trigger(deps);
+        expect(deps.waiter.outcomes).toEqual(outcomes[kind]);
+        expect(deps.proposals.size).toBe(outcomes[kind].length === 0 ? 1 : 0);
         // No later event gives a second outcome, and a proposal without one gets it now.
-        for (const [, again] of EVENTS) again(parts);
-        parts.proposals.failAll();
-        expect(parts.waiter.outcomes).toHaveLength(1);
-        expect(parts.proposals.size).toBe(0);
+        for (const [, again] of EVENTS) again(deps);
+        deps.proposals.failAll();
+        expect(deps.waiter.outcomes).toHaveLength(1);
+        expect(deps.proposals.size).toBe(0);
       });
     }
   }

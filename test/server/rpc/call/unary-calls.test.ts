@@ -10,7 +10,7 @@ import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { registerMethods } from '../../../../server/rpc/grpc-js/calls.js';
 import type { ServeUnary } from '../../../../server/rpc/call/unary-call.js';
 import { type CallContext, UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
-import { noCredentials, openCallPorts } from '../open-auth.js';
+import { noCredentials, openCallDeps } from '../open-auth.js';
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const server = new Server();
@@ -26,7 +26,7 @@ beforeAll(async () => {
     limiter,
     longCalls: new LongCalls(),
     member: { isReady: true, isLearner: false },
-    ...openCallPorts,
+    ...openCallDeps,
     clock: systemClock,
     logger: silentLogger,
   });

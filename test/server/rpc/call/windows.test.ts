@@ -36,14 +36,14 @@ describe('the HTTP/2 receive window', () => {
 
   it('is 8 MiB on the peer port', async () => {
     const identity = { memberId: 1n, clusterId: 7n };
-    const parts = {
+    const deps = {
       identity,
       listen: [endpointUrl('127.0.0.1', 0)],
       peers: new Map(),
       clock: systemClock,
       logger: silentLogger,
     };
-    const transport = new GrpcPeerTransport(parts);
+    const transport = new GrpcPeerTransport(deps);
     cleanups.push(() => transport.stop());
     await transport.listen();
     await expectWindows(dialled(transport.listening[0]?.port), 8 * MEBIBYTE);

@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import { InProcessServer, type LocalStatus } from '../../../../server/rpc/call/in-process.js';
 import { StreamCalls } from '../../../../server/rpc/call/registry.js';
 import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
-import { type RangeStreamPorts, serveRangeStream } from '../../../../server/rpc/kv/range-stream.js';
+import { type RangeStreamDeps, serveRangeStream } from '../../../../server/rpc/kv/range-stream.js';
 import { NOBODY } from '../../../../server/state/model/caller.js';
 import { Stats } from '../../../../server/stats/stats.js';
 
@@ -40,7 +40,7 @@ async function readTogether(limiter: RequestLimiter): Promise<{ names: string[];
     member: { rangeChunk },
     logger: silentLogger,
     limiter,
-  } as unknown as RangeStreamPorts);
+  } as unknown as RangeStreamDeps);
 
   const names: string[] = [];
   const handler = { onMessage: () => undefined, onEnd: ({ name }: LocalStatus) => void names.push(name) };

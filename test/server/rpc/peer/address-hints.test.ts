@@ -12,7 +12,7 @@ import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { memoryHints, sourceIpOf } from '../../../../server/rpc/peer/address-hints.js';
 import { hello } from '../../../../server/rpc/peer/peer-frames.js';
-import { GrpcPeerTransport, type PeerTransportParts } from '../../../../server/rpc/peer/peer-transport.js';
+import { GrpcPeerTransport, type PeerTransportDeps } from '../../../../server/rpc/peer/peer-transport.js';
 import { PeerAddresses } from '../../../../server/membership/peer-addresses.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
 import { Authority } from '../../../harness/certificates.js';
@@ -86,7 +86,7 @@ const saved = (folder: string) => readFile(join(folder, 'peer-addresses'), 'utf8
 describe.each(['builtin', 'grpc-js'] as const)(
   'dialing a peer at its last seen IP when DNS is stale (%s gRPC server)',
   (grpcServer) => {
-    async function start(memberId: bigint, parts: Partial<PeerTransportParts>) {
+    async function start(memberId: bigint, deps: Partial<PeerTransportDeps>) {
       const logged: string[] = [];
       const problems: string[] = [];
       const refusals: unknown[] = [];
@@ -100,7 +100,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       };
       const transport = new GrpcPeerTransport({
         ...{ grpcServer, clock, identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)] },
-        ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...parts },
+        ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...deps },
       });
       cleanups.push(() => transport.stop());
       await transport.listen();
@@ -115,8 +115,8 @@ describe.each(['builtin', 'grpc-js'] as const)(
 
     type Member = Awaited<ReturnType<typeof start>>;
     const dialing = (port: number, scheme = 'http') => ({ peers: new Map([[2n, [`${scheme}://${NAME}:${port}`]]]) });
-    const startTwo = (one: Member, port: number, parts: Partial<PeerTransportParts> = {}) =>
-      start(2n, { listen: [endpointUrl('127.0.0.1', port)], peers: new Map([[1n, one.urls]]), ...parts });
+    const startTwo = (one: Member, port: number, deps: Partial<PeerTransportDeps> = {}) =>
+      start(2n, { listen: [endpointUrl('127.0.0.1', port)], peers: new Map([[1n, one.urls]]), ...deps });
     const connected = ({ transport }: Member) => expect.poll(() => transport.levelOf(2n)).toBeDefined();
     const sendSnapshot = ({ transport }: Member) =>
       transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });

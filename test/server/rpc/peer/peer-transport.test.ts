@@ -41,9 +41,9 @@ async function listen(
   { peerUrls = [] as readonly string[], clock = systemClock, port = 0 } = {},
 ): Promise<Peer> {
   const logged: string[] = [];
-  const parts = { identity: { memberId, clusterId, peerUrls }, listen: [endpointUrl('127.0.0.1', port)], peers };
+  const deps = { identity: { memberId, clusterId, peerUrls }, listen: [endpointUrl('127.0.0.1', port)], peers };
   const stats = new PeerStatsTable(systemClock);
-  const transport = new GrpcPeerTransport({ grpcServer, ...parts, clock, logger: loggerTo(logged), stats });
+  const transport = new GrpcPeerTransport({ grpcServer, ...deps, clock, logger: loggerTo(logged), stats });
   running.push(transport);
   await transport.listen();
   return { transport, received: [], logged, url: transport.listening[0]?.url ?? '', stats };

@@ -7,8 +7,8 @@ import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js
 import { FaultProxy } from '../../../harness/fault-proxy.js';
 
 async function listening(memberId: bigint, peers: ReadonlyMap<bigint, readonly string[]>): Promise<GrpcPeerTransport> {
-  const parts = { identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)], peers };
-  const transport = new GrpcPeerTransport({ ...parts, clock: systemClock, logger: silentLogger });
+  const deps = { identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)], peers };
+  const transport = new GrpcPeerTransport({ ...deps, clock: systemClock, logger: silentLogger });
   await transport.listen();
   return transport;
 }

@@ -2,7 +2,7 @@
 import type { CronWrite } from '../../checkers/cron-record.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { CronRecords } from '../world/workload-ports.js';
+import type { CronRecords } from '../world/workload-deps.js';
 
 /** Puts cron keys outside the ranges that other simulated clients read or delete, whose checks assume unique values. */
 export const CRON_NAMESPACE = '\0';

@@ -21,9 +21,9 @@ import type {
   GrantReleaseCommand,
 } from '../../../../server/state/model/command.js';
 import type { Report } from './check-report.js';
-import type { GrantRecords } from '../world/workload-ports.js';
+import type { GrantRecords } from '../world/workload-deps.js';
 
-export interface GrantWaitsParts {
+export interface GrantWaitsDeps {
   readonly node: RaftNode;
   readonly grants: GrantMember;
   readonly records: Pick<GrantRecords, 'stateAt'>;
@@ -31,17 +31,17 @@ export interface GrantWaitsParts {
 }
 
 export class GrantWaits implements GrantMember {
-  readonly #parts: GrantWaitsParts;
+  readonly #deps: GrantWaitsDeps;
   /** One function per pending wait. It describes the missed wakeup, or returns undefined if the wait is justified. */
   readonly #open = new Set<() => string | undefined>();
 
-  constructor(parts: GrantWaitsParts) {
-    this.#parts = parts;
+  constructor(deps: GrantWaitsDeps) {
+    this.#deps = deps;
   }
 
   /** Checks all pending waits. Call it between steps, after the microtasks of the previous step have run. */
   check(): void {
-    const { node, report } = this.#parts;
+    const { node, report } = this.#deps;
     if (this.#open.size === 0 || !node.isServing) return;
     for (const missed of this.#open) {
       const what = missed();
@@ -50,37 +50,37 @@ export class GrantWaits implements GrantMember {
   }
 
   acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
-    return this.#parts.grants.acquire(command, options);
+    return this.#deps.grants.acquire(command, options);
   }
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }> {
-    return this.#parts.grants.release(command, options);
+    return this.#deps.grants.release(command, options);
   }
   proclaim(command: GrantProclaimCommand, options?: RequestOptions): Promise<{ header: Header }> {
-    return this.#parts.grants.proclaim(command, options);
+    return this.#deps.grants.proclaim(command, options);
   }
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }> {
-    return this.#parts.grants.force(command, options);
+    return this.#deps.grants.force(command, options);
   }
   describe(...args: Parameters<GrantMember['describe']>): Promise<QueuesReply> {
-    return this.#parts.grants.describe(...args);
+    return this.#deps.grants.describe(...args);
   }
   blockingHolder(attempt: string, options?: RequestOptions): string {
-    return this.#parts.grants.blockingHolder(attempt, options);
+    return this.#deps.grants.blockingHolder(attempt, options);
   }
   ranked(ranking: Ranking, limit: number, options?: RequestOptions): Promise<RankedReply> {
-    return this.#parts.grants.ranked(ranking, limit, options);
+    return this.#deps.grants.ranked(ranking, limit, options);
   }
   header(): Header {
-    return this.#parts.grants.header();
+    return this.#deps.grants.header();
   }
   get timeMs(): number {
-    return this.#parts.grants.timeMs;
+    return this.#deps.grants.timeMs;
   }
 
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const { attempt, name, change, until } = place;
-    return this.#during(this.#parts.grants.granted(place, options), () => {
-      const { grants } = this.#parts.node.machine;
+    return this.#during(this.#deps.grants.granted(place, options), () => {
+      const { grants } = this.#deps.node.machine;
       if (grants.clock.changes < change) return undefined;
       const entry = grants.find(attempt);
       if (entry === undefined) return `${attempt}, which is no longer queued`;
@@ -91,9 +91,9 @@ export class GrantWaits implements GrantMember {
   }
 
   next(name: string, change: number, options: RequestOptions): Promise<QueueReply> {
-    return this.#during(this.#parts.grants.next(name, change, options), () => {
-      const { changes } = this.#parts.node.machine.grants.clock;
-      const { change: last } = this.#parts.records.stateAt(name, changes);
+    return this.#during(this.#deps.grants.next(name, change, options), () => {
+      const { changes } = this.#deps.node.machine.grants.clock;
+      const { change: last } = this.#deps.records.stateAt(name, changes);
       return last > change ? `an observer of ${name} at change ${change}, although the state is at ${last}` : undefined;
     });
   }

@@ -8,7 +8,7 @@ import { type GrantLife, GrantSpec } from '../../checkers/grant-spec.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 import type { SessionChecks } from './sessions.js';
-import type { GrantRecords, GuardedWrite } from '../world/workload-ports.js';
+import type { GrantRecords, GuardedWrite } from '../world/workload-deps.js';
 
 export class GrantChecks implements GrantRecords {
   readonly #report: Report;

@@ -10,7 +10,7 @@ import { type GrantEntry, hasToken, isHeld } from '../../../../server/state/mode
 import type { Applied } from '../../../../server/state/model/result.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { GuardedTxn, HeldRecords, HeldEnd, Holding, AccessRequest } from '../world/workload-ports.js';
+import type { GuardedTxn, HeldRecords, HeldEnd, Holding, AccessRequest } from '../world/workload-deps.js';
 
 /** Matches the name prefixes that the SDK's recipes use. Cron names are in their own namespace. */
 const KINDS = /^(?:mutex|rwLock|semaphore|election|\0cron)\//;

@@ -14,9 +14,9 @@ import { LeaseSpec } from '../../checkers/lease-spec.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 import type { SessionChecks } from './sessions.js';
-import type { LeaseRecords } from '../world/workload-ports.js';
+import type { LeaseRecords } from '../world/workload-deps.js';
 
-export interface LeaseChecksParts extends LeaseChecksOptions {
+export interface LeaseChecksDeps extends LeaseChecksOptions {
   readonly report: Report;
   readonly reference: ReferenceState;
   readonly sessions: Pick<SessionChecks, 'takesEffect'>;
@@ -53,7 +53,7 @@ interface LeaderProgress {
 }
 
 export class LeaseChecks implements LeaseRecords {
-  readonly #parts: LeaseChecksParts;
+  readonly #deps: LeaseChecksDeps;
   readonly #spec: LeaseSpec;
   readonly #lateness: LeaseLateness;
   readonly #progress = new Map<Term, LeaderProgress>();
@@ -62,9 +62,9 @@ export class LeaseChecks implements LeaseRecords {
   /** The leases created through sessions, identified by the index of the granting entry. */
   readonly #ofSessions = new Set<LogIndex>();
 
-  constructor(parts: LeaseChecksParts) {
-    const { report, reference, electionMs, checkpointMs } = parts;
-    this.#parts = parts;
+  constructor(deps: LeaseChecksDeps) {
+    const { report, reference, electionMs, checkpointMs } = deps;
+    this.#deps = deps;
     this.#spec = new LeaseSpec(reference.first.revision);
     this.#lateness = new LeaseLateness({
       electionMs,
@@ -92,7 +92,7 @@ export class LeaseChecks implements LeaseRecords {
 
   rateOf(term: Term): number | undefined {
     const leader = this.#leaders.get(term);
-    return leader === undefined ? undefined : this.#parts.clockRateOf(leader) / 1000;
+    return leader === undefined ? undefined : this.#deps.clockRateOf(leader) / 1000;
   }
 
   /** Returns what the commit of this entry proves about how long its proposer was a working leader, if anything. */
@@ -111,14 +111,14 @@ export class LeaseChecks implements LeaseRecords {
   leads(node: RaftNode): void {
     const { id, core } = node;
     const { term, appliedIndex } = core;
-    const { nowMs, resumedAtMs } = this.#parts;
+    const { nowMs, resumedAtMs } = this.#deps;
     const atMs = nowMs();
     const progress = this.#progress.get(term) ?? this.#track(node);
     if (!progress.hasStartedTimers && core.termAt(appliedIndex) === term) {
-      const rate = this.#parts.clockRateOf(id) / 1000;
+      const rate = this.#deps.clockRateOf(id) / 1000;
       // The leader starts its lease timers at the next tick at the latest, or when it resumes after a pause.
       progress.appliedOwnMs ??= atMs;
-      progress.hasStartedTimers = atMs > progress.appliedOwnMs + this.#parts.heartbeatMs / rate;
+      progress.hasStartedTimers = atMs > progress.appliedOwnMs + this.#deps.heartbeatMs / rate;
       this.#lateness.leaderStarted({ term, member: String(id), rate, firstIndex: progress.firstIndex, atMs });
     }
     // A leader cannot propose during a leadership transfer, so treat the transfer like a pause.
@@ -133,25 +133,25 @@ export class LeaseChecks implements LeaseRecords {
 
   /** Processes newly committed entries. */
   advanced(): void {
-    this.#parts.reference.catchUp();
+    this.#deps.reference.catchUp();
   }
 
   /** Records the keepalives that a member received from a peer. */
   received(id: NodeId, message: PeerMessage): void {
     if (message.kind !== 'leaseQuestions') return;
-    const atMs = this.#parts.nowMs();
+    const atMs = this.#deps.nowMs();
     for (const ask of message.asks) if (ask.renew) this.#lateness.keepAliveReceived(String(id), String(ask.id), atMs);
   }
 
   /** Records that a member is handling a client's keepalive, until the returned function is called. */
   renewing(id: NodeId, lease: bigint): () => void {
     this.#lateness.opened(String(id), String(lease));
-    return () => this.#lateness.closed(String(id), String(lease), this.#parts.nowMs());
+    return () => this.#lateness.closed(String(id), String(lease), this.#deps.nowMs());
   }
 
   /** Checks that a member's keys and its leases' key lists refer to each other consistently. */
   checkMember(id: NodeId, { machine }: RaftNode): void {
-    const { report } = this.#parts;
+    const { report } = this.#deps;
     const leaseOf = leasesOfKeys(machine);
     for (const lease of machine.leases.all()) {
       for (const key of machine.leases.keysOf(lease.id)) {
@@ -164,11 +164,11 @@ export class LeaseChecks implements LeaseRecords {
   }
 
   #follow(entry: ReferenceEntry): void {
-    const { report } = this.#parts;
+    const { report } = this.#deps;
     const { index, term, command, stamp, applied, machine } = entry;
     if (command.kind === 'leaseGrant' && stamp !== undefined) this.#ofSessions.add(index);
     const spec = this.#spec;
-    const { takesEffect } = this.#parts.sessions;
+    const { takesEffect } = this.#deps.sessions;
     for (const complaint of spec.take({ ...entry, takesEffect })) report('lease-matches-log', complaint);
     if (command.kind.startsWith('lease') || applied.events.length > 0) {
       const { leases } = machine;

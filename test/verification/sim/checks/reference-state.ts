@@ -70,12 +70,12 @@ export class ReferenceState {
   readonly #followers: ((entry: ReferenceEntry) => void)[] = [];
 
   constructor(
-    parts: { readonly committed: Committed; readonly entries: Entries; readonly report: Report },
+    deps: { readonly committed: Committed; readonly entries: Entries; readonly report: Report },
     { conf, members, firstNumber = 1 }: MemberBootstrap,
   ) {
-    this.#committed = parts.committed;
-    this.#entries = parts.entries;
-    this.#report = parts.report;
+    this.#committed = deps.committed;
+    this.#entries = deps.entries;
+    this.#report = deps.report;
     this.#machine = StateMachine.create({ members });
     this.#points = [this.#point(conf)];
     this.first = { revision: firstNumber, counted: firstNumber === 1 ? 0 : firstNumber };

@@ -5,7 +5,7 @@
 import { SessionSpec } from '../../checkers/session-spec.js';
 import type { Report } from './check-report.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
-import type { SessionRecords } from '../world/workload-ports.js';
+import type { SessionRecords } from '../world/workload-deps.js';
 import { markOf } from './write-marks.js';
 
 export class SessionChecks implements SessionRecords {

@@ -37,8 +37,8 @@ export class StateHash {
   }
 
   #add(kv: KeyValue, sign: 1 | -1): void {
-    const known = parts.get(kv) ?? partsOf(kv);
-    parts.set(kv, known);
+    const known = deps.get(kv) ?? partsOf(kv);
+    deps.set(kv, known);
     this.#high = (this.#high + sign * known.high) | 0;
     this.#low = (this.#low + sign * known.low) | 0;
   }
@@ -137,15 +137,15 @@ function canonical(_: string, value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-interface Parts {
+interface Deps {
   readonly high: number;
   readonly low: number;
 }
 
 /** Hash cache. Each version of a key is needed twice: to add it to the sum and later to subtract it. */
-const parts = new WeakMap<KeyValue, Parts>();
+const deps = new WeakMap<KeyValue, Deps>();
 
-function partsOf(kv: KeyValue): Parts {
+function partsOf(kv: KeyValue): Deps {
   let low = hashText(0x811c9dc5, kv.key);
   low = hashText(Math.imul(low ^ kv.version, 0x9e3779b1), kv.value);
   low = Math.imul(low ^ kv.modRevision, 0x85ebca77);

@@ -45,7 +45,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     name: 'multi-slot claim checks only the newest slot',
     focus: NARROW.MISSED_SLOTS,
     hazard: 'An instance with a stale view repeats slots that other instances have already run.',
-    replacements: [{ file: CLAIM, find: 'slotText(oldest)', replace: 'slotText(this.#parts.slot)' }],
+    replacements: [{ file: CLAIM, find: 'slotText(oldest)', replace: 'slotText(this.#args.slot)' }],
   },
   {
     name: 'old slot runs after a newer one',
@@ -54,7 +54,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/recipes/cron/run-lock.ts',
-        find: 'isPassed = await hasNewerRun(parts);',
+        find: 'isPassed = await hasNewerRun(args);',
         replace: 'isPassed = false;',
       },
     ],

@@ -35,22 +35,22 @@ const DEPOSED_LEADER_CONTINUES: readonly Replacement[] = [
   },
   {
     file: 'node/lease/leases.ts',
-    find: "const propose: KeeperParts['propose'] = (command) => raft.proposeOwn(encode(command));",
+    find: "const propose: KeeperDeps['propose'] = (command) => raft.proposeOwn(encode(command));",
     replace:
       'const sent = new Set<string>();\n' +
-      "    const propose: KeeperParts['propose'] = (command) => {\n" +
+      "    const propose: KeeperDeps['propose'] = (command) => {\n" +
       '      const placed = raft.proposeOwn(encode(command));\n' +
       "      if (placed.ok || !('leases' in command)) return placed;\n" +
       '      const key = `${command.kind} ${command.leases.map(({ id }) => id).join()}`;\n' +
-      '      if (!sent.has(key)) this.#parts.forward(command);\n' +
+      '      if (!sent.has(key)) this.#deps.forward(command);\n' +
       '      sent.add(key);\n' +
       '      return placed;\n' +
       '    };',
   },
   {
     file: 'node/lease/leases.ts',
-    find: "  readonly read: KeeperParts['read'];",
-    replace: "  readonly forward: (command: Command) => void;\n  readonly read: KeeperParts['read'];",
+    find: "  readonly read: KeeperDeps['read'];",
+    replace: "  readonly forward: (command: Command) => void;\n  readonly read: KeeperDeps['read'];",
   },
   {
     file: 'node/raft-node.ts',
@@ -117,7 +117,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
         file: 'node/lease/leases.ts',
         find: '    this.#requests.add(request, deadline, waiter);',
         replace:
-          '    const known = this.#parts.state().leases.get(request.id);\n' +
+          '    const known = this.#deps.state().leases.get(request.id);\n' +
           '    if (!request.renew || known === undefined) this.#requests.add(request, deadline, waiter);\n' +
           '    else waiter.answered({ ttlMs: known.ttlMs, leftMs: known.ttlMs });',
       },
@@ -209,7 +209,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     name: 'inherited leases never expire',
     hazard: 'A new leader times only the leases that were granted or queried during its term.',
     replacements: [
-      { file: KEEPER, find: '    this.#untimed = parts.leases.all();', replace: '    this.#untimed = undefined;' },
+      { file: KEEPER, find: '    this.#untimed = deps.leases.all();', replace: '    this.#untimed = undefined;' },
     ],
   },
   {

@@ -41,9 +41,9 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'node/apply/applier.ts',
-        find: 'this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);',
+        find: 'this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);',
         replace:
-          'this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);\n    return applied.outcome.ok;',
+          'this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);\n    return applied.outcome.ok;',
       },
       {
         file: 'node/apply/applier.ts',
@@ -65,9 +65,9 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/apply/applier.ts',
-        find: 'this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);',
+        find: 'this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);',
         replace:
-          'const { proposals } = this.#parts;\n' +
+          'const { proposals } = this.#deps;\n' +
           '    proposals.entryApplied(entry.term, proposals.placedAt(entry.index) ?? this.#ownSeq(id), applied);',
       },
       {

@@ -81,7 +81,7 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: "'unknown') void releaseAbandoned(ports, attempt, use);",
+        find: "'unknown') void releaseAbandoned(deps, attempt, use);",
         replace: "'unknown') void attempt;",
       },
     ],

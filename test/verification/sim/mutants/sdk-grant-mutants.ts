@@ -153,7 +153,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'abandoned attempt not released',
     hazard: "The attempt's shared lease stays alive, so the attempt blocks the queue forever.",
-    replacements: [{ file: ACQUIRE, find: 'void releaseAbandoned(ports, id, use);', replace: 'use.end(true);' }],
+    replacements: [{ file: ACQUIRE, find: 'void releaseAbandoned(deps, id, use);', replace: 'use.end(true);' }],
   },
   {
     name: 'unconfirmed release left to lease expiry',
@@ -162,13 +162,13 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: '        void releaseAbandoned(ports, attempt, use);\n',
+        find: '        void releaseAbandoned(deps, attempt, use);\n',
         replace: '        use.end(false);\n',
       },
       {
         file: GRANT,
-        find: 'release(ports, attempt, use, options, to)',
-        replace: 'release(ports, attempt, use, { ...options, timeout: 500 }, to)',
+        find: 'release(deps, attempt, use, options, to)',
+        replace: 'release(deps, attempt, use, { ...options, timeout: 500 }, to)',
       },
     ],
   },
@@ -179,10 +179,10 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: 'const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));',
+        find: 'const place = await withRetries(deps, { signal, timeout }, (options) => caller.call(request, options));',
         replace:
           'const place = await caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
-          '    Object.assign(attempt, { id: randomId(ports.random, ATTEMPT_WORDS) });\n' +
+          '    Object.assign(attempt, { id: randomId(deps.random, ATTEMPT_WORDS) });\n' +
           '    return caller.call(grantAcquire(acquireFieldsOf(attempt, lease)), { signal, timeout });\n' +
           '  });',
       },

@@ -52,14 +52,14 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
         file: 'node/apply/applier.ts',
         find: 'const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);',
         replace:
-          "const timed = command.kind === 'clusterTime' ? { ...command, ms: Math.floor(this.#parts.now()) } : command;\n" +
+          "const timed = command.kind === 'clusterTime' ? { ...command, ms: Math.floor(this.#deps.now()) } : command;\n" +
           '    const applied = this.#machine.apply(timed, entry.term, entry.index, stamp, caller);',
       },
       {
         file: 'node/raft-node.ts',
         find: '      knownLevel: this.#features.known,\n      publish: (events) =>',
         replace:
-          '      knownLevel: this.#features.known,\n      now: () => parts.clock.now(),\n      publish: (events) =>',
+          '      knownLevel: this.#features.known,\n      now: () => deps.clock.now(),\n      publish: (events) =>',
       },
     ],
   },

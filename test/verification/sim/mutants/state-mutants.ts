@@ -59,14 +59,14 @@ export const STATE_MUTANTS: readonly Mutant[] = [
         file: 'node/apply/applier.ts',
         find: 'const applied = this.#machine.apply(command, entry.term, entry.index, stamp, caller);',
         replace:
-          "const isLate = command.kind === 'put' && this.#parts.wallTime() % 1000 < 20;\n" +
+          "const isLate = command.kind === 'put' && this.#deps.wallTime() % 1000 < 20;\n" +
           "    const applied = this.#machine.apply(isLate ? ({ kind: 'void' } as never) : command, entry.term, entry.index, stamp, caller);",
       },
       {
         file: 'node/raft-node.ts',
         find: '      knownLevel: this.#features.known,\n      publish: (events) =>',
         replace:
-          '      knownLevel: this.#features.known,\n      wallTime: () => parts.clock.wallTime(),\n      publish: (events) =>',
+          '      knownLevel: this.#features.known,\n      wallTime: () => deps.clock.wallTime(),\n      publish: (events) =>',
       },
     ],
   },

@@ -3,12 +3,12 @@ import { leaseIdNumber } from '../../../../client/core/ids.js';
 import type { Lease } from '../../../../client/index.js';
 import type { LeaseEnding } from '../../checkers/lease-life.js';
 import type { KeepaliveProxy, SeenRenewal } from './keepalive-proxy.js';
-import type { ProcessParts } from './recipe-process.js';
+import type { ProcessArgs } from './recipe-process.js';
 
 /** Bounds on the rate of any clock, against true time. */
 const RATE = { min: 0.88, max: 1.12 } as const;
 
-export interface CheckedLeaseParts extends Pick<ProcessParts, 'ports' | 'findings' | 'tally'> {
+export interface CheckedLeaseArgs extends Pick<ProcessArgs, 'deps' | 'findings' | 'tally'> {
   readonly proxy: KeepaliveProxy;
   readonly lease: Lease;
   /** Infinity for a lease without `releaseOnDisconnect`. */
@@ -19,30 +19,30 @@ export interface CheckedLeaseParts extends Pick<ProcessParts, 'ports' | 'finding
 export class CheckedLease {
   readonly lease: Lease;
   readonly graceMs: number;
-  readonly #parts: CheckedLeaseParts;
+  readonly #args: CheckedLeaseArgs;
   readonly #id: bigint;
 
-  constructor(parts: CheckedLeaseParts) {
-    this.#parts = parts;
-    this.lease = parts.lease;
-    this.graceMs = parts.graceMs;
-    this.#id = leaseIdNumber(parts.lease.id);
+  constructor(args: CheckedLeaseArgs) {
+    this.#args = args;
+    this.lease = args.lease;
+    this.graceMs = args.graceMs;
+    this.#id = leaseIdNumber(args.lease.id);
   }
 
   get ending(): LeaseEnding | undefined {
-    return this.#parts.ports.leaseRecords?.lives.find(({ id }) => id === String(this.#id))?.ended;
+    return this.#args.deps.leaseRecords?.lives.find(({ id }) => id === String(this.#id))?.ended;
   }
 
   /** A renewal that the client abandoned at an older member can reach the leader late, and then removes the binding. */
   get mayBeUnbound(): boolean {
-    return this.#parts.proxy.renewals.some(
+    return this.#args.proxy.renewals.some(
       ({ lease, stream, isAcknowledged }) => lease === this.#id && stream.isOld && !isAcknowledged,
     );
   }
 
   /** A client that saw its bound stream break must not rely on the lease after the grace period, unless it has renewed. */
   checkHeld(): void {
-    const graceStartMs = this.#parts.ports.clock.now() - this.graceMs / RATE.min;
+    const graceStartMs = this.#args.deps.clock.now() - this.graceMs / RATE.min;
     const isOver = this.#recent.some(
       ({ hasEpoch, stream }) => hasEpoch && (stream.brokeAtMs ?? Infinity) < graceStartMs,
     );
@@ -51,12 +51,12 @@ export class CheckedLease {
 
   /** A client may give up a live lease before its TTL only after a stream broke. */
   checkLoss(): void {
-    const { ports, tally } = this.#parts;
+    const { deps, tally } = this.#args;
     // The response that reveals the end of the grace period or of the TTL has not renewed the lease for the client.
     const isAccepted = ({ isAcknowledged, isIgnored }: SeenRenewal): boolean => isAcknowledged && !isIgnored;
     const recent = this.#since(-2, isAccepted);
     const renewed = recent.filter(isAccepted).length < 2 ? [] : recent;
-    if (this.ending !== undefined || ports.clock.now() >= this.#ttlEndMs(renewed) - this.lease.ttlMs / 100) return;
+    if (this.ending !== undefined || deps.clock.now() >= this.#ttlEndMs(renewed) - this.lease.ttlMs / 100) return;
     if (this.graceMs < Infinity && recent.some(({ stream }) => stream.brokeAtMs !== undefined))
       tally.add('leases given up after a disconnect');
     else this.report('lost', 'was given up although no stream broke');
@@ -68,12 +68,12 @@ export class CheckedLease {
     const recent = this.#recent;
     if (ending?.cause !== 'expired' || ending.atMs >= this.#ttlEndMs(recent)) return;
     const closedAtMs = Math.min(...recent.map(({ stream }) => stream.closedAtMs ?? Infinity));
-    if (ending.atMs >= closedAtMs + this.graceMs / RATE.max) this.#parts.tally.add('leases expired by a disconnect');
+    if (ending.atMs >= closedAtMs + this.graceMs / RATE.max) this.#args.tally.add('leases expired by a disconnect');
     else this.report('early', `expired at ${ending.atMs} ms, but its stream was closed at ${closedAtMs} ms`);
   }
 
   report(check: string, message: string): void {
-    this.#parts.findings.add(`disconnect-${check}`, `lease ${this.#id} with a grace of ${this.graceMs} ms ${message}`);
+    this.#args.findings.add(`disconnect-${check}`, `lease ${this.#id} with a grace of ${this.graceMs} ms ${message}`);
   }
 
   /** The last acknowledged renewal and all later ones. */
@@ -83,12 +83,12 @@ export class CheckedLease {
 
   /** Returns the renewals from the matching one at `position` on, or all if there is no such renewal. */
   #since(position: number, matches: (renewal: SeenRenewal) => boolean): readonly SeenRenewal[] {
-    const all = this.#parts.proxy.renewals.filter(({ lease }) => lease === this.#id);
+    const all = this.#args.proxy.renewals.filter(({ lease }) => lease === this.#id);
     const first = all.filter(matches).at(position);
     return first === undefined ? all : all.slice(all.indexOf(first));
   }
 
   #ttlEndMs([first]: readonly SeenRenewal[]): number {
-    return (first?.isAcknowledged ? first.sentAtMs : this.#parts.requestedAtMs) + this.lease.ttlMs / RATE.max;
+    return (first?.isAcknowledged ? first.sentAtMs : this.#args.requestedAtMs) + this.lease.ttlMs / RATE.max;
   }
 }

@@ -4,11 +4,11 @@
  */
 import { isQuorateError } from '../../../../client/index.js';
 import { between, chance, pick } from '../workload/draw.js';
-import type { MakeWorkload, SdkPorts, Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { MakeWorkload, SdkDeps, Target, WorkloadDeps } from '../world/workload-deps.js';
 import { CheckedLease } from './disconnect-checks.js';
 import { KeepaliveProxy } from './keepalive-proxy.js';
 import { type Process, ProcessPool } from './process-pool.js';
-import type { ProcessParts } from './recipe-process.js';
+import type { ProcessArgs } from './recipe-process.js';
 
 /** The leases of each process. The long TTLs have no periodic renewal that could hide a missing binding. */
 const LEASES = [
@@ -24,26 +24,26 @@ const SETTLE_MS = 20_000;
 /** In the quiet phase, the time from a kill until all bound leases have ended. */
 const HANDOVER_MS_MAX = 3_000;
 
-const sleep = (clock: WorkloadPorts['clock'], ms: number): Promise<void> =>
+const sleep = (clock: WorkloadDeps['clock'], ms: number): Promise<void> =>
   new Promise((resolve) => clock.setTimer(resolve, ms));
 
-export const makeDisconnectWorkload: MakeWorkload = (plan, ports) => {
-  const sdk: SdkPorts = {
-    counts: ports.sdk.counts,
-    addressOf: (id) => ports.sdk.addressOf(id),
+export const makeDisconnectWorkload: MakeWorkload = (plan, deps) => {
+  const sdk: SdkDeps = {
+    counts: deps.sdk.counts,
+    addressOf: (id) => deps.sdk.addressOf(id),
     begin(options) {
-      const process = ports.sdk.begin(options);
-      return { ...process, transport: new KeepaliveProxy(process.transport, () => ports.clock.now()) };
+      const process = deps.sdk.begin(options);
+      return { ...process, transport: new KeepaliveProxy(process.transport, () => deps.clock.now()) };
     },
   };
   const all: CheckedLease[] = [];
-  const pool = new ProcessPool({ ...ports, sdk }, (parts) => new Holder(parts, all), false);
+  const pool = new ProcessPool({ ...deps, sdk }, (args) => new Holder(args, all), false);
   return {
-    start: () => pool.start(plan.recipeClients ?? 0, pick(ports.random, [5_000, 30_000])),
+    start: () => pool.start(plan.recipeClients ?? 0, pick(deps.random, [5_000, 30_000])),
     quiet: () => pool.quiet(),
     async proveLive(targets) {
       (await pool.last()).holdLeases();
-      await sleep(ports.clock, SETTLE_MS);
+      await sleep(deps.clock, SETTLE_MS);
       await Promise.all([...pool.running.keys()].map((holder) => holder.proveHandover(targets)));
     },
     async judge() {
@@ -57,15 +57,15 @@ export const makeDisconnectWorkload: MakeWorkload = (plan, ports) => {
 };
 
 class Holder implements Process {
-  readonly #parts: ProcessParts;
+  readonly #args: ProcessArgs;
   readonly #proxy: KeepaliveProxy;
   readonly #all: CheckedLease[];
   readonly #held = new Set<CheckedLease>();
   #isQuiet = false;
 
-  constructor(parts: ProcessParts, all: CheckedLease[]) {
-    this.#parts = parts;
-    this.#proxy = parts.process.transport as KeepaliveProxy;
+  constructor(args: ProcessArgs, all: CheckedLease[]) {
+    this.#args = args;
+    this.#proxy = args.process.transport as KeepaliveProxy;
     this.#all = all;
   }
 
@@ -75,7 +75,7 @@ class Holder implements Process {
   }
 
   holdLeases(): void {
-    this.#parts.process.clock.defer(() => {
+    this.#args.process.clock.defer(() => {
       for (const kind of LEASES) void this.#hold(kind);
     });
   }
@@ -88,18 +88,18 @@ class Holder implements Process {
   async end(isKilled: boolean): Promise<void> {
     this.quiet();
     if (isKilled) this.#proxy.closeMemberSide(0);
-    this.#parts.process.end();
+    this.#args.process.end();
   }
 
   /** Kills the process. If it renews through a healthy member, its leases must end after their grace periods. */
   async proveHandover(targets: readonly Target[]): Promise<void> {
-    const { ports, tally } = this.#parts;
+    const { deps, tally } = this.#args;
     const { current, renewals } = this.#proxy;
-    const isServed = targets.some(({ id }) => ports.sdk.addressOf(id) === current?.address);
+    const isServed = targets.some(({ id }) => deps.sdk.addressOf(id) === current?.address);
     const isAnswered = renewals.every(({ stream, isAcknowledged }) => stream !== current || isAcknowledged);
     const isBound = isServed && isAnswered && current?.inner.isIntact === true && !current.isOld;
     await this.end(true);
-    await sleep(ports.clock, HANDOVER_MS_MAX);
+    await sleep(deps.clock, HANDOVER_MS_MAX);
     for (const held of this.#held) {
       if (!isBound || held.graceMs === Infinity || held.mayBeUnbound) continue;
       tally.add('handovers checked after a kill');
@@ -109,15 +109,15 @@ class Holder implements Process {
 
   /** Holds a lease, and a new one after each loss, until the process ends. */
   async #hold({ ttl, graceMs }: (typeof LEASES)[number]): Promise<void> {
-    const { client, ports, process } = this.#parts;
+    const { client, deps, process } = this.#args;
     const releaseOnDisconnect = graceMs < Infinity && { grace: graceMs };
     for (; ; await sleep(process.clock, CHECK_EVERY_MS)) {
-      const requestedAtMs = ports.clock.now();
+      const requestedAtMs = deps.clock.now();
       const lease = await client.lease.grant({ ttl, releaseOnDisconnect }).catch((error: unknown) => {
         if (!isQuorateError(error)) throw error;
       });
       if (lease === undefined) continue;
-      const held = new CheckedLease({ ...this.#parts, proxy: this.#proxy, lease, graceMs, requestedAtMs });
+      const held = new CheckedLease({ ...this.#args, proxy: this.#proxy, lease, graceMs, requestedAtMs });
       this.#all.push(held);
       this.#held.add(held);
       lease.signal.addEventListener('abort', () => {
@@ -129,16 +129,16 @@ class Holder implements Process {
   }
 
   async #injectCloses(): Promise<void> {
-    const { ports, random, tally, process } = this.#parts;
+    const { deps, random, tally, process } = this.#args;
     const pauseMsMax = pick(random, [2_000, 6_000, 60_000]);
     for (;;) {
-      await sleep(ports.clock, between(random, 0, pauseMsMax));
+      await sleep(deps.clock, between(random, 0, pauseMsMax));
       if (this.#isQuiet) return;
       const fault = pick(random, ['one-sided closes', 'two-sided closes', 'late notices'] as const);
       if (!this.#proxy.closeMemberSide(fault === 'late notices' ? between(random, 0, NOTICE_LATE_MS_MAX) : 0)) continue;
       if (fault !== 'one-sided closes') this.#proxy.current?.inner.notifyIfBroken();
       this.#proxy.isNextOld = chance(random, 25);
-      ports.trace(`the proxy of ${process.name} injects one of its ${fault}`);
+      deps.trace(`the proxy of ${process.name} injects one of its ${fault}`);
       tally.add(`keepalive ${fault}`);
     }
   }

@@ -6,7 +6,7 @@ import { type Codec, isQuorateError, type Job, put, type Queue } from '../../../
 import { decodeJob } from '../../../../client/recipes/queue/records.js';
 import type { FullStore } from '../plan/draw-full-store.js';
 import { between, chance } from '../workload/draw.js';
-import { isExpected, numbers, type ProcessParts } from './recipe-process.js';
+import { isExpected, numbers, type ProcessArgs } from './recipe-process.js';
 import { ATTEMPTS, type WorkChecks } from './work-checks.js';
 import { type WorkMix, WorkProcess } from './work-process.js';
 
@@ -21,7 +21,7 @@ const POLL_MS = 500;
 const CALL = { timeout: 5_000 } as const;
 
 export class FullStoreProcess {
-  readonly #parts: ProcessParts;
+  readonly #args: ProcessArgs;
   readonly #checks: WorkChecks;
   readonly #mix: WorkMix & FullStore;
   readonly #work: WorkProcess;
@@ -29,16 +29,16 @@ export class FullStoreProcess {
   #consuming = new AbortController();
   #isQuiet = false;
 
-  constructor(parts: ProcessParts, checks: WorkChecks, mix: WorkMix & FullStore) {
-    this.#parts = parts;
+  constructor(args: ProcessArgs, checks: WorkChecks, mix: WorkMix & FullStore) {
+    this.#args = args;
     this.#checks = checks;
     this.#mix = mix;
-    this.#work = new WorkProcess(parts, checks, mix);
+    this.#work = new WorkProcess(args, checks, mix);
     const codec: Codec = {
-      encode: (job) => String(job).padEnd(parts.random.below(mix.jobBytesMax)),
+      encode: (job) => String(job).padEnd(args.random.below(mix.jobBytesMax)),
       decode: (bytes) => Buffer.from(bytes).toString(),
     };
-    this.#queue = parts.client.queue('q', { value: numbers, codec, maxDepth: FULL_DEPTH_MAX });
+    this.#queue = args.client.queue('q', { value: numbers, codec, maxDepth: FULL_DEPTH_MAX });
   }
 
   get isStarted(): boolean {
@@ -66,25 +66,25 @@ export class FullStoreProcess {
 
   /** Waits until the other recipes have settled. Then a new consumer must drain the queue, and the alarm must clear. */
   async settle(others: readonly FullStoreProcess[]): Promise<void> {
-    const { client, ports, tally } = this.#parts;
+    const { client, deps, tally } = this.#args;
     this.#isQuiet = true;
     await this.#work.settle(others.map((other) => other.#work));
     await this.#until('full-lock-refused', LOCK_MS, () => this.#lock().then(() => undefined, String));
-    if (ports.space.hasAlarm) tally.add('full store settled during an alarm');
+    if (deps.space.hasAlarm) tally.add('full store settled during an alarm');
     void this.#consume().catch((error: unknown) => this.#expect(error));
     await this.#until('full-store-not-drained', DRAIN_MS, async () => {
       await this.#deleteLeftovers().catch((error: unknown) => this.#expect(error));
       const problem =
-        this.#checks.unfinishedJobs()?.slice(0, 200) ?? (ports.space.hasAlarm ? 'the alarm stays' : undefined);
+        this.#checks.unfinishedJobs()?.slice(0, 200) ?? (deps.space.hasAlarm ? 'the alarm stays' : undefined);
       return problem ?? client.kv.put('last', '', CALL).then(() => undefined, String);
     });
   }
 
   async #until(check: string, ms: number, problemOf: () => Promise<string | undefined>): Promise<void> {
-    const { ports, findings } = this.#parts;
-    const endAt = ports.clock.now() + ms;
+    const { deps, findings } = this.#args;
+    const endAt = deps.clock.now() + ms;
     for (let problem = await problemOf(); problem !== undefined; problem = await problemOf()) {
-      if (ports.clock.now() >= endAt) return findings.add(check, problem);
+      if (deps.clock.now() >= endAt) return findings.add(check, problem);
       await this.#pause(POLL_MS);
     }
   }
@@ -92,14 +92,14 @@ export class FullStoreProcess {
   /** Runs `action` after random pauses, until the fault phase ends. */
   async #repeat(pauseMsMax: number, action: () => Promise<unknown>): Promise<void> {
     for (;;) {
-      await this.#pause(this.#parts.random.below(pauseMsMax));
+      await this.#pause(this.#args.random.below(pauseMsMax));
       if (this.#isQuiet) return;
       await action().catch((error: unknown) => this.#expect(error));
     }
   }
 
   #lock(): Promise<void> {
-    const { client, random, tally } = this.#parts;
+    const { client, random, tally } = this.#args;
     return client.mutex('m').run(() => this.#pause(random.below(300)).then(() => tally.add('full store locks')), CALL);
   }
 
@@ -109,12 +109,12 @@ export class FullStoreProcess {
       await this.#queue.add(job, CALL);
       Object.assign(this.#checks.jobs.get(job) ?? {}, { isAdded: true });
     };
-    const burst = Array.from({ length: between(this.#parts.random, 1, BURST_JOBS_MAX) }, add);
+    const burst = Array.from({ length: between(this.#args.random, 1, BURST_JOBS_MAX) }, add);
     await Promise.all(burst.map((added) => added.catch((error: unknown) => this.#expect(error))));
   }
 
   async #consumeForAWhile(): Promise<void> {
-    const { process, random } = this.#parts;
+    const { process, random } = this.#args;
     const consuming = new AbortController();
     this.#consuming = consuming;
     process.clock.setTimer(() => consuming.abort(), random.below(4_000));
@@ -128,7 +128,7 @@ export class FullStoreProcess {
   }
 
   async #run(job: Job<number>): Promise<void> {
-    const { client, random, tally } = this.#parts;
+    const { client, random, tally } = this.#args;
     const record = this.#checks.jobs.get(job.value) ?? { completed: 0, failed: 0 };
     this.#checks.runsJob(job);
     await this.#pause(random.below(300));
@@ -148,23 +148,23 @@ export class FullStoreProcess {
 
   /** Deletes the effects and some dead letters, as the application would. */
   async #deleteLeftovers(): Promise<void> {
-    const { client, ports, tally } = this.#parts;
+    const { client, deps, tally } = this.#args;
     await client.kv.delete({ prefix: 'done/' }, CALL);
     const { entries } = await client.kv.list({ prefix: 'queue/q/dead/' }, { ...CALL, limit: LETTERS_MAX });
     for (const letter of entries.map(decodeJob)) {
       this.#checks.discards(letter);
-      if ((await this.#queue.deleteDeadLetter(letter.id, CALL)) && ports.space.hasAlarm)
+      if ((await this.#queue.deleteDeadLetter(letter.id, CALL)) && deps.space.hasAlarm)
         tally.add('dead letters deleted during an alarm');
     }
   }
 
   #expect(error: unknown): void {
-    this.#parts.ports.trace(`a request of ${this.#parts.process.name} fails: ${String(error)}`);
+    this.#args.deps.trace(`a request of ${this.#args.process.name} fails: ${String(error)}`);
     if (isExpected(error) || isQuorateError(error, 'NO_SPACE') || isQuorateError(error, 'QUEUE_FULL')) return;
-    this.#parts.findings.add('work-error', `${this.#parts.process.name}: ${String(error)}`);
+    this.#args.findings.add('work-error', `${this.#args.process.name}: ${String(error)}`);
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.process.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.process.clock.setTimer(resolve, ms));
   }
 }

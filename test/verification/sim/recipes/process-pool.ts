@@ -4,8 +4,8 @@ import { chance, pick } from '../workload/draw.js';
 import { Findings } from '../workload/findings.js';
 import { connectSdk } from '../workload/sdk-connect.js';
 import { Tally } from '../workload/tally.js';
-import type { WorkloadPorts } from '../world/workload-ports.js';
-import type { ProcessParts } from './recipe-process.js';
+import type { WorkloadDeps } from '../world/workload-deps.js';
+import type { ProcessArgs } from './recipe-process.js';
 
 export interface Process {
   start(): void;
@@ -18,27 +18,26 @@ export class ProcessPool<One extends Process> {
   /** The running processes, each with the addresses that it knows. */
   readonly running = new Map<One, readonly string[]>();
   readonly #tally = new Tally();
-  readonly #ports: WorkloadPorts;
-  readonly #make: (parts: ProcessParts) => One;
+  readonly #deps: WorkloadDeps;
+  readonly #make: (args: ProcessArgs) => One;
   readonly #hasTrueWallClocks: boolean;
   readonly #starting = new Set<Promise<unknown>>();
   #isQuiet = false;
 
   /** Without `hasTrueWallClocks`, a process's wall clock runs at the rate of its monotonic clock. */
-  constructor(ports: WorkloadPorts, make: (parts: ProcessParts) => One, hasTrueWallClocks = true) {
+  constructor(deps: WorkloadDeps, make: (args: ProcessArgs) => One, hasTrueWallClocks = true) {
     this.#hasTrueWallClocks = hasTrueWallClocks;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#make = make;
   }
 
   get counts(): Readonly<Record<string, number>> {
-    return { ...this.#ports.sdk.counts, ...this.#tally.counts };
+    return { ...this.#deps.sdk.counts, ...this.#tally.counts };
   }
 
   /** `lifeMs` is the mean time until a process is replaced. */
   start(size: number, lifeMs: number): void {
-    for (let count = 0; count < size; count += 1)
-      this.#replace(seededRandom(this.#ports.random.below(2 ** 32)), lifeMs);
+    for (let count = 0; count < size; count += 1) this.#replace(seededRandom(this.#deps.random.below(2 ** 32)), lifeMs);
   }
 
   quiet(): void {
@@ -49,13 +48,13 @@ export class ProcessPool<One extends Process> {
   /** Connects one more process, which is not started. */
   async last(): Promise<One> {
     await Promise.all(this.#starting);
-    return this.#begin(this.#ports.random);
+    return this.#begin(this.#deps.random);
   }
 
   /** An older process may know only members that are gone. */
   knowsAllMembers(process: One): boolean {
     const known = this.running.get(process) ?? [];
-    return this.#ports.targets().every(({ id }) => known.includes(this.#ports.sdk.addressOf(id)));
+    return this.#deps.targets().every(({ id }) => known.includes(this.#deps.sdk.addressOf(id)));
   }
 
   async closeAll(): Promise<void> {
@@ -67,7 +66,7 @@ export class ProcessPool<One extends Process> {
       this.#starting.delete(starting);
       if (this.#isQuiet) return;
       process.start();
-      this.#ports.clock.setTimer(
+      this.#deps.clock.setTimer(
         () => {
           if (this.#isQuiet) return;
           this.running.delete(process);
@@ -81,17 +80,17 @@ export class ProcessPool<One extends Process> {
   }
 
   async #begin(random: Random): Promise<One> {
-    const [ports, findings] = [this.#ports, this.findings];
-    const log = (message: string): void => ports.trace(`a recipe client logs: ${message}`);
+    const [deps, findings] = [this.#deps, this.findings];
+    const log = (message: string): void => deps.trace(`a recipe client logs: ${message}`);
     const wallAheadMs = pick(random, [0, 700, -700, 86_400_000]);
     const connected = await connectSdk({
-      ports,
+      deps,
       findings,
       process: { isDriftBounded: true, ...(this.#hasTrueWallClocks && { wallAheadMs }) },
       optionsOf: () => ({ logger: { debug: log, info: log, warn: log, error: log } }),
     });
     const process = this.#make({
-      ports,
+      deps,
       findings,
       tally: this.#tally,
       ...connected,

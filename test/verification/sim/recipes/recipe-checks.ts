@@ -5,7 +5,7 @@ import { SKEW_MS } from '../plan/draw-member-clocks.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Findings } from '../workload/findings.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { WorkloadPorts } from '../world/workload-ports.js';
+import type { WorkloadDeps } from '../world/workload-deps.js';
 
 export const BOUNDED_KEYS_MAX = 3;
 /** The fastest that a member's clock runs under the fault `clockRate`. */
@@ -19,7 +19,7 @@ interface Addition {
 
 export class RecipeChecks {
   readonly #plan: Plan;
-  readonly #ports: WorkloadPorts;
+  readonly #deps: WorkloadDeps;
   readonly #findings: Findings;
   readonly #rate: RateLimiterOptions;
   readonly #additions: Addition[] = [];
@@ -30,9 +30,9 @@ export class RecipeChecks {
   readonly #deadlines = new Map<string, number>();
   #counted = 0;
 
-  constructor(plan: Plan, ports: WorkloadPorts, findings: Findings, rate: RateLimiterOptions) {
+  constructor(plan: Plan, deps: WorkloadDeps, findings: Findings, rate: RateLimiterOptions) {
     this.#plan = plan;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#findings = findings;
     this.#rate = rate;
   }
@@ -51,7 +51,7 @@ export class RecipeChecks {
     const key = `expiring/${this.unique()}`;
     this.#deadlines.set(
       key,
-      this.#ports.clock.now() + ttl / (this.#plan.faults.clockRate === undefined ? 1 : CLOCK_RATE_MAX),
+      this.#deps.clock.now() + ttl / (this.#plan.faults.clockRate === undefined ? 1 : CLOCK_RATE_MAX),
     );
     return key;
   }
@@ -67,7 +67,7 @@ export class RecipeChecks {
   runs(key: string): void {
     const [stored] = this.#eventsOf(`once/${key}`, true);
     if (stored === undefined) return;
-    const isLockLost = this.#ports.leaseRecords?.lives.some(({ ended }) => ended?.cause === 'expired');
+    const isLockLost = this.#deps.leaseRecords?.lives.some(({ ended }) => ended?.cause === 'expired');
     if (isLockLost !== true) this.#findings.add('recipe-once', `${key} runs although its result is stored`);
   }
 
@@ -80,12 +80,12 @@ export class RecipeChecks {
   /** A permit must be used in the window of its reservation. Near a boundary, members disagree by their clock skew. */
   gotPermits(permits: number): void {
     const { limit, window } = this.#rate;
-    const now = WALL_START + this.#ports.clock.now();
+    const now = WALL_START + this.#deps.clock.now();
     const start = Math.floor(now / window) * window;
     if (now < start + SKEW_MS || now >= start + window - SKEW_MS) return;
     const sum = (this.#permits.get(start) ?? 0) + permits;
     this.#permits.set(start, sum);
-    const additions = this.#ports
+    const additions = this.#deps
       .history()
       .events.filter(({ type, kv }) => type === 'put' && kv.key.endsWith(`/${window}/${start}`));
     const reserved = additions.reduce((total, event) => total + changeOf(event), 0);
@@ -145,7 +145,7 @@ export class RecipeChecks {
   }
 
   #judgeExpiry(): void {
-    for (const { ended } of this.#ports.leaseRecords?.lives ?? []) {
+    for (const { ended } of this.#deps.leaseRecords?.lives ?? []) {
       for (const key of ended?.keys ?? []) {
         const earlyMs = (this.#deadlines.get(key) ?? 0) - (ended?.atMs ?? 0);
         if (earlyMs > 1) this.#findings.add('recipe-ttl', `${key} expired ${earlyMs} ms early`);
@@ -168,7 +168,7 @@ export class RecipeChecks {
   }
 
   #eventsOf(prefix: string, isExact = false): readonly Event[] {
-    return this.#ports.history().events.filter(({ kv }) => (isExact ? kv.key === prefix : kv.key.startsWith(prefix)));
+    return this.#deps.history().events.filter(({ kv }) => (isExact ? kv.key === prefix : kv.key.startsWith(prefix)));
   }
 }
 

@@ -16,7 +16,7 @@ import type { Random } from '../../../../server/lib/random.js';
 import { between, chance, pick } from '../workload/draw.js';
 import type { Findings } from '../workload/findings.js';
 import type { Tally } from '../workload/tally.js';
-import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 import { BOUNDED_KEYS_MAX, type RecipeChecks } from './recipe-checks.js';
 
 export const ACTIONS = ['add', 'id', 'once', 'permit', 'mirror', 'expire', 'append', 'transfer'] as const;
@@ -30,8 +30,8 @@ export interface Mix {
   readonly rate: RateLimiterOptions;
 }
 
-export interface ProcessParts {
-  readonly ports: WorkloadPorts;
+export interface ProcessArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
   readonly client: Client;
@@ -39,7 +39,7 @@ export interface ProcessParts {
   readonly random: Random;
 }
 
-type RecipeProcessParts = ProcessParts & { readonly checks: RecipeChecks; readonly mix: Mix };
+type RecipeProcessArgs = ProcessArgs & { readonly checks: RecipeChecks; readonly mix: Mix };
 
 const WORKERS = 2;
 /** The errors that faults can cause, besides those of an unavailable cluster. */
@@ -64,17 +64,17 @@ export function isExpected(error: unknown): boolean {
 }
 
 export class RecipeProcess {
-  readonly #parts: RecipeProcessParts;
+  readonly #args: RecipeProcessArgs;
   #mirror: Promise<Mirror<number> | undefined> | undefined;
   #lastId = 0;
   #isQuiet = false;
 
-  constructor(parts: RecipeProcessParts) {
-    this.#parts = parts;
+  constructor(args: RecipeProcessArgs) {
+    this.#args = args;
   }
 
   start(): void {
-    if (this.#parts.mix.actions.includes('mirror')) this.#openMirror();
+    if (this.#args.mix.actions.includes('mirror')) this.#openMirror();
     for (let worker = 0; worker < WORKERS; worker += 1) void this.#work();
   }
 
@@ -84,7 +84,7 @@ export class RecipeProcess {
 
   /** Completes each action once, and returns the revision of a last write. */
   async proveLive(): Promise<number> {
-    const { mix, client } = this.#parts;
+    const { mix, client } = this.#args;
     this.#openMirror();
     for (const action of mix.actions) {
       // An append stays unsupported if a member is lost before the feature level is raised.
@@ -96,17 +96,17 @@ export class RecipeProcess {
   async catchUp(last: number): Promise<void> {
     const mirror = await this.#mirror;
     await mirror?.waitFor(last);
-    if (mirror !== undefined) this.#parts.checks.mirrors(mirror);
+    if (mirror !== undefined) this.#args.checks.mirrors(mirror);
   }
 
   async end(isKilled: boolean): Promise<void> {
     this.#isQuiet = true;
-    if (!isKilled) await this.#parts.client.close({ timeout: 1_000 });
-    this.#parts.process.end();
+    if (!isKilled) await this.#args.client.close({ timeout: 1_000 });
+    this.#args.process.end();
   }
 
   async #work(): Promise<void> {
-    const { random, mix } = this.#parts;
+    const { random, mix } = this.#args;
     while (!this.#isQuiet) {
       await this.#run(pick(random, mix.actions), { timeout: pick(random, mix.timeoutsMs) });
       await this.#pause(random.below(2 * mix.thinkMs));
@@ -117,7 +117,7 @@ export class RecipeProcess {
   async #run(action: Mix['actions'][number], options: CallOptions): Promise<boolean> {
     try {
       await this[action](options);
-      this.#parts.tally.add(`recipe ${action} ok`);
+      this.#args.tally.add(`recipe ${action} ok`);
       return true;
     } catch (error) {
       this.#expect(error);
@@ -126,11 +126,11 @@ export class RecipeProcess {
   }
 
   #expect(error: unknown): undefined {
-    if (!isExpected(error)) this.#parts.findings.add('recipe-error', `${this.#parts.process.name}: ${String(error)}`);
+    if (!isExpected(error)) this.#args.findings.add('recipe-error', `${this.#args.process.name}: ${String(error)}`);
   }
 
   #openMirror(): void {
-    const { client, checks } = this.#parts;
+    const { client, checks } = this.#args;
     this.#mirror = client.mirror('mirrored/', { value: numbers }).then(
       (mirror) => {
         checks.mirrors(mirror);
@@ -143,9 +143,9 @@ export class RecipeProcess {
 
   /** Each addition has its own delta, which identifies it in the log. */
   async add(options: CallOptions): Promise<void> {
-    const addition = this.#parts.checks.beginAddition();
+    const addition = this.#args.checks.beginAddition();
     try {
-      addition.result = await this.#parts.client.counter('sum').add(addition.delta, options);
+      addition.result = await this.#args.client.counter('sum').add(addition.delta, options);
       addition.outcome = 'applied';
     } catch (error) {
       if (isQuorateError(error)) addition.outcome = error.outcome;
@@ -154,7 +154,7 @@ export class RecipeProcess {
   }
 
   async id(options: CallOptions): Promise<void> {
-    const { client, checks, random } = this.#parts;
+    const { client, checks, random } = this.#args;
     const before = this.#lastId;
     const id = await client.ids('id', { block: between(random, 1, 3) }).next(options);
     checks.gotId(id, before);
@@ -163,8 +163,8 @@ export class RecipeProcess {
 
   /** All processes use the same key for a few seconds. */
   async once(options: CallOptions): Promise<void> {
-    const { client, checks, random, ports } = this.#parts;
-    const key = `task${Math.floor(ports.clock.now() / 3_000)}`;
+    const { client, checks, random, deps } = this.#args;
+    const key = `task${Math.floor(deps.clock.now() / 3_000)}`;
     const run = async (grant: Grant): Promise<number> => {
       checks.runs(key);
       // Faults rarely end a lock within one run. After a release, the next runner overtakes this one in the same way.
@@ -178,7 +178,7 @@ export class RecipeProcess {
   }
 
   async permit(options: CallOptions): Promise<void> {
-    const { client, checks, random, mix } = this.#parts;
+    const { client, checks, random, mix } = this.#args;
     for (let burst = between(random, 1, 4); burst > 0; burst -= 1) {
       const permits = between(random, 1, Math.ceil(mix.rate.limit / 3));
       if ((await client.rateLimiter('rate', mix.rate).take(permits, options)).ok) checks.gotPermits(permits);
@@ -187,7 +187,7 @@ export class RecipeProcess {
 
   /** Changes the mirrored keys. A compaction makes the mirrors that are behind reload them. */
   async mirror(options: CallOptions): Promise<void> {
-    const { client, checks, random } = this.#parts;
+    const { client, checks, random } = this.#args;
     const key = `mirrored/${random.below(4)}`;
     const written = await (chance(random, 40)
       ? client.kv.delete(key, options)
@@ -201,14 +201,14 @@ export class RecipeProcess {
   }
 
   async expire(options: CallOptions): Promise<void> {
-    const { client, checks, random } = this.#parts;
+    const { client, checks, random } = this.#args;
     const ttl = between(random, 1_000, 4_000);
     await client.kv.put(checks.beginExpiringKey(ttl), '', { ...options, ttl });
   }
 
   /** Appends to a prefix of limited size, or empties it. */
   async append(options: CallOptions): Promise<void> {
-    const { client } = this.#parts;
+    const { client } = this.#args;
     const hasRoom = cmp({ prefix: 'bounded/' }).count.lessThan(BOUNDED_KEYS_MAX);
     const { ok } = await client.txn().if(hasRoom).then(append('bounded/', '')).commit(options);
     if (!ok) await client.kv.delete({ prefix: 'bounded/' }, options);
@@ -216,7 +216,7 @@ export class RecipeProcess {
 
   /** Moves an amount between two of three accounts, whose sum stays 0. */
   async transfer(options: CallOptions): Promise<void> {
-    const { client, random } = this.#parts;
+    const { client, random } = this.#args;
     const first = random.below(3);
     await client.transact(async (tx) => {
       for (const [account, amount] of [
@@ -231,6 +231,6 @@ export class RecipeProcess {
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.process.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.process.clock.setTimer(resolve, ms));
   }
 }

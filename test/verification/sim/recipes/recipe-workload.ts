@@ -7,26 +7,26 @@ import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
 import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { Plan } from '../plan/plan-types.js';
 import { between, pick, pickSome } from '../workload/draw.js';
-import type { MakeWorkload, Workload, WorkloadPorts } from '../world/workload-ports.js';
+import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.js';
 import { makeDisconnectWorkload } from './disconnect-workload.js';
 import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
 import { type Process, ProcessPool } from './process-pool.js';
 import { RecipeChecks } from './recipe-checks.js';
-import { ACTIONS, type Mix, type ProcessParts, RecipeProcess } from './recipe-process.js';
+import { ACTIONS, type Mix, type ProcessArgs, RecipeProcess } from './recipe-process.js';
 import { DEPTH_MAX, WorkChecks } from './work-checks.js';
 import { drawWorkMix, WorkProcess } from './work-process.js';
 
 const LIVES_MS = [5_000, 15_000, 60_000] as const;
 
-export const makeRecipeWorkload: MakeWorkload = (plan, ports) => {
-  if (isDisconnectSeed(plan.seed)) return makeDisconnectWorkload(plan, ports);
+export const makeRecipeWorkload: MakeWorkload = (plan, deps) => {
+  if (isDisconnectSeed(plan.seed)) return makeDisconnectWorkload(plan, deps);
   const store = drawFullStore(plan.seed);
-  if (store !== undefined) return fullStore(plan, ports, store);
-  return (isWorkSeed(plan.seed) ? work : data)(plan, ports);
+  if (store !== undefined) return fullStore(plan, deps, store);
+  return (isWorkSeed(plan.seed) ? work : data)(plan, deps);
 };
 
-const data: MakeWorkload = (plan, ports) => {
-  const { random } = ports;
+const data: MakeWorkload = (plan, deps) => {
+  const { random } = deps;
   const mix: Mix = {
     actions: pickSome(random, ACTIONS, between(random, 3, ACTIONS.length)),
     thinkMs: pick(random, [200, 400, 800]),
@@ -35,11 +35,8 @@ const data: MakeWorkload = (plan, ports) => {
     rate: { limit: pick(random, [3, 10, 300]), window: pick(random, [300, 1_000, 2_000]) },
     ...(plan.seed >= MIRROR_SEEDS_FROM && { actions: ['mirror'], thinkMs: 100 }),
   };
-  const pool: ProcessPool<RecipeProcess> = new ProcessPool(
-    ports,
-    (parts) => new RecipeProcess({ ...parts, checks, mix }),
-  );
-  const checks = new RecipeChecks(plan, ports, pool.findings, mix.rate);
+  const pool: ProcessPool<RecipeProcess> = new ProcessPool(deps, (args) => new RecipeProcess({ ...args, checks, mix }));
+  const checks = new RecipeChecks(plan, deps, pool.findings, mix.rate);
   return {
     start: () => pool.start(plan.recipeClients ?? 0, mix.lifeMs),
     quiet: () => pool.quiet(),
@@ -60,24 +57,24 @@ const data: MakeWorkload = (plan, ports) => {
   };
 };
 
-const work: MakeWorkload = (plan, ports) => {
+const work: MakeWorkload = (plan, deps) => {
   const mix = drawWorkMix(plan.seed);
-  return workloadOf(plan, ports, DEPTH_MAX, (parts, checks) => new WorkProcess(parts, checks, mix));
+  return workloadOf(plan, deps, DEPTH_MAX, (args, checks) => new WorkProcess(args, checks, mix));
 };
 
-function fullStore(plan: Plan, ports: WorkloadPorts, store: FullStore): Workload {
+function fullStore(plan: Plan, deps: WorkloadDeps, store: FullStore): Workload {
   const mix = {
     ...drawWorkMix(plan.seed),
     ...store,
     recipes: ['registry', 'partitions', 'feed'],
     isStoreFull: true,
   } as const;
-  const workload = workloadOf(plan, ports, FULL_DEPTH_MAX, (parts, checks) => new FullStoreProcess(parts, checks, mix));
+  const workload = workloadOf(plan, deps, FULL_DEPTH_MAX, (args, checks) => new FullStoreProcess(args, checks, mix));
   return {
     ...workload,
     drainMs: DRAIN_MS,
     get counts() {
-      return { ...workload.counts, ...ports.sessionRecords.counts, ...ports.space.counts };
+      return { ...workload.counts, ...deps.sessionRecords.counts, ...deps.space.counts };
     },
   };
 }
@@ -89,16 +86,16 @@ interface SettlingProcess<One> extends Process {
 
 function workloadOf<One extends SettlingProcess<One>>(
   plan: Plan,
-  ports: WorkloadPorts,
+  deps: WorkloadDeps,
   depthMax: number,
-  make: (parts: ProcessParts, checks: WorkChecks) => One,
+  make: (args: ProcessArgs, checks: WorkChecks) => One,
 ): Workload {
   // A lease detects a suspend by the wall clock, so that clock must also stay within the drift that the SDK tolerates.
   const isDriftFree = plan.faults.clockRate === undefined;
-  const pool: ProcessPool<One> = new ProcessPool(ports, (parts) => make(parts, checks), isDriftFree);
-  const checks = new WorkChecks(ports, pool.findings, depthMax);
+  const pool: ProcessPool<One> = new ProcessPool(deps, (args) => make(args, checks), isDriftFree);
+  const checks = new WorkChecks(deps, pool.findings, depthMax);
   return {
-    start: () => pool.start(plan.recipeClients ?? 0, pick(ports.random, LIVES_MS)),
+    start: () => pool.start(plan.recipeClients ?? 0, pick(deps.random, LIVES_MS)),
     quiet: () => pool.quiet(),
     /** The processes that have lived through the faults must recover. */
     async proveLive() {

@@ -3,7 +3,7 @@ import type { FeedBatch, Job, Partition } from '../../../../client/index.js';
 import type { StoredJob } from '../../../../client/recipes/queue/records.js';
 import type { Event } from '../../../../server/state/model/result.js';
 import type { Findings } from '../workload/findings.js';
-import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 
 export const PARTITIONS = 5;
 export const ATTEMPTS = 2;
@@ -26,7 +26,7 @@ export class WorkChecks {
   readonly sink = { token: 0, cursor: 0 };
   /** For each job, whether its `add` succeeded, and how often its function succeeded and failed. */
   readonly jobs = new Map<number, { isAdded: boolean; token: number; completed: number; failed: number }>();
-  readonly #ports: WorkloadPorts;
+  readonly #deps: WorkloadDeps;
   readonly #findings: Findings;
   readonly #depthMax: number;
   /** The jobs that became dead letters for a reason, and that a client may have deleted. */
@@ -36,9 +36,9 @@ export class WorkChecks {
   /** The snapshot that each consumer of the feed is receiving, by its token. */
   readonly #snapshots = new Map<number, string[]>();
 
-  constructor(ports: WorkloadPorts, findings: Findings, depthMax = DEPTH_MAX) {
+  constructor(deps: WorkloadDeps, findings: Findings, depthMax = DEPTH_MAX) {
     this.#depthMax = depthMax;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#findings = findings;
   }
 
@@ -46,7 +46,7 @@ export class WorkChecks {
   checkOwners(): void {
     for (const { process, partition } of this.owners) {
       if (process.isAsleep() || !isHeld(partition)) continue;
-      const last = this.#ports
+      const last = this.#deps
         .history()
         .events.findLast(({ kv }) => kv.key === `partitions/p/owners/${partition.index}`);
       if (last?.type === 'put' && last.revision.main === partition.token) continue;
@@ -174,7 +174,7 @@ export class WorkChecks {
   }
 
   #eventsOf(prefix: string): readonly Event[] {
-    return this.#ports.history().events.filter(({ kv }) => kv.key.startsWith(prefix));
+    return this.#deps.history().events.filter(({ kv }) => kv.key.startsWith(prefix));
   }
 }
 

@@ -12,7 +12,7 @@ import {
 } from '../../../../client/index.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import { between, chance, pick, pickSome } from '../workload/draw.js';
-import { isExpected, numbers, type ProcessParts } from './recipe-process.js';
+import { isExpected, numbers, type ProcessArgs } from './recipe-process.js';
 import { ATTEMPTS, DEPTH_MAX, FED, PARTITIONS, type WorkChecks } from './work-checks.js';
 
 const RECIPES = ['registry', 'partitions', 'queue', 'feed'] as const;
@@ -49,18 +49,18 @@ const POLL_MS = 250;
 
 export class WorkProcess {
   isStarted = false;
-  readonly #parts: ProcessParts;
+  readonly #args: ProcessArgs;
   readonly #checks: WorkChecks;
   readonly #mix: WorkMix;
   readonly #queue: Queue<unknown, number>;
   #isQuiet = false;
   #isEnded = false;
 
-  constructor(parts: ProcessParts, checks: WorkChecks, mix: WorkMix) {
-    this.#parts = parts;
+  constructor(args: ProcessArgs, checks: WorkChecks, mix: WorkMix) {
+    this.#args = args;
     this.#checks = checks;
     this.#mix = mix;
-    this.#queue = parts.client.queue('q', { value: numbers, maxDepth: DEPTH_MAX });
+    this.#queue = args.client.queue('q', { value: numbers, maxDepth: DEPTH_MAX });
   }
 
   start(): void {
@@ -75,14 +75,14 @@ export class WorkProcess {
 
   /** Joins the surviving processes, and waits until all recipes have settled among them. */
   async settle(others: readonly WorkProcess[]): Promise<void> {
-    const { findings, tally } = this.#parts;
+    const { findings, tally } = this.#args;
     const all = [...others, this];
     this.quiet();
     this.start();
-    if (this.#mix.isStoreFull !== true) await this.#parts.client.kv.put('last', '', { timeout: Infinity });
+    if (this.#mix.isStoreFull !== true) await this.#args.client.kv.put('last', '', { timeout: Infinity });
     const problemOf = {
       registry: async () => (await Promise.all(all.map((process) => process.#wrongInstances()))).find(Boolean),
-      partitions: () => this.#checks.unsettledPartitions(all.map((process) => process.#parts.process)),
+      partitions: () => this.#checks.unsettledPartitions(all.map((process) => process.#args.process)),
       queue: () => this.#checks.unfinishedJobs(),
       feed: () => this.#checks.unfedEvents(),
     };
@@ -99,7 +99,7 @@ export class WorkProcess {
   }
 
   async end(isKilled: boolean): Promise<void> {
-    const { client, process } = this.#parts;
+    const { client, process } = this.#args;
     this.#isQuiet = this.#isEnded = true;
     this.#checks.instances.delete(process.name);
     if (!isKilled) await client.close({ timeout: 1_000 });
@@ -108,7 +108,7 @@ export class WorkProcess {
   }
 
   async registry(): Promise<void> {
-    const { client, process, random } = this.#parts;
+    const { client, process, random } = this.#args;
     const check = (): boolean => this.#isQuiet || chance(random, 70);
     this.#checks.instances.add(process.name);
     await this.#wrongInstances();
@@ -119,7 +119,7 @@ export class WorkProcess {
   }
 
   async #wrongInstances(): Promise<string | undefined> {
-    const { client, process } = this.#parts;
+    const { client, process } = this.#args;
     const list = await client
       .registry('r')
       .instances({ timeout: POLL_MS })
@@ -131,7 +131,7 @@ export class WorkProcess {
   }
 
   partitions(): Promise<void> {
-    const { client, process, random, tally, findings } = this.#parts;
+    const { client, process, random, tally, findings } = this.#args;
     const { ttl, rebalanceDelay } = this.#mix;
     const own = async (partition: Partition): Promise<void> => {
       const owner = { process, partition };
@@ -154,7 +154,7 @@ export class WorkProcess {
   }
 
   queue(): Promise<void> {
-    const { client, random, tally } = this.#parts;
+    const { client, random, tally } = this.#args;
     const run = async (job: Job<number>): Promise<void> => {
       const record = this.#checks.jobs.get(job.value) ?? { completed: 0, failed: 0 };
       this.#checks.runsJob(job);
@@ -183,7 +183,7 @@ export class WorkProcess {
   }
 
   feed(): Promise<void> {
-    const { client, random, tally } = this.#parts;
+    const { client, random, tally } = this.#args;
     const { sink: stored } = this.#checks;
     const take = (batch: FeedBatch, after?: number): void => {
       this.#checks.fed(batch, after);
@@ -209,7 +209,7 @@ export class WorkProcess {
 
   /** Queues are UNSUPPORTED until all members have been connected at once. Any other end of a recipe is a fault. */
   async #keep(run: () => Promise<void>): Promise<void> {
-    const { findings, process } = this.#parts;
+    const { findings, process } = this.#args;
     for (;;) {
       const error = await run().catch((thrown: unknown) => thrown);
       if (this.#isEnded && (error === undefined || isQuorateError(error, 'CLOSED'))) return;
@@ -219,7 +219,7 @@ export class WorkProcess {
   }
 
   async #produce(): Promise<void> {
-    const { random } = this.#parts;
+    const { random } = this.#args;
     const { recipes } = this.#mix;
     const expect = (error: unknown): undefined => this.#expect(error);
     while (!this.#isQuiet) {
@@ -232,7 +232,7 @@ export class WorkProcess {
   }
 
   async #addJob(options: { readonly timeout: number }): Promise<void> {
-    const { random } = this.#parts;
+    const { random } = this.#args;
     const job = this.#checks.beginJob();
     const more = { ...(chance(random, 30) && { id: `id${random.below(3)}` }), delay: pick(random, [0, 0, 0, 700]) };
     const { added } = await this.#queue.add(job, { ...options, ...more });
@@ -241,7 +241,7 @@ export class WorkProcess {
 
   /** A compaction makes a feed that is behind take a new snapshot. */
   async #write(options: { readonly timeout: number }): Promise<void> {
-    const { client, random } = this.#parts;
+    const { client, random } = this.#args;
     const ops = pickSome(random, ['a', 'b', 'c'], between(random, 1, 2)).map((key) =>
       chance(random, 30) ? del(FED + key) : put(FED + key, String(random.below(1_000))),
     );
@@ -255,10 +255,10 @@ export class WorkProcess {
   #expect(error: unknown): undefined {
     if (isExpected(error) || isQuorateError(error, 'QUEUE_FULL')) return;
     if (this.#mix.isStoreFull === true && isQuorateError(error, 'NO_SPACE')) return;
-    this.#parts.findings.add('work-error', `${this.#parts.process.name}: ${String(error)}`);
+    this.#args.findings.add('work-error', `${this.#args.process.name}: ${String(error)}`);
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.process.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.process.clock.setTimer(resolve, ms));
   }
 }

@@ -18,7 +18,7 @@ import { UserChanges } from '../world/user-changes.js';
 import { describeError, World, type WorldOptions } from '../world/world.js';
 import { makeRecipeWorkload } from '../recipes/recipe-workload.js';
 import { makeWorkload } from '../workload/workload.js';
-import type { MakeWorkload, Workload } from '../world/workload-ports.js';
+import type { MakeWorkload, Workload } from '../world/workload-deps.js';
 
 export interface SimulationOptions extends WorldOptions {
   /** Replaces the standard workload, for tests of the simulator itself. */

@@ -5,7 +5,7 @@
 import type { Caller as UserId } from '../../../../server/state/model/caller.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import { describeCall, describeOutcome } from './describe-call.js';
 import type { Findings } from './findings.js';
 import { isRightsRefusal } from '../checks/rights.js';
@@ -31,8 +31,8 @@ export interface CallRequest {
   readonly isPhysical?: boolean;
 }
 
-export interface CallerParts {
-  readonly ports: WorkloadPorts;
+export interface CallerArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
   readonly sightings: Sightings;
@@ -56,13 +56,13 @@ interface Open {
 export class Caller {
   /** The operations in order of completion. */
   readonly history: Operation[] = [];
-  readonly #parts: CallerParts;
+  readonly #args: CallerArgs;
   readonly #lives = new HeaderChecker();
   #begun = 0;
   #idle = createDeferred<void>();
 
-  constructor(parts: CallerParts) {
-    this.#parts = parts;
+  constructor(args: CallerArgs) {
+    this.#args = args;
   }
 
   get openCalls(): number {
@@ -76,22 +76,22 @@ export class Caller {
 
   /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
   send(request: CallRequest): Promise<Operation> {
-    const { ports, tally } = this.#parts;
+    const { deps, tally } = this.#args;
     const { client, target, call, timeoutMs, cancelAfterMs, cancelsOnTimeout = false } = request;
-    ports.trace(`c${client} ${describeCall(call)} at m${target.id}`);
+    deps.trace(`c${client} ${describeCall(call)} at m${target.id}`);
     this.#begun += 1;
     // An AbortController is expensive, and most calls are never canceled.
     const controller = cancelAfterMs === undefined && !cancelsOnTimeout ? undefined : new AbortController();
     const done = createDeferred<Operation>();
-    const timer = ports.clock.setTimer(() => {
+    const timer = deps.clock.setTimer(() => {
       open.settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' });
       if (cancelsOnTimeout) controller?.abort();
     }, timeoutMs);
     const open: Open = {
       request,
-      startMs: ports.clock.now(),
+      startMs: deps.clock.now(),
       known: this.#lives.known(target),
-      usersKnown: request.user === undefined ? 0 : ports.rights.now,
+      usersKnown: request.user === undefined ? 0 : deps.rights.now,
       isCanceled: () => controller?.signal.aborted === true,
       settle: (outcome) => {
         open.isSettled = true;
@@ -102,7 +102,7 @@ export class Caller {
       settlements: 0,
     };
     if (cancelAfterMs === 0) controller?.abort();
-    else if (cancelAfterMs !== undefined) ports.clock.setTimer(() => controller?.abort(), cancelAfterMs);
+    else if (cancelAfterMs !== undefined) deps.clock.setTimer(() => controller?.abort(), cancelAfterMs);
     if (cancelAfterMs !== undefined) tally.add('calls taken back');
     this.#send(open, controller?.signal);
     return done.promise;
@@ -142,8 +142,8 @@ export class Caller {
       open.settle(outcome);
       return;
     }
-    const { ports, tally } = this.#parts;
-    if (ports.targets().some(({ kv }) => kv === open.request.target.kv)) tally.add('late answers');
+    const { deps, tally } = this.#args;
+    if (deps.targets().some(({ kv }) => kv === open.request.target.kv)) tally.add('late answers');
   }
 
   #receive(open: Open, read: () => Received): Outcome {
@@ -168,10 +168,10 @@ export class Caller {
   }
 
   #record({ request, startMs }: Open, outcome: Outcome): Operation {
-    const { ports, sightings, onAnswer } = this.#parts;
+    const { deps, sightings, onAnswer } = this.#args;
     const { client, target, call } = request;
-    const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: ports.clock.now() };
-    ports.trace(`c${client} ${describeOutcome(outcome)}`);
+    const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: deps.clock.now() };
+    deps.trace(`c${client} ${describeOutcome(outcome)}`);
     this.history.push(operation);
     this.#count(call, outcome);
     sightings.learn(call, outcome);
@@ -184,7 +184,7 @@ export class Caller {
   }
 
   #count(call: Call, outcome: Outcome): void {
-    const { tally } = this.#parts;
+    const { tally } = this.#args;
     tally.add(`${nameOf(call)} ${outcome.kind}`);
     if (outcome.kind !== 'ok') tally.add(`code ${outcome.code}`);
     else if (call.kind === 'range') tally.add('reads');
@@ -196,7 +196,7 @@ export class Caller {
     const { call, user } = open.request;
     const asked = askedOf(call);
     if (user === undefined || asked === undefined || outcome.kind === 'unknown') return;
-    const { allowed, refused } = this.#parts.ports.rights.since(isStale(call) ? 0 : open.usersKnown, user, asked);
+    const { allowed, refused } = this.#args.deps.rights.since(isStale(call) ? 0 : open.usersKnown, user, asked);
     const isRefused = outcome.kind === 'failed' && isRightsRefusal(outcome.code);
     if (outcome.kind === 'ok' && isRead(call) && !allowed)
       this.#report(open, 'succeeded, although the user never had read permission');
@@ -206,8 +206,8 @@ export class Caller {
 
   #report({ request: { client, target, call } }: Open, complaint: string): void {
     const message = `c${client} ${describeCall(call)} at m${target.id}: ${complaint}`;
-    this.#parts.findings.add('client', message);
-    this.#parts.ports.trace(`violation: ${message}`);
+    this.#args.findings.add('client', message);
+    this.#args.deps.trace(`violation: ${message}`);
   }
 }
 

@@ -3,7 +3,7 @@ import type { Random } from '../../../../server/lib/random.js';
 import { type Caller as UserId, NOBODY } from '../../../../server/state/model/caller.js';
 import type { Call, Operation } from '../../checkers/operation.js';
 import { isRightsRefusal } from '../checks/rights.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Caller } from './caller.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import { ENDLESS_MS } from './mix.js';
@@ -16,9 +16,9 @@ const RETRY_PAUSE_MS = 300;
 const NO_MEMBER_PAUSE_MS = 200;
 const CANCEL_AFTER_MS = 400;
 
-export interface ClientParts {
+export interface ClientArgs {
   readonly client: number;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly caller: Caller;
   readonly board: Board;
   readonly random: Random;
@@ -27,7 +27,7 @@ export interface ClientParts {
 }
 
 export class Client {
-  readonly #parts: ClientParts;
+  readonly #args: ClientArgs;
   readonly #context: ActionContext;
   readonly #isRoaming: boolean;
   /** The preferred member of a client that does not roam, chosen at its first call. */
@@ -37,9 +37,9 @@ export class Client {
   /** The member that rejected or did not respond to the last call. */
   #avoided: bigint | undefined;
 
-  constructor(parts: ClientParts) {
-    const { client, board, random } = parts;
-    this.#parts = parts;
+  constructor(args: ClientArgs) {
+    const { client, board, random } = args;
+    this.#args = args;
     this.#isRoaming = chance(random, board.mix.roamingPercent);
     this.#context = {
       ...board,
@@ -56,7 +56,7 @@ export class Client {
   }
 
   async run(): Promise<void> {
-    const { random, board } = this.#parts;
+    const { random, board } = this.#args;
     await this.#pause(random.below(board.mix.thinkMs + 1));
     while (!this.#hasEnded) {
       await actions[pickWeighted(random, board.mix.actions).name](this.#context);
@@ -65,7 +65,7 @@ export class Client {
   }
 
   async #ask(call: Call, { isPhysical = false }: { isPhysical?: boolean } = {}): Promise<Operation | undefined> {
-    const { client, caller, random, board } = this.#parts;
+    const { client, caller, random, board } = this.#args;
     if (this.#hasEnded) return undefined;
     const target = this.#target();
     if (target === undefined) {
@@ -95,7 +95,7 @@ export class Client {
   }
 
   async #sendWithRetries(make: () => Call): Promise<Operation | undefined> {
-    const { random, board } = this.#parts;
+    const { random, board } = this.#args;
     for (let tries = 1; ; tries += 1) {
       const operation = await this.#ask(make());
       if (operation === undefined || !isWorthAnotherTry(operation.outcome)) return operation;
@@ -107,16 +107,16 @@ export class Client {
 
   /** Returns the client's cached identity, which is refreshed only after a permission error. */
   #login(): UserId | undefined {
-    const { user, ports } = this.#parts;
+    const { user, deps } = this.#args;
     if (user === undefined) return undefined;
-    this.#known ??= ports.rights.loginOf(user) ?? NOBODY;
+    this.#known ??= deps.rights.loginOf(user) ?? NOBODY;
     return this.#known;
   }
 
   /** Picks the preferred member, or a random one if the preferred member is down or failed the last call. */
   #target(): Target | undefined {
-    const { ports, random } = this.#parts;
-    const targets = ports.targets();
+    const { deps, random } = this.#args;
+    const targets = deps.targets();
     const others = targets.filter(({ id }) => id !== this.#avoided);
     const candidates = others.length > 0 ? others : targets;
     if (candidates.length === 0) return undefined;
@@ -125,13 +125,13 @@ export class Client {
   }
 
   #think(): Promise<void> {
-    const { random, board } = this.#parts;
+    const { random, board } = this.#args;
     const { thinkMs, burstPercent } = board.mix;
     if (chance(random, burstPercent)) return this.#pause(random.below(4));
     return this.#pause(between(random, 0, Math.round((200 * thinkMs) / (100 - burstPercent))));
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.deps.clock.setTimer(resolve, ms));
   }
 }

@@ -5,7 +5,7 @@ import { longTail } from '../../../../testing/virtual/draws.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
 import { CRON_NAMESPACE } from '../checks/cron.js';
 import { connectSdk } from './sdk-connect.js';
-import { CronProcess, type CronParts } from './cron-process.js';
+import { CronProcess, type CronArgs } from './cron-process.js';
 import { chance, pick } from './draw.js';
 
 const PAUSE_MS = 200;
@@ -18,15 +18,15 @@ const WRONG_MS = [2_000, 600_000, 86_400_000] as const;
 const RIGHT_MS = 20;
 
 export class CronClient {
-  readonly #parts: CronParts;
+  readonly #args: CronArgs;
   readonly #random: Random;
   #running: Promise<void> | undefined;
   #quieted: (() => void) | undefined;
   #hasEnded = false;
   #instance: CronProcess | undefined;
 
-  constructor(parts: CronParts, random: Random) {
-    this.#parts = parts;
+  constructor(args: CronArgs, random: Random) {
+    this.#args = args;
     this.#random = random;
   }
 
@@ -37,7 +37,7 @@ export class CronClient {
   /** Triggers a run manually, as an operator would, and ignores any error. */
   trigger(schedule: string): void {
     if (this.#instance === undefined) return;
-    this.#parts.tally.add('cron runs asked for');
+    this.#args.tally.add('cron runs asked for');
     this.#instance.client.schedules.trigger(schedule).catch(() => undefined);
   }
 
@@ -65,7 +65,7 @@ export class CronClient {
   }
 
   async #run(): Promise<void> {
-    const { mix } = this.#parts;
+    const { mix } = this.#args;
     while (!this.#hasEnded) {
       const instance = await this.#begin(this.#drawAheadMs());
       this.#instance = instance;
@@ -86,7 +86,7 @@ export class CronClient {
   }
 
   async #untilEnd(instance: CronProcess, isDying: boolean): Promise<void> {
-    const { mix } = this.#parts;
+    const { mix } = this.#args;
     await this.#pause(this.#random.below(2 * mix.lifeMs));
     if (!isDying || !chance(this.#random, mix.atWorkPercent)) return;
     const moment = pick(this.#random, ['slot', 'begins', 'begins', 'ends'] as const);
@@ -96,43 +96,43 @@ export class CronClient {
   }
 
   /** Ends the process, either by closing its client or as a crash. */
-  async #endOf(instance: CronProcess, isDying = chance(this.#random, this.#parts.mix.deathPercent)): Promise<void> {
-    const { tally } = this.#parts;
+  async #endOf(instance: CronProcess, isDying = chance(this.#random, this.#args.mix.deathPercent)): Promise<void> {
+    const { tally } = this.#args;
     tally.add(isDying ? 'cron processes died' : 'cron processes closed');
     if (!isDying) await instance.client.close();
     instance.end();
   }
 
   async #begin(wallAheadMs: number): Promise<CronProcess> {
-    const { ports, findings, recorder, mix } = this.#parts;
+    const { deps, findings, recorder, mix } = this.#args;
     const { client, process } = await connectSdk({
-      ports,
+      deps,
       findings,
       process: { isDriftBounded: true, wallAheadMs },
       optionsOf: (name) => ({ namespace: CRON_NAMESPACE, logger: this.#loggerOf(name) }),
     });
-    recorder.begins(process.name, WALL_START + ports.clock.now());
-    const instance = new CronProcess(this.#parts, client, process, this.#random);
-    await instance.open(ports.clock.now() >= mix.deployAtMs ? 1 : 0);
+    recorder.begins(process.name, WALL_START + deps.clock.now());
+    const instance = new CronProcess(this.#args, client, process, this.#random);
+    await instance.open(deps.clock.now() >= mix.deployAtMs ? 1 : 0);
     return instance;
   }
 
   #loggerOf(name: string): Logger {
-    const log = (message: string): void => this.#parts.ports.trace(`${name} logs: ${message}`);
+    const log = (message: string): void => this.#args.deps.trace(`${name} logs: ${message}`);
     return { debug: log, info: log, warn: log, error: log };
   }
 
   #drawAheadMs(): number {
-    const isWrong = chance(this.#random, this.#parts.mix.wrongClockPercent);
+    const isWrong = chance(this.#random, this.#args.mix.wrongClockPercent);
     const ms = isWrong ? longTail(this.#random, 0, pick(this.#random, WRONG_MS)) : this.#random.below(RIGHT_MS);
     return this.#random.below(2) === 0 ? ms : -ms;
   }
 
   #untilSlot(): Promise<void> {
-    return this.#pause(SECOND_MS - (this.#parts.ports.clock.now() % SECOND_MS));
+    return this.#pause(SECOND_MS - (this.#args.deps.clock.now() % SECOND_MS));
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.deps.clock.setTimer(resolve, ms));
   }
 }

@@ -5,7 +5,7 @@ import type { Operation } from '../../checkers/operation.js';
 import { longTail, streamOf } from '../../../../testing/virtual/draws.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { WorkloadPorts } from '../world/workload-ports.js';
+import type { WorkloadDeps } from '../world/workload-deps.js';
 import { CronClient } from './cron-client.js';
 import { drawCronMix } from './cron-mix.js';
 import { CronRecorder } from './cron-recorder.js';
@@ -27,15 +27,15 @@ const TAKEN_UP_MS = 5_000;
 const CUT_OFF_ELECTIONS = 5;
 const ASKED_MS_MAX = 10_000;
 
-export interface CronClientsParts {
+export interface CronClientsArgs {
   readonly plan: Plan;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
 }
 
 export class CronClients {
-  readonly #parts: CronClientsParts;
+  readonly #args: CronClientsArgs;
   readonly #recorder = new CronRecorder();
   readonly #clients: readonly CronClient[];
   readonly #calmMs: number;
@@ -45,9 +45,9 @@ export class CronClients {
   readonly #triggerRandom: Random;
   #hasEnded = false;
 
-  constructor(parts: CronClientsParts) {
-    const { plan, ports, findings, tally } = parts;
-    this.#parts = parts;
+  constructor(args: CronClientsArgs) {
+    const { plan, deps, findings, tally } = args;
+    this.#args = args;
     // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'cron workload');
     const mix = drawCronMix(random, plan.faultyMs);
@@ -55,7 +55,7 @@ export class CronClients {
     this.#schedules = mix.schedules.map(({ name }) => name);
     this.#triggerRandom = streamOf(plan.seed, 'cron runs by hand');
     this.#takenUpMs = Math.max(TAKEN_UP_MS, CUT_OFF_ELECTIONS * plan.electionMs + 1_000);
-    const shared = { ports, findings, tally, recorder: this.#recorder, mix };
+    const shared = { deps, findings, tally, recorder: this.#recorder, mix };
     this.#clients = Array.from(
       { length: plan.cronClients },
       () => new CronClient(shared, seededRandom(random.below(0x1_0000_0000))),
@@ -73,7 +73,7 @@ export class CronClients {
 
   /** Triggers manual runs at random intervals until the simulation ends. */
   #triggerLater(): void {
-    this.#parts.ports.clock.setTimer(
+    this.#args.deps.clock.setTimer(
       () => {
         if (this.#hasEnded) return;
         pick(this.#triggerRandom, this.#clients).trigger(pick(this.#triggerRandom, this.#schedules));
@@ -87,7 +87,7 @@ export class CronClients {
   async checkLiveness(): Promise<void> {
     const [first, ...others] = this.#clients;
     if (first === undefined) return;
-    const { clock } = this.#parts.ports;
+    const { clock } = this.#args.deps;
     await Promise.all([first.renew(true), ...others.map((client) => client.renew(false))]);
     const from = WALL_START + clock.now();
     await new Promise<void>((resolve) => clock.setTimer(resolve, this.#calmMs));
@@ -98,7 +98,7 @@ export class CronClients {
 
   /** Returns the cron writes up to `revision`, each as a put of the synthetic key. */
   writes(revision: number): readonly Operation[] {
-    const endMs = this.#parts.ports.clock.now();
+    const endMs = this.#args.deps.clock.now();
     return this.#revisions(revision).map((made) => ({
       client: FOUND_CLIENT + made,
       member: 'the log',
@@ -122,18 +122,18 @@ export class CronClients {
 
   /** Runs the cron checks. All processes and their leases must have ended. */
   judge(): void {
-    const { plan, ports, findings, tally } = this.#parts;
+    const { plan, deps, findings, tally } = this.#args;
     if (plan.cronClients === 0) return;
-    const { held, sdk, sessionRecords } = ports;
+    const { held, sdk, sessionRecords } = deps;
     // If other SDK workloads are present, they have already added these shared counters.
     const isAlone = plan.sessionClients + plan.sdkGrantClients === 0;
     const counts = isAlone ? { ...sessionRecords.counts, ...sdk.counts, ...held.counts } : {};
     for (const [name, count] of Object.entries(counts)) tally.add(name, count);
-    this.#recorder.judge(plan, ports, findings);
+    this.#recorder.judge(plan, deps, findings);
   }
 
   #revisions(until: number): readonly number[] {
-    return [...this.#parts.ports.cron.revisions].filter((revision) => revision <= until);
+    return [...this.#args.deps.cron.revisions].filter((revision) => revision <= until);
   }
 }
 

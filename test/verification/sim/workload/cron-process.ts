@@ -3,7 +3,7 @@ import type { Client, CronRun, Schedule } from '../../../../client/index.js';
 import type { Random } from '../../../../server/lib/random.js';
 import { longTail } from '../../../../testing/virtual/draws.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
-import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 import type { CronMix, CronRelease } from './cron-mix.js';
 import type { CronRecorder } from './cron-recorder.js';
 import { chance } from './draw.js';
@@ -11,8 +11,8 @@ import type { Findings } from './findings.js';
 import type { Tally } from './tally.js';
 
 /** The dependencies that all cron processes of a run share. */
-export interface CronParts {
-  readonly ports: WorkloadPorts;
+export interface CronArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
   readonly recorder: CronRecorder;
@@ -29,23 +29,23 @@ const DEATH_MS_MAX = 10;
 export class CronProcess {
   readonly client: Client;
   readonly process: SdkProcess;
-  readonly #parts: CronParts;
+  readonly #args: CronArgs;
   readonly #random: Random;
   readonly #quieted = new AbortController();
   #schedules: readonly Schedule[] = [];
   #death: { readonly at: DeathAtWork; readonly die: () => void } | undefined;
 
-  constructor(parts: CronParts, client: Client, process: SdkProcess, random: Random) {
-    this.#parts = parts;
+  constructor(args: CronArgs, client: Client, process: SdkProcess, random: Random) {
+    this.#args = args;
     this.client = client;
     this.process = process;
     this.#random = random;
-    process.onResumed(() => parts.ports.held.resumed(process.name));
+    process.onResumed(() => args.deps.held.resumed(process.name));
   }
 
   /** Registers all schedules with the settings of the application's first (0) or second (1) release. */
   async open(release: 0 | 1): Promise<void> {
-    const { mix, findings, tally } = this.#parts;
+    const { mix, findings, tally } = this.#args;
     try {
       this.#schedules = await Promise.all(
         mix.schedules.map(({ name, releases }) => {
@@ -77,33 +77,33 @@ export class CronProcess {
   }
 
   end(): void {
-    const { ports, recorder } = this.#parts;
-    recorder.ends(this.process.name, WALL_START + ports.clock.now());
-    ports.held.processEnded(this.process.name);
+    const { deps, recorder } = this.#args;
+    recorder.ends(this.process.name, WALL_START + deps.clock.now());
+    deps.held.processEnded(this.process.name);
     this.process.end();
   }
 
   async #run(schedule: string, { jobMsMax, failedPercent }: CronRelease, run: CronRun): Promise<void> {
-    const { ports, tally, recorder } = this.#parts;
+    const { deps, tally, recorder } = this.#args;
     const { name: by } = this.process;
     const { token, attempt, scheduledAt } = run;
     const holding = this.#holdingOf(schedule, run);
-    const at = WALL_START + ports.clock.now();
-    ports.trace(`${by} runs ${schedule} of ${scheduledAt.toISOString()}, attempt ${attempt}, token ${token}`);
+    const at = WALL_START + deps.clock.now();
+    deps.trace(`${by} runs ${schedule} of ${scheduledAt.toISOString()}, attempt ${attempt}, token ${token}`);
     tally.add('cron runs');
     if (attempt > 1) tally.add('cron runs again');
     const running = recorder.starts(
       { schedule, slot: scheduledAt.getTime(), attempt, token, by, at },
       holding,
-      ports.held,
+      deps.held,
     );
-    ports.held.track(holding);
+    deps.held.track(holding);
     this.#mayDie('begins');
     await this.#work(longTail(this.#random, 0, jobMsMax));
-    ports.held.check(holding);
+    deps.held.check(holding);
     this.#mayDie('ends');
     holding.isBusy = false;
-    ports.held.untrack(holding);
+    deps.held.untrack(holding);
     recorder.over(running);
     if (!chance(this.#random, failedPercent)) return;
     tally.add('cron runs failed');
@@ -112,7 +112,7 @@ export class CronProcess {
 
   #holdingOf(schedule: string, run: CronRun): Holding {
     const { process } = this;
-    const { attempt, names } = this.#parts.ports.held.grantOf(run.token) ?? { attempt: '', names: [schedule] };
+    const { attempt, names } = this.#args.deps.held.grantOf(run.token) ?? { attempt: '', names: [schedule] };
     const grant: HeldGrant = {
       attempt,
       token: run.token,
@@ -157,7 +157,7 @@ export class CronProcess {
     if (this.#death?.at !== at) return;
     const { die } = this.#death;
     this.#death = undefined;
-    this.#parts.tally.add('cron processes that died at work');
-    this.#parts.ports.clock.setTimer(die, longTail(this.#random, 0, DEATH_MS_MAX));
+    this.#args.tally.add('cron processes that died at work');
+    this.#args.deps.clock.setTimer(die, longTail(this.#random, 0, DEATH_MS_MAX));
   }
 }

@@ -6,7 +6,7 @@ import { cronHistoryFrom } from '../../checkers/cron-history.js';
 import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { CronRecords, HeldRecords, Holding } from '../world/workload-ports.js';
+import type { CronRecords, HeldRecords, Holding } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 
 /** How early a slot may be claimed, to allow for the skew between members' clocks. */

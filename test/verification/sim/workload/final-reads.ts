@@ -4,24 +4,24 @@
  */
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { KeyValue } from '../../checkers/operation.js';
-import type { Target } from '../world/workload-ports.js';
+import type { Target } from '../world/workload-deps.js';
 import { ALL_KEYS } from './keys.js';
-import { retryUntilServed, type RetryParts } from './retry.js';
+import { retryUntilServed, type RetryArgs } from './retry.js';
 import type { RevisionGaps } from './revision-gaps.js';
 
 const POINTS = 8;
 /** The reads repeat if the revision changes, because a request sent before the end can still commit afterward. */
 const ROUNDS_MAX = 5;
 
-export interface FinalParts extends RetryParts {
+export interface FinalArgs extends RetryArgs {
   readonly gaps: RevisionGaps;
   /** The revision of the empty store. */
   readonly firstRevision: number;
 }
 
 /** Returns undefined if the member does not respond or its revision keeps changing. */
-export async function readFinalHistory(target: Target, parts: FinalParts): Promise<FinalHistory | undefined> {
-  const reader = new FinalReader(target, parts);
+export async function readFinalHistory(target: Target, args: FinalArgs): Promise<FinalHistory | undefined> {
+  const reader = new FinalReader(target, args);
   for (let round = 1; round <= ROUNDS_MAX; round += 1) {
     const history = await reader.read();
     if (history === undefined) return undefined;
@@ -33,19 +33,19 @@ export async function readFinalHistory(target: Target, parts: FinalParts): Promi
 
 class FinalReader {
   readonly #target: Target;
-  readonly #parts: FinalParts;
+  readonly #args: FinalArgs;
   readonly #past = new Map<string, KeyValue>();
 
-  constructor(target: Target, parts: FinalParts) {
+  constructor(target: Target, args: FinalArgs) {
     this.#target = target;
-    this.#parts = parts;
+    this.#args = args;
   }
 
   async read(): Promise<FinalHistory | undefined> {
     const now = await this.at(0);
     if (now === undefined) return undefined;
     const { revision, kvs: current } = now;
-    const before = this.#parts.firstRevision - 1;
+    const before = this.#args.firstRevision - 1;
     for (let point = 1; point <= POINTS; point += 1) {
       const earlier = revision - Math.ceil((point * (revision - before)) / (POINTS + 1));
       if (earlier <= before || (await this.at(earlier)) === undefined) break;
@@ -58,7 +58,7 @@ class FinalReader {
   /** Reads all keys at a revision. Returns undefined if it is compacted or the member does not respond. */
   async at(at: number): Promise<{ revision: number; kvs: readonly KeyValue[] } | undefined> {
     const call = { kind: 'range', ...ALL_KEYS, revision: at, limit: 0, read: 'linearizable' } as const;
-    const outcome = (await retryUntilServed(this.#target, this.#parts, () => call))?.outcome;
+    const outcome = (await retryUntilServed(this.#target, this.#args, () => call))?.outcome;
     if (outcome?.kind !== 'ok' || outcome.answer.kind !== 'range') return undefined;
     const { kvs } = outcome.answer;
     for (const kv of kvs) this.#past.set(nameOf(kv), kv);
@@ -66,7 +66,7 @@ class FinalReader {
   }
 
   async #closeGaps(): Promise<void> {
-    const { gaps, isOver } = this.#parts;
+    const { gaps, isOver } = this.#args;
     for (let next = gaps.next(); next !== undefined && !isOver(); next = gaps.next()) {
       for (const readRevision of next.readAt) await this.at(readRevision);
       gaps.close(next.gap);

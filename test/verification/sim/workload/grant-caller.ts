@@ -10,7 +10,7 @@ import {
   type GrantOperation,
   type GrantOutcome,
 } from '../../checkers/grant-operation.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { isGrantDoubt, isGrantRefusal } from './outcome-codes.js';
 import type { Tally } from './tally.js';
@@ -22,8 +22,8 @@ export interface GrantCallRequest {
   readonly timeoutMs: number;
 }
 
-export interface GrantCallerParts {
-  readonly ports: WorkloadPorts;
+export interface GrantCallerArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
 }
@@ -33,11 +33,11 @@ const DESCRIBE_LIMIT = 100;
 export class GrantCaller {
   /** The operations in order of completion. */
   readonly history: GrantOperation[] = [];
-  readonly #parts: GrantCallerParts;
+  readonly #args: GrantCallerArgs;
   readonly #open = new Set<Promise<GrantOperation>>();
 
-  constructor(parts: GrantCallerParts) {
-    this.#parts = parts;
+  constructor(args: GrantCallerArgs) {
+    this.#args = args;
   }
 
   /** Resolves when no call is pending. */
@@ -54,10 +54,10 @@ export class GrantCaller {
   }
 
   #ask(request: GrantCallRequest): Promise<GrantOperation> {
-    const { ports } = this.#parts;
+    const { deps } = this.#args;
     const { client, target, call, timeoutMs } = request;
-    const startMs = ports.clock.now();
-    ports.trace(`c${client} ${describeGrantCall(call)} at m${target.id}`);
+    const startMs = deps.clock.now();
+    deps.trace(`c${client} ${describeGrantCall(call)} at m${target.id}`);
     return new Promise((resolve) => {
       let isOver = false;
       const gone = new AbortController();
@@ -67,7 +67,7 @@ export class GrantCaller {
         timer.cancel();
         resolve(this.#record(request, startMs, outcome));
       };
-      const timer = ports.clock.setTimer(() => {
+      const timer = deps.clock.setTimer(() => {
         settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' });
         gone.abort();
       }, timeoutMs);
@@ -86,14 +86,14 @@ export class GrantCaller {
       if (isGrantDoubt(request.call, error.code)) return { kind: 'unknown', code: error.code };
     }
     const message = `c${request.client} ${describeGrantCall(request.call)} at m${request.target.id}: rejected with ${String(error)}`;
-    this.#parts.findings.add('client', message);
+    this.#args.findings.add('client', message);
     return { kind: 'unknown', code: error instanceof QuorateError ? error.code : 'NO_QUORATE_ERROR' };
   }
 
   #record({ client, target, call }: GrantCallRequest, startMs: number, outcome: GrantOutcome): GrantOperation {
-    const { ports, tally } = this.#parts;
-    const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: ports.clock.now() };
-    ports.trace(`c${client} ${describeGrantCall(call)}: ${describeGrantOutcome(outcome)}`);
+    const { deps, tally } = this.#args;
+    const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: deps.clock.now() };
+    deps.trace(`c${client} ${describeGrantCall(call)}: ${describeGrantOutcome(outcome)}`);
     this.history.push(operation);
     const name = call.kind === 'acquire' && call.mayWait && call.isBlocking ? 'attain' : call.kind;
     tally.add(`grant ${name} ${outcome.kind}`);

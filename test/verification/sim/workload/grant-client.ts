@@ -5,7 +5,7 @@
 import type { Random } from '../../../../server/lib/random.js';
 import type { AcquireRequest } from '../../../../server/state/model/grant-entry.js';
 import type { GrantAnswer, GrantCall, GrantOperation } from '../../checkers/grant-operation.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import type { GrantBoard } from './grant-board.js';
 import type { GrantCaller } from './grant-caller.js';
@@ -21,10 +21,10 @@ const NO_MEMBER_PAUSE_MS = 200;
 const TRIES_MAX = 6;
 const OBSERVER_TIMEOUT_MS = 5000;
 
-export interface GrantClientParts {
+export interface GrantClientArgs {
   readonly client: number;
   readonly random: Random;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly caller: GrantCaller;
   readonly board: GrantBoard;
   readonly mix: GrantMix;
@@ -40,18 +40,18 @@ export class GrantClient implements GrantContext {
   readonly mix: GrantMix;
   readonly board: GrantBoard;
   readonly values: Values;
-  readonly #parts: GrantClientParts;
+  readonly #args: GrantClientArgs;
   #lease: HeldLease | undefined;
   #attempts = 0;
   #hasEnded = false;
 
-  constructor(parts: GrantClientParts) {
-    this.client = parts.client;
-    this.random = parts.random;
-    this.mix = parts.mix;
-    this.board = parts.board;
-    this.values = parts.values;
-    this.#parts = parts;
+  constructor(args: GrantClientArgs) {
+    this.client = args.client;
+    this.random = args.random;
+    this.mix = args.mix;
+    this.board = args.board;
+    this.values = args.values;
+    this.#args = args;
   }
 
   get hasEnded(): boolean {
@@ -83,7 +83,7 @@ export class GrantClient implements GrantContext {
   }
 
   async buildRequest(want: Want): Promise<AcquireRequest | undefined> {
-    const { context, leases } = this.#parts;
+    const { context, leases } = this.#args;
     const { random, mix, client } = this;
     if (this.#lease === undefined || !leases.has(this.#lease)) this.#lease = await grantLease(context, '0');
     if (this.#lease === undefined) return undefined;
@@ -119,7 +119,7 @@ export class GrantClient implements GrantContext {
     const target = await this.#target();
     if (target === undefined) return undefined;
     const { client, random, mix } = this;
-    return this.#parts.caller.send({
+    return this.#args.caller.send({
       client,
       target,
       call,
@@ -128,7 +128,7 @@ export class GrantClient implements GrantContext {
   }
 
   pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.deps.clock.setTimer(resolve, ms));
   }
 
   hold(): Promise<void> {
@@ -138,7 +138,7 @@ export class GrantClient implements GrantContext {
   /** Picks a random member, which is usually not the leader. */
   async #target(): Promise<Target | undefined> {
     if (this.#hasEnded) return undefined;
-    const targets = this.#parts.ports.targets();
+    const targets = this.#args.deps.targets();
     if (targets.length > 0) return pick(this.random, targets);
     await this.pause(NO_MEMBER_PAUSE_MS);
     return undefined;

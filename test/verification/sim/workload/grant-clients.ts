@@ -5,7 +5,7 @@ import type { GrantOperation } from '../../checkers/grant-operation.js';
 import type { Operation } from '../../checkers/operation.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { Finding, GuardedWrite, WorkloadPorts } from '../world/workload-ports.js';
+import type { Finding, GuardedWrite, WorkloadDeps } from '../world/workload-deps.js';
 import type { Caller } from './caller.js';
 import { chance, pick } from './draw.js';
 import type { Findings } from './findings.js';
@@ -21,9 +21,9 @@ import { drawLeaseMix } from './lease-mix.js';
 import type { Tally } from './tally.js';
 import type { Board } from './action-context.js';
 
-export interface GrantClientsParts {
+export interface GrantClientsArgs {
   readonly plan: Plan;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly board: Board;
   readonly caller: Caller;
   readonly leaseCaller: LeaseCaller;
@@ -35,17 +35,17 @@ export interface GrantClientsParts {
 const FOUND_CLIENT = 2_000_000;
 
 export class GrantClients {
-  readonly #parts: GrantClientsParts;
+  readonly #args: GrantClientsArgs;
   readonly #caller: GrantCaller;
   #clients: readonly { readonly client: GrantClient; readonly leases: LeaseClient }[] = [];
 
-  constructor(parts: GrantClientsParts) {
-    this.#parts = parts;
-    this.#caller = new GrantCaller(parts);
+  constructor(args: GrantClientsArgs) {
+    this.#args = args;
+    this.#caller = new GrantCaller(args);
   }
 
   start(): void {
-    const { plan, ports, board, caller, leaseCaller, findings } = this.#parts;
+    const { plan, deps, board, caller, leaseCaller, findings } = this.#args;
     // Separate random streams, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'grant workload');
     const mix = drawGrantMix(random);
@@ -58,7 +58,7 @@ export class GrantClients {
       const leaseMix = drawLeaseMix(own);
       const context = new LeaseClient({
         client,
-        ports,
+        deps,
         caller,
         leaseCaller,
         board,
@@ -67,7 +67,7 @@ export class GrantClients {
         random: own,
         broke,
       });
-      const shared = { ports, caller: this.#caller, board: grantBoard, mix, values: board.values };
+      const shared = { deps, caller: this.#caller, board: grantBoard, mix, values: board.values };
       return { client: new GrantClient({ ...shared, client, random: own, context, leases: held }), leases: context };
     });
     for (const { client, leases } of this.#clients) {
@@ -90,19 +90,19 @@ export class GrantClients {
 
   /** Returns the guarded and fenced writes as key-value operations, resolved from the log. No call may be pending. */
   writes(): readonly Operation[] {
-    const { ports } = this.#parts;
+    const { deps } = this.#args;
     return this.#caller.history.flatMap((operation) => {
       const { call } = operation;
       if (call.kind !== 'guarded' && call.kind !== 'fenced') return [];
-      const write = ports.grantRecords.writeOf(call.value);
-      return write === undefined ? [] : [asWrite(operation, write, ports.clock.now())];
+      const write = deps.grantRecords.writeOf(call.value);
+      return write === undefined ? [] : [asWrite(operation, write, deps.clock.now())];
     });
   }
 
   /** Runs the grant checker at the end of a run. No call may be pending. */
   judge(): readonly Finding[] {
-    const { plan, ports, tally } = this.#parts;
-    const { grantRecords } = ports;
+    const { plan, deps, tally } = this.#args;
+    const { grantRecords } = deps;
     if (plan.grantClients === 0) return [];
     for (const [name, count] of Object.entries(grantRecords.counts)) tally.add(name, count);
     return checkGrants({

@@ -4,7 +4,7 @@
  */
 import type { QuorateError } from '../../../../client/core/quorate-error.js';
 import type { Operation } from '../../checkers/operation.js';
-import type { GuardedTxn, HeldRecords } from '../world/workload-ports.js';
+import type { GuardedTxn, HeldRecords } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 
 type GuardedOutcome =

@@ -3,7 +3,7 @@
  * revision decreases. Responses can overtake each other, so each is compared with the values seen before its request.
  */
 import type { Header, Member } from '../../../../server/member/member.js';
-import type { Target } from '../world/workload-ports.js';
+import type { Target } from '../world/workload-deps.js';
 
 export interface Known {
   readonly raftTerm: number;

@@ -6,7 +6,7 @@ import { runs } from '../../../harness/seed.js';
 import { runPlan } from '../runner/run-seed.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Member } from '../../../../server/member/member.js';
-import type { Finding, MakeWorkload, Target } from '../world/workload-ports.js';
+import type { Finding, MakeWorkload, Target } from '../world/workload-deps.js';
 import { faultyWatches, type WatchFault } from './faulty-watches.js';
 import { makeWorkload } from './workload.js';
 
@@ -45,8 +45,8 @@ export async function judgedRun({
   let findings: readonly Finding[] | undefined;
   const isValid = wrap === undefined && watchFault === undefined;
   const through = isValid ? (target: Target): Target => target : cachedWrappers(wrap, watchFault);
-  const makeWrapped: MakeWorkload = (plan, ports) => {
-    const workload = makeWorkload(plan, { ...ports, targets: () => ports.targets().map(through) });
+  const makeWrapped: MakeWorkload = (plan, deps) => {
+    const workload = makeWorkload(plan, { ...deps, targets: () => deps.targets().map(through) });
     return {
       start: () => workload.start(),
       quiet: () => workload.quiet(),

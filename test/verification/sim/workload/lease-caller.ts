@@ -12,7 +12,7 @@ import {
   type LeaseOperation,
   type LeaseOutcome,
 } from '../../checkers/lease-operation.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { HeaderChecker } from './header-checker.js';
 import { isLeaseRefusal } from './outcome-codes.js';
@@ -27,8 +27,8 @@ export interface LeaseCallRequest {
   readonly deadlineMs: number | undefined;
 }
 
-export interface LeaseCallerParts {
-  readonly ports: WorkloadPorts;
+export interface LeaseCallerArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
 }
@@ -41,12 +41,12 @@ interface Received {
 export class LeaseCaller {
   /** The operations in order of completion. */
   readonly history: LeaseOperation[] = [];
-  readonly #parts: LeaseCallerParts;
+  readonly #args: LeaseCallerArgs;
   readonly #lives = new HeaderChecker();
   readonly #open = new Set<Promise<LeaseOperation>>();
 
-  constructor(parts: LeaseCallerParts) {
-    this.#parts = parts;
+  constructor(args: LeaseCallerArgs) {
+    this.#args = args;
   }
 
   /** Resolves when no call is pending. */
@@ -63,11 +63,11 @@ export class LeaseCaller {
   }
 
   #ask(request: LeaseCallRequest): Promise<LeaseOperation> {
-    const { ports } = this.#parts;
+    const { deps } = this.#args;
     const { client, target, call, timeoutMs, deadlineMs } = request;
     const known = this.#lives.known(target);
-    const startMs = ports.clock.now();
-    ports.trace(`c${client} ${describeLeaseCall(call)} at m${target.id}`);
+    const startMs = deps.clock.now();
+    deps.trace(`c${client} ${describeLeaseCall(call)} at m${target.id}`);
     return new Promise((resolve) => {
       let isOver = false;
       const settle = (outcome: LeaseOutcome): void => {
@@ -76,7 +76,7 @@ export class LeaseCaller {
         timer.cancel();
         resolve(this.#record(request, startMs, outcome));
       };
-      const timer = ports.clock.setTimer(() => settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' }), timeoutMs);
+      const timer = deps.clock.setTimer(() => settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' }), timeoutMs);
       send(target, call, deadlineMs === undefined ? {} : { deadline: startMs + deadlineMs }).then(
         ({ header, answer }) => {
           for (const complaint of this.#lives.check(target, known, header)) this.#report(request, complaint);
@@ -98,9 +98,9 @@ export class LeaseCaller {
   }
 
   #record({ client, target, call }: LeaseCallRequest, startMs: number, outcome: LeaseOutcome): LeaseOperation {
-    const { ports, tally } = this.#parts;
-    const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: ports.clock.now() };
-    ports.trace(`c${client} ${describeLeaseCall(call)}: ${describeLeaseOutcome(outcome)}`);
+    const { deps, tally } = this.#args;
+    const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: deps.clock.now() };
+    deps.trace(`c${client} ${describeLeaseCall(call)}: ${describeLeaseOutcome(outcome)}`);
     this.history.push(operation);
     tally.add(`lease ${call.kind} ${outcome.kind}`);
     if (outcome.kind !== 'ok') tally.add(`code ${outcome.code}`);
@@ -109,8 +109,8 @@ export class LeaseCaller {
 
   #report({ client, target, call }: LeaseCallRequest, complaint: string): void {
     const message = `c${client} ${describeLeaseCall(call)} at m${target.id}: ${complaint}`;
-    this.#parts.findings.add('client', message);
-    this.#parts.ports.trace(`violation: ${message}`);
+    this.#args.findings.add('client', message);
+    this.#args.deps.trace(`violation: ${message}`);
   }
 }
 

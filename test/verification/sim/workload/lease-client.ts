@@ -5,7 +5,7 @@
 import type { Random } from '../../../../server/lib/random.js';
 import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
 import type { Call, Operation } from '../../checkers/operation.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Caller } from './caller.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import type { HeldLeases } from './held-leases.js';
@@ -17,9 +17,9 @@ import type { Board } from './action-context.js';
 
 const NO_MEMBER_PAUSE_MS = 200;
 
-export interface LeaseClientParts extends LeaseBoard {
+export interface LeaseClientArgs extends LeaseBoard {
   readonly client: number;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly caller: Caller;
   readonly leaseCaller: LeaseCaller;
   readonly random: Random;
@@ -33,16 +33,16 @@ export class LeaseClient implements LeaseContext {
   readonly board: Board;
   readonly leases: HeldLeases;
   readonly mix: LeaseMix;
-  readonly #parts: LeaseClientParts;
+  readonly #args: LeaseClientArgs;
   #hasEnded = false;
 
-  constructor(parts: LeaseClientParts) {
-    this.client = parts.client;
-    this.random = parts.random;
-    this.board = parts.board;
-    this.leases = parts.leases;
-    this.mix = parts.mix;
-    this.#parts = parts;
+  constructor(args: LeaseClientArgs) {
+    this.client = args.client;
+    this.random = args.random;
+    this.board = args.board;
+    this.leases = args.leases;
+    this.mix = args.mix;
+    this.#args = args;
   }
 
   get hasEnded(): boolean {
@@ -63,7 +63,7 @@ export class LeaseClient implements LeaseContext {
   }
 
   now(): number {
-    return this.#parts.ports.clock.now();
+    return this.#args.deps.clock.now();
   }
 
   async send(call: Call): Promise<Operation | undefined> {
@@ -71,7 +71,7 @@ export class LeaseClient implements LeaseContext {
     if (target === undefined) return undefined;
     const { client, board, random, mix } = this;
     board.keys.called(call);
-    return this.#parts.caller.send({ client, target, call, timeoutMs: pick(random, mix.timeoutMs) });
+    return this.#args.caller.send({ client, target, call, timeoutMs: pick(random, mix.timeoutMs) });
   }
 
   async sendLease(call: LeaseCall): Promise<LeaseOperation | undefined> {
@@ -80,21 +80,21 @@ export class LeaseClient implements LeaseContext {
     const { client, random, mix } = this;
     const timeoutMs = pick(random, mix.timeoutMs);
     const deadlineMs = chance(random, mix.deadlinePercent) ? between(random, 1, timeoutMs) : undefined;
-    return this.#parts.leaseCaller.send({ client, target, call, timeoutMs, deadlineMs });
+    return this.#args.leaseCaller.send({ client, target, call, timeoutMs, deadlineMs });
   }
 
   begin(task: Promise<void>): void {
-    task.catch(this.#parts.broke);
+    task.catch(this.#args.broke);
   }
 
   pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.deps.clock.setTimer(resolve, ms));
   }
 
   /** Picks a random member, which is usually not the leader. */
   async #target(): Promise<Target | undefined> {
     if (this.#hasEnded) return undefined;
-    const targets = this.#parts.ports.targets();
+    const targets = this.#args.deps.targets();
     if (targets.length > 0) return pick(this.random, targets);
     await this.pause(NO_MEMBER_PAUSE_MS);
     return undefined;

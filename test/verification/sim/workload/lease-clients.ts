@@ -4,7 +4,7 @@ import { checkLeases } from '../../checkers/lease-checker.js';
 import type { Operation } from '../../checkers/operation.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { Finding, WorkloadPorts } from '../world/workload-ports.js';
+import type { Finding, WorkloadDeps } from '../world/workload-deps.js';
 import type { Caller } from './caller.js';
 import type { Findings } from './findings.js';
 import { HeldLeases } from './held-leases.js';
@@ -19,9 +19,9 @@ const RATE_MIN = 0.9;
 /** The longest latency of a response from a member to its client. */
 const TRAVEL_MS_MAX = 2;
 
-export interface LeaseClientsParts {
+export interface LeaseClientsArgs {
   readonly plan: Plan;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly board: Board;
   readonly caller: Caller;
   readonly findings: Findings;
@@ -29,23 +29,23 @@ export interface LeaseClientsParts {
 }
 
 export class LeaseClients {
-  readonly #parts: LeaseClientsParts;
+  readonly #args: LeaseClientsArgs;
   /** Public, because the grant clients record their lease calls in the same history. */
   readonly leaseCaller: LeaseCaller;
   #clients: readonly LeaseClient[] = [];
 
-  constructor(parts: LeaseClientsParts) {
-    this.#parts = parts;
-    this.leaseCaller = new LeaseCaller(parts);
+  constructor(args: LeaseClientsArgs) {
+    this.#args = args;
+    this.leaseCaller = new LeaseCaller(args);
   }
 
   start(): void {
-    const { plan, ports, board, caller, findings } = this.#parts;
+    const { plan, deps, board, caller, findings } = this.#args;
     // Separate random streams, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'lease workload');
     const mix = drawLeaseMix(random);
     const leases = new HeldLeases();
-    const shared = { ports, caller, leaseCaller: this.leaseCaller, board, leases, mix };
+    const shared = { deps, caller, leaseCaller: this.leaseCaller, board, leases, mix };
     const broke = (error: unknown): void => findings.add('workload', String(error));
     this.#clients = Array.from({ length: plan.leaseClients }, (_, place) => {
       const own = seededRandom(random.below(0x1_0000_0000));
@@ -65,8 +65,8 @@ export class LeaseClients {
 
   /** Runs the lease checker at the end of a run. No call may be pending. */
   judge(keyOperations: readonly Operation[]): readonly Finding[] {
-    const { plan, ports, tally } = this.#parts;
-    const { leaseRecords } = ports;
+    const { plan, deps, tally } = this.#args;
+    const { leaseRecords } = deps;
     if (leaseRecords === undefined) return [];
     const { lives } = leaseRecords;
     tally.add('leases granted', lives.length);

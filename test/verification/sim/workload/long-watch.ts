@@ -6,7 +6,7 @@ import type { WatchSpec } from '../../../../server/member/member.js';
 import type { Event } from '../../../../server/state/model/result.js';
 import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
 import { wantsEvent } from '../../checkers/watch-checker.js';
-import { UNKNOWN_SUB, type SimWatchResponse } from '../world/watch-ports.js';
+import { UNKNOWN_SUB, type SimWatchResponse } from '../world/watch-deps.js';
 
 interface Stretch {
   readonly name: string;

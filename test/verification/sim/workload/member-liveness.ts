@@ -3,22 +3,22 @@
  * other member. Failed calls are retried until they succeed.
  */
 import type { Call } from '../../checkers/operation.js';
-import type { Target } from '../world/workload-ports.js';
-import { retryUntilServed, type RetryParts } from './retry.js';
+import type { Target } from '../world/workload-deps.js';
+import { retryUntilServed, type RetryArgs } from './retry.js';
 import type { Values } from './values.js';
 
-export interface LivenessParts extends RetryParts {
+export interface LivenessArgs extends RetryArgs {
   readonly values: Values;
 }
 
 export async function checkMemberLiveness(
   target: Target,
   others: readonly Target[],
-  parts: LivenessParts,
+  args: LivenessArgs,
 ): Promise<void> {
-  const { client, values } = parts;
+  const { client, values } = args;
   const key = `p${target.id}`;
-  await retryUntilServed(target, parts, (): Call => ({ kind: 'put', key, value: values.token(client) }));
+  await retryUntilServed(target, args, (): Call => ({ kind: 'put', key, value: values.token(client) }));
   const read: Call = { kind: 'range', key, revision: 0, limit: 0, read: 'linearizable' };
-  for (const other of others) await retryUntilServed(other, parts, () => read);
+  for (const other of others) await retryUntilServed(other, args, () => read);
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { SessionRecords } from '../world/workload-ports.js';
+import type { SessionRecords } from '../world/workload-deps.js';
 import { Findings } from './findings.js';
 import { Tally } from './tally.js';
 import { OutcomeChecker } from './outcome-checker.js';

@@ -4,7 +4,7 @@
  */
 import type { Outcome as SdkOutcome } from '../../../../client/core/outcome.js';
 import type { Call } from '../../checkers/operation.js';
-import type { SessionRecords } from '../world/workload-ports.js';
+import type { SessionRecords } from '../world/workload-deps.js';
 import { markOf } from '../checks/write-marks.js';
 import { describeCall } from './describe-call.js';
 import type { Findings } from './findings.js';

@@ -1,14 +1,14 @@
 /** Retries a call on one member until it succeeds. Used after the faults have ended, when every member must respond. */
 import type { Call, Operation } from '../../checkers/operation.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Caller } from './caller.js';
 
 const TIMEOUT_MS = 2000;
 const RETRY_PAUSE_MS = 50;
 
-export interface RetryParts {
+export interface RetryArgs {
   readonly client: number;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly caller: Caller;
   /** Returns true when retrying should stop. */
   readonly isOver: () => boolean;
@@ -17,16 +17,16 @@ export interface RetryParts {
 /** Retries until the call succeeds or fails with COMPACTED. Returns undefined if `isOver` becomes true first. */
 export async function retryUntilServed(
   target: Target,
-  { client, ports, caller, isOver }: RetryParts,
+  { client, deps, caller, isOver }: RetryArgs,
   make: () => Call,
 ): Promise<Operation | undefined> {
   while (!isOver()) {
     // The member may have restarted, so look up its current incarnation.
-    const now = ports.targets().find(({ id }) => id === target.id) ?? target;
+    const now = deps.targets().find(({ id }) => id === target.id) ?? target;
     const operation = await caller.send({ client, target: now, call: make(), timeoutMs: TIMEOUT_MS });
     const { outcome } = operation;
     if (outcome.kind === 'ok' || outcome.code === 'COMPACTED') return operation;
-    await new Promise<void>((resolve) => ports.clock.setTimer(resolve, RETRY_PAUSE_MS));
+    await new Promise<void>((resolve) => deps.clock.setTimer(resolve, RETRY_PAUSE_MS));
   }
   return undefined;
 }

@@ -8,7 +8,7 @@ import type { Consistency } from '../../../../client/wire/request.js';
 import { createDeferred, type Deferred } from '../../../../common/deferred.js';
 import { putsOf } from '../../checkers/operation-facts.js';
 import type { Call, Operation, Outcome } from '../../checkers/operation.js';
-import type { WorkloadPorts } from '../world/workload-ports.js';
+import type { WorkloadDeps } from '../world/workload-deps.js';
 import { describeCall, describeOutcome } from './describe-call.js';
 import type { Findings } from './findings.js';
 import { isRead } from './outcome-codes.js';
@@ -38,8 +38,8 @@ export interface SdkCallRequest {
   readonly canceledAfterMs?: number | undefined;
 }
 
-export interface SdkCallerParts {
-  readonly ports: WorkloadPorts;
+export interface SdkCallerArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
   readonly sightings: Sightings;
@@ -67,12 +67,12 @@ export class SdkCaller {
   /** The operations in order of completion. */
   readonly history: Operation[] = [];
   readonly reported = new OutcomeChecker();
-  readonly #parts: SdkCallerParts;
+  readonly #args: SdkCallerArgs;
   readonly #open = new Set<Open>();
   #idle = createDeferred<void>();
 
-  constructor(parts: SdkCallerParts) {
-    this.#parts = parts;
+  constructor(args: SdkCallerArgs) {
+    this.#args = args;
   }
 
   async untilIdle(): Promise<void> {
@@ -80,18 +80,18 @@ export class SdkCaller {
   }
 
   send(request: SdkCallRequest): Promise<Operation> {
-    const { ports, tally } = this.#parts;
+    const { deps, tally } = this.#args;
     const { instance, client, call, consistency, timeoutMs, canceledAfterMs } = request;
-    ports.trace(`c${client} of ${instance.name} ${describeCall(call)} ${JSON.stringify(consistency)}`);
+    deps.trace(`c${client} of ${instance.name} ${describeCall(call)} ${JSON.stringify(consistency)}`);
     const controller = canceledAfterMs === undefined ? undefined : new AbortController();
     if (canceledAfterMs !== undefined) {
-      ports.clock.setTimer(() => controller?.abort(), canceledAfterMs);
+      deps.clock.setTimer(() => controller?.abort(), canceledAfterMs);
       tally.add('sdk calls canceled');
     }
     const open: Open = {
       request,
-      startMs: ports.clock.now(),
-      floor: ports.answers.floor,
+      startMs: deps.clock.now(),
+      floor: deps.answers.floor,
       seenBefore: instance.seenRevision,
       done: createDeferred(),
     };
@@ -116,12 +116,7 @@ export class SdkCaller {
     if (!this.#open.has(open)) return;
     const { instance, call, consistency } = open.request;
     const isFresh = call.kind !== 'range' || consistency === 'linearizable';
-    this.#parts.ports.answers.answered(
-      0n,
-      `${instance.name}'s ${call.kind}`,
-      revision,
-      isFresh ? open.floor : undefined,
-    );
+    this.#args.deps.answers.answered(0n, `${instance.name}'s ${call.kind}`, revision, isFresh ? open.floor : undefined);
     if (consistency === 'session' && revision < open.seenBefore) {
       this.#report(open, 'session-read', `revision ${revision}, after ${open.seenBefore} was seen`);
     }
@@ -150,12 +145,12 @@ export class SdkCaller {
   }
 
   #settle(open: Open, outcome: Outcome): void {
-    const { ports, sightings, onAnswer, tally } = this.#parts;
+    const { deps, sightings, onAnswer, tally } = this.#args;
     const { instance, client, call, consistency } = open.request;
     this.#open.delete(open);
     const { startMs } = open;
-    const operation = { client, member: instance.name, call, outcome, startMs, endMs: ports.clock.now() };
-    ports.trace(`c${client} of ${instance.name} ${describeOutcome(outcome)}`);
+    const operation = { client, member: instance.name, call, outcome, startMs, endMs: deps.clock.now() };
+    deps.trace(`c${client} of ${instance.name} ${describeOutcome(outcome)}`);
     this.history.push(operation);
     tally.add(`sdk ${call.kind === 'range' ? `${consistency} read` : call.kind} ${outcome.kind}`);
     if (outcome.kind !== 'ok') tally.add(`sdk code ${outcome.code}`);
@@ -168,7 +163,7 @@ export class SdkCaller {
   }
 
   #report({ request: { instance, client, call } }: Open, checker: string, complaint: string): void {
-    this.#parts.findings.add(checker, `c${client} of ${instance.name} ${describeCall(call)}: ${complaint}`);
+    this.#args.findings.add(checker, `c${client} of ${instance.name} ${describeCall(call)}: ${complaint}`);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../../server/lib/random.js';
 import type { Call, Operation } from '../../checkers/operation.js';
-import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 import { connectSdk } from './sdk-connect.js';
 import { chance, pick, pickWeighted } from './draw.js';
 import type { Findings } from './findings.js';
@@ -21,8 +21,8 @@ const CANCELED_AFTER_MS = 300;
 const PROOF_MS = 30_000;
 const TRIES_MAX = 3;
 
-export interface SdkClientParts {
-  readonly ports: WorkloadPorts;
+export interface SdkClientArgs {
+  readonly deps: WorkloadDeps;
   readonly board: Board;
   readonly caller: SdkCaller;
   readonly findings: Findings;
@@ -34,16 +34,16 @@ export interface SdkClientParts {
 }
 
 export class SdkClient {
-  readonly #parts: SdkClientParts;
+  readonly #args: SdkClientArgs;
   #running: Promise<void> | undefined;
   #hasEnded = false;
   #floods: boolean;
   /** The client instance that was running when the workload stopped. */
   #last: (SdkInstance & { readonly process: SdkProcess }) | undefined;
 
-  constructor(parts: SdkClientParts) {
-    this.#parts = parts;
-    this.#floods = parts.floods;
+  constructor(args: SdkClientArgs) {
+    this.#args = args;
+    this.#floods = args.floods;
   }
 
   start(): void {
@@ -65,7 +65,7 @@ export class SdkClient {
     // A client that knows none of the remaining members is restarted with their addresses.
     if (isLost) this.#last?.process.end();
     const instance = isLost || this.#last === undefined ? await this.#begin() : this.#last;
-    const { board, nextClient } = this.#parts;
+    const { board, nextClient } = this.#args;
     const client = nextClient();
     for (let isProven = false; !isProven; await this.#pause(PAUSE_MS)) {
       const call = { kind: 'put', key: hotKey(0), value: board.values.token(client) } as const;
@@ -77,7 +77,7 @@ export class SdkClient {
   }
 
   async #run(): Promise<void> {
-    const { random, mix, caller } = this.#parts;
+    const { random, mix, caller } = this.#args;
     while (!this.#hasEnded) {
       const instance = await this.#begin();
       const workers = [this.#flood(instance), ...Array.from({ length: mix.workers }, () => this.#runWorker(instance))];
@@ -101,13 +101,13 @@ export class SdkClient {
   }
 
   async #begin(): Promise<SdkInstance & { readonly process: SdkProcess }> {
-    const { ports, findings } = this.#parts;
-    const { client, process } = await connectSdk({ ports, findings, process: { isDriftBounded: false } });
+    const { deps, findings } = this.#args;
+    const { client, process } = await connectSdk({ deps, findings, process: { isDriftBounded: false } });
     return { name: process.name, client, process, seenRevision: 0, isOver: false };
   }
 
   async #runWorker(instance: SdkInstance): Promise<void> {
-    const { board, random, mix, nextClient } = this.#parts;
+    const { board, random, mix, nextClient } = this.#args;
     const client = nextClient();
     const isOver = (): boolean => this.#hasEnded || instance.isOver;
     const readAs = async (call: Call, consistency: SdkConsistency): Promise<Operation | undefined> =>
@@ -138,7 +138,7 @@ export class SdkClient {
 
   /** Sends more concurrent puts than a session's reply window holds. */
   async #flood(instance: SdkInstance): Promise<void> {
-    const { board, random, nextClient } = this.#parts;
+    const { board, random, nextClient } = this.#args;
     if (!this.#floods) return;
     this.#floods = false;
     await this.#pause(random.below(10_000));
@@ -158,13 +158,13 @@ export class SdkClient {
     consistency: SdkConsistency,
     timeoutMs: number,
   ): Promise<Operation> {
-    const { board, caller, random, mix } = this.#parts;
+    const { board, caller, random, mix } = this.#args;
     board.keys.called(call);
     const canceledAfterMs = chance(random, mix.canceledPercent) ? random.below(CANCELED_AFTER_MS) : undefined;
     return caller.send({ instance, client, call, consistency, timeoutMs, canceledAfterMs });
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.deps.clock.setTimer(resolve, ms));
   }
 }

@@ -4,7 +4,7 @@ import type { FinalHistory } from '../../checkers/final-history.js';
 import type { Operation } from '../../checkers/operation.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { SdkCaller } from './sdk-caller.js';
 import { SdkClient } from './sdk-client.js';
@@ -17,9 +17,9 @@ import type { Board } from './action-context.js';
 const FIRST_CLIENT = 10_000;
 const FOUND_CLIENT = 1_000_000;
 
-export interface SdkClientsParts {
+export interface SdkClientsArgs {
   readonly plan: Plan;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly board: Board;
   readonly findings: Findings;
   readonly tally: Tally;
@@ -27,15 +27,15 @@ export interface SdkClientsParts {
 }
 
 export class SdkClients {
-  readonly #parts: SdkClientsParts;
+  readonly #args: SdkClientsArgs;
   readonly #caller: SdkCaller;
   readonly #clients: readonly SdkClient[];
   readonly #hotKeys: readonly string[];
 
-  constructor(parts: SdkClientsParts) {
-    const { plan, ports, board, findings } = parts;
-    this.#parts = parts;
-    this.#caller = new SdkCaller({ ...parts, sightings: board.sightings });
+  constructor(args: SdkClientsArgs) {
+    const { plan, deps, board, findings } = args;
+    this.#args = args;
+    this.#caller = new SdkCaller({ ...args, sightings: board.sightings });
     // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'sdk workload');
     const mix = drawSdkMix(random, plan.voters);
@@ -45,7 +45,7 @@ export class SdkClients {
     this.#clients = Array.from({ length: plan.sessionClients }, (_, place) => {
       const own = seededRandom(random.below(0x1_0000_0000));
       const floods = place === 0 && mix.hasFlood;
-      return new SdkClient({ ports, board, caller: this.#caller, findings, mix, floods, random: own, nextClient });
+      return new SdkClient({ deps, board, caller: this.#caller, findings, mix, floods, random: own, nextClient });
     });
   }
 
@@ -54,17 +54,17 @@ export class SdkClients {
    * to guess. No call may be pending.
    */
   history(): readonly Operation[] {
-    const { ports } = this.#parts;
+    const { deps } = this.#args;
     let client = FOUND_CLIENT;
     return this.#caller.history.map((operation) => {
       const { call, outcome } = operation;
       if (call.kind !== 'put' || outcome.kind !== 'unknown') return operation;
-      const revision = ports.sessionRecords.revisionOfPut(call.value);
+      const revision = deps.sessionRecords.revisionOfPut(call.value);
       if (revision === undefined) return { ...operation, outcome: { kind: 'failed', code: outcome.code } };
       client += 1;
       const found = { kind: 'ok', revision, answer: { kind: 'put' } } as const;
       // An unacknowledged put may overlap the client's later calls, so it gets its own client ID.
-      return { ...operation, client, outcome: found, endMs: ports.clock.now() };
+      return { ...operation, client, outcome: found, endMs: deps.clock.now() };
     });
   }
 
@@ -77,7 +77,7 @@ export class SdkClients {
   }
 
   async checkLiveness(targets: readonly Target[]): Promise<void> {
-    const addresses = targets.map(({ id }) => this.#parts.ports.sdk.addressOf(id));
+    const addresses = targets.map(({ id }) => this.#args.deps.sdk.addressOf(id));
     await Promise.all(this.#clients.map((client) => client.checkLiveness(addresses)));
   }
 
@@ -87,9 +87,9 @@ export class SdkClients {
 
   /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
   judge(finalHistory: FinalHistory | undefined): void {
-    const { plan, ports, findings, tally } = this.#parts;
+    const { plan, deps, findings, tally } = this.#args;
     if (plan.sessionClients === 0) return;
-    const { sessionRecords, sdk } = ports;
+    const { sessionRecords, sdk } = deps;
     for (const [name, count] of Object.entries({ ...sessionRecords.counts, ...sdk.counts })) tally.add(name, count);
     const current = new Map(finalHistory?.current.map(({ key, version }) => [key, version]));
     const versions =

@@ -2,14 +2,14 @@
 import type { Client } from '../../../../client/client.js';
 import { connect, type ConnectOptions } from '../../../../client/index.js';
 import { isQuorateError } from '../../../../client/core/quorate-error.js';
-import type { SdkProcess, SdkProcessOptions, WorkloadPorts } from '../world/workload-ports.js';
+import type { SdkProcess, SdkProcessOptions, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 
 const CONNECT_MS = 10_000;
 const PAUSE_MS = 200;
 
-export interface SdkConnectParts {
-  readonly ports: WorkloadPorts;
+export interface SdkConnectArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly process: SdkProcessOptions;
   /** Returns additional `connect` options for the process with this name. */
@@ -17,12 +17,12 @@ export interface SdkConnectParts {
 }
 
 /** Retries until connected. Each try is a new process with the current addresses, since old members may be gone. */
-export async function connectSdk({ ports, findings, process: wanted, optionsOf }: SdkConnectParts): Promise<{
+export async function connectSdk({ deps, findings, process: wanted, optionsOf }: SdkConnectArgs): Promise<{
   readonly client: Client;
   readonly process: SdkProcess;
 }> {
   for (;;) {
-    const process = ports.sdk.begin(wanted);
+    const process = deps.sdk.begin(wanted);
     const { name, addresses, transport, clock, random } = process;
     const options = { ...optionsOf?.(name), name, transport, clock, random, connectTimeout: CONNECT_MS };
     const client = await connect(addresses, options).catch((error: unknown) => {
@@ -30,6 +30,6 @@ export async function connectSdk({ ports, findings, process: wanted, optionsOf }
     });
     if (client !== undefined) return { client, process };
     process.end();
-    await new Promise<void>((resolve) => ports.clock.setTimer(resolve, PAUSE_MS));
+    await new Promise<void>((resolve) => deps.clock.setTimer(resolve, PAUSE_MS));
   }
 }

@@ -21,7 +21,7 @@ export function sdkLockNames(count: number): readonly string[] {
   return Array.from({ length: count }, (_, place) => `m${place}`);
 }
 
-const anyLock = ({ random, instance }: SdkGrantWorker): string => pick(random, sdkLockNames(instance.parts.mix.locks));
+const anyLock = ({ random, instance }: SdkGrantWorker): string => pick(random, sdkLockNames(instance.args.mix.locks));
 
 const lock: SdkGrantAction = (worker) => {
   const name = anyLock(worker);
@@ -48,7 +48,7 @@ class WorkFailed extends Error {
 
 const run: SdkGrantAction = async (worker) => {
   const { instance, random, who } = worker;
-  const { ports, tally, findings } = instance.parts;
+  const { deps, tally, findings } = instance.args;
   const name = anyLock(worker);
   const mutex = worker.mutex(name);
   const fails = chance(random, 20);
@@ -78,14 +78,14 @@ const run: SdkGrantAction = async (worker) => {
       instance.rejected(`${who} run`, error);
     }
   }
-  ports.trace(`${who} has run under ${name}`);
+  deps.trace(`${who} has run under ${name}`);
 };
 
 /** Checks that acquiring a mutex inside its own `run` fails instead of deadlocking. */
 async function fromInside({ instance, who }: SdkGrantWorker, mutex: Mutex): Promise<void> {
   try {
     await mutex.acquire();
-    instance.parts.findings.add('sdk-run', `${who}: the lock was granted again from inside its own run`);
+    instance.args.findings.add('sdk-run', `${who}: the lock was granted again from inside its own run`);
   } catch (error) {
     instance.rejected(`${who} acquire from inside`, error, 'GRANT_OWNED');
   }
@@ -104,7 +104,7 @@ const share: SdkGrantAction = (worker) => {
 
 const permits: SdkGrantAction = (worker) => {
   const { random, instance } = worker;
-  const { permits: capacity } = instance.parts.mix;
+  const { permits: capacity } = instance.args.mix;
   const semaphore = instance.client.semaphore(PERMITS, { permits: capacity });
   const weight = between(random, 1, capacity);
   const waits = chance(random, 70);
@@ -119,7 +119,7 @@ const permits: SdkGrantAction = (worker) => {
 
 const several: SdkGrantAction = (worker) => {
   const { random, instance } = worker;
-  const names = sdkLockNames(instance.parts.mix.locks).filter((_, place) => place === 0 || chance(random, 60));
+  const names = sdkLockNames(instance.args.mix.locks).filter((_, place) => place === 0 || chance(random, 60));
   const mutex = instance.client.multiLock(names);
   const waits = chance(random, 70);
   return worker.take({
@@ -132,12 +132,12 @@ const several: SdkGrantAction = (worker) => {
 
 /** Force-releases a recent grant through a random member, as an operator would, without waiting for the response. */
 const force: SdkGrantAction = async ({ instance, random }) => {
-  const { ports, known } = instance.parts;
-  const targets = ports.targets();
+  const { deps, known } = instance.args;
+  const targets = deps.targets();
   if (known.length === 0 || targets.length === 0) return;
   const { name, token } = pick(random, known.slice(-NEWEST));
-  ports.trace(`an operator takes away token ${token} of ${name}`);
-  const deadline = ports.clock.now() + FORCE_MS;
+  deps.trace(`an operator takes away token ${token} of ${name}`);
+  const deadline = deps.clock.now() + FORCE_MS;
   pick(random, targets)
     .grants.force({ kind: 'grantForce', name, token }, { deadline })
     .catch(() => undefined);
@@ -155,8 +155,8 @@ export const sdkGrantActions: Readonly<Record<SdkGrantActionName, SdkGrantAction
 
 /** Returns an exclusive request for every lock and the semaphore, for the final liveness check. */
 export function everything(worker: SdkGrantWorker): readonly Wanted[] {
-  const { client, parts } = worker.instance;
-  const { locks, permits: capacity } = parts.mix;
+  const { client, args } = worker.instance;
+  const { locks, permits: capacity } = args.mix;
   const mutexes = sdkLockNames(locks).map((name) => client.mutex(name));
   const room = { mode: 'shared', weight: capacity, capacity } as const;
   return [

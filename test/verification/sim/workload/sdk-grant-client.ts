@@ -7,22 +7,22 @@ import { connectSdk } from './sdk-connect.js';
 import { chance, pickWeighted } from './draw.js';
 import { campaign, observe } from './sdk-grant-election.js';
 import { SdkGrantWorker } from './sdk-grant-worker.js';
-import { type SdkGrantParts, SdkGrantProcess } from './sdk-grant-process.js';
+import { type SdkGrantArgs, SdkGrantProcess } from './sdk-grant-process.js';
 import { everything, sdkGrantActions } from './sdk-grant-actions.js';
 
 const PAUSE_MS = 200;
 const PROOF_MS = 20_000;
 
 export class SdkGrantClient {
-  readonly #parts: SdkGrantParts;
+  readonly #args: SdkGrantArgs;
   readonly #random: Random;
   #running: Promise<void> | undefined;
   #quieted: (() => void) | undefined;
   #hasEnded = false;
   #instance: SdkGrantProcess | undefined;
 
-  constructor(parts: SdkGrantParts, random: Random) {
-    this.#parts = parts;
+  constructor(args: SdkGrantArgs, random: Random) {
+    this.#args = args;
     this.#random = random;
   }
 
@@ -65,7 +65,7 @@ export class SdkGrantClient {
   }
 
   async #run(): Promise<void> {
-    const { mix } = this.#parts;
+    const { mix } = this.#args;
     while (!this.#hasEnded) {
       const instance = await this.#begin();
       this.#instance = instance;
@@ -89,7 +89,7 @@ export class SdkGrantClient {
 
   /** Ends the process, either by closing its client or as a crash. */
   async #endOf(instance: SdkGrantProcess): Promise<void> {
-    const { mix, tally } = this.#parts;
+    const { mix, tally } = this.#args;
     if (chance(this.#random, mix.deathPercent)) tally.add('sdk grant processes died');
     else {
       tally.add('sdk grant processes closed');
@@ -102,7 +102,7 @@ export class SdkGrantClient {
   }
 
   #startWorkers(instance: SdkGrantProcess): readonly Promise<void>[] {
-    const { mix } = this.#parts;
+    const { mix } = this.#args;
     const each = (count: number, work: (worker: SdkGrantWorker) => Promise<void>): readonly Promise<void>[] =>
       Array.from({ length: count }, () =>
         work(new SdkGrantWorker(instance, seededRandom(this.#random.below(0x1_0000_0000)))),
@@ -111,18 +111,18 @@ export class SdkGrantClient {
   }
 
   async #begin(): Promise<SdkGrantProcess> {
-    const { ports, findings } = this.#parts;
-    const { client, process } = await connectSdk({ ports, findings, process: { isDriftBounded: true } });
-    return new SdkGrantProcess(this.#parts, client, process);
+    const { deps, findings } = this.#args;
+    const { client, process } = await connectSdk({ deps, findings, process: { isDriftBounded: true } });
+    return new SdkGrantProcess(this.#args, client, process);
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+    return new Promise((resolve) => this.#args.deps.clock.setTimer(resolve, ms));
   }
 }
 
 async function play(worker: SdkGrantWorker): Promise<void> {
-  const { mix } = worker.instance.parts;
+  const { mix } = worker.instance.args;
   for (;;) {
     await worker.instance.pause(worker.random.below(2 * mix.thinkMs));
     if (worker.isOver) return;

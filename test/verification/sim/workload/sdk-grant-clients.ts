@@ -3,7 +3,7 @@ import { seededRandom } from '../../../../server/lib/random.js';
 import type { Operation } from '../../checkers/operation.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { SdkGrantClient } from './sdk-grant-client.js';
 import { hasReleaseOps } from '../plan/draw-release-ops.js';
@@ -15,29 +15,29 @@ import type { Board } from './action-context.js';
 /** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 20_000;
 
-export interface SdkGrantClientsParts {
+export interface SdkGrantClientsArgs {
   readonly plan: Plan;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly board: Board;
   readonly findings: Findings;
   readonly tally: Tally;
 }
 
 export class SdkGrantClients {
-  readonly #parts: SdkGrantClientsParts;
+  readonly #args: SdkGrantClientsArgs;
   readonly #reported = new GuardedWriteChecker();
   readonly #clients: readonly SdkGrantClient[];
 
-  constructor(parts: SdkGrantClientsParts) {
-    const { plan, ports, board, findings, tally } = parts;
-    this.#parts = parts;
+  constructor(args: SdkGrantClientsArgs) {
+    const { plan, deps, board, findings, tally } = args;
+    this.#args = args;
     // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'SDK grant workload');
     const mix = drawSdkGrantMix(random, streamOf(plan.seed, 'kept locks'));
     let next = FIRST_CLIENT;
     const nextClient = (): number => (next += 1);
     const { values } = board;
-    const shared = { ports, findings, tally, reported: this.#reported, values, mix, nextClient, known: [] };
+    const shared = { deps, findings, tally, reported: this.#reported, values, mix, nextClient, known: [] };
     this.#clients = Array.from(
       { length: plan.sdkGrantClients },
       () =>
@@ -57,21 +57,21 @@ export class SdkGrantClients {
   }
 
   async checkLiveness(targets: readonly Target[]): Promise<void> {
-    const addresses = targets.map(({ id }) => this.#parts.ports.sdk.addressOf(id));
+    const addresses = targets.map(({ id }) => this.#args.deps.sdk.addressOf(id));
     await Promise.all(this.#clients.map((client) => client.checkLiveness(addresses)));
   }
 
   /** Returns the guarded writes as key-value operations. No call may be pending. */
   writes(): readonly Operation[] {
-    const { ports } = this.#parts;
-    return this.#reported.writes(ports.held, ports.clock.now());
+    const { deps } = this.#args;
+    return this.#reported.writes(deps.held, deps.clock.now());
   }
 
   /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
   judge(): void {
-    const { plan, ports, findings, tally } = this.#parts;
+    const { plan, deps, findings, tally } = this.#args;
     if (plan.sdkGrantClients === 0) return;
-    const { held, sdk, sessionRecords } = ports;
+    const { held, sdk, sessionRecords } = deps;
     // If session clients are present, they have already added these shared counters.
     const shared = plan.sessionClients === 0 ? { ...sessionRecords.counts, ...sdk.counts } : {};
     for (const [name, count] of Object.entries({ ...shared, ...held.counts })) tally.add(name, count);

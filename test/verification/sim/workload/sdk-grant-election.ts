@@ -18,15 +18,15 @@ export async function campaign(worker: SdkGrantWorker): Promise<void> {
   const terms = { open: 0 };
   do {
     await lead(worker, election, terms);
-    await instance.pause(random.below(2 * instance.parts.mix.thinkMs));
+    await instance.pause(random.below(2 * instance.args.mix.thinkMs));
   } while (!worker.isOver);
-  instance.parts.ports.trace(`${who} campaigns no more`);
+  instance.args.deps.trace(`${who} campaigns no more`);
 }
 
 /** Makes one `lead` call, which returns when a term completes without losing leadership. */
 async function lead(worker: SdkGrantWorker, election: Election, terms: { open: number }): Promise<void> {
   const { instance, random, who } = worker;
-  const { tally, findings, mix, ports } = instance.parts;
+  const { tally, findings, mix, deps } = instance.args;
   const { ttl, priority, lockDelay, signal } = worker.options();
   const options = { ttl, priority, lockDelay, signal, value: who, stopTimeout: pick(random, mix.stopTimeoutsMs) };
   let last: SdkHolding | undefined;
@@ -34,7 +34,7 @@ async function lead(worker: SdkGrantWorker, election: Election, terms: { open: n
   const isOverrun = terms.open > 0;
   try {
     await election.lead(async (term) => {
-      if (last !== undefined) ports.held.untrack(last);
+      if (last !== undefined) deps.held.untrack(last);
       if (terms.open > 0)
         findings.add('sdk-lead', `${who}: term ${term.token} begins, and the work of the last one goes on`);
       terms.open += 1;
@@ -57,7 +57,7 @@ async function lead(worker: SdkGrantWorker, election: Election, terms: { open: n
     if (error instanceof TermFailed && isFailure) tally.add('sdk terms failed');
     else judge(worker, error, { isOverrun, open: terms.open });
   }
-  if (last !== undefined) ports.held.untrack(last);
+  if (last !== undefined) deps.held.untrack(last);
 }
 
 function judge(
@@ -67,8 +67,8 @@ function judge(
 ): void {
   const code = instance.rejected(`${who} lead`, error, 'TERM_OVERRUN', ...(isOverrun ? ['GRANT_OWNED'] : []));
   if (code !== 'TERM_OVERRUN') return;
-  instance.parts.tally.add('sdk terms overrun');
-  if (open > 1) instance.parts.findings.add('sdk-lead', `${who}: TERM_OVERRUN reported with ${open} open terms`);
+  instance.args.tally.add('sdk terms overrun');
+  if (open > 1) instance.args.findings.add('sdk-lead', `${who}: TERM_OVERRUN reported with ${open} open terms`);
 }
 
 /** Removes undefined properties, which the option types do not allow. */
@@ -79,14 +79,14 @@ function withoutUndefined<T extends object>(options: T): { [Key in keyof T]: Exc
 /** Observes the election, and checks that each observed state is in the log and later than the previous one. */
 export async function observe(worker: SdkGrantWorker): Promise<void> {
   const { instance, who } = worker;
-  const { ports, findings, tally } = instance.parts;
+  const { deps, findings, tally } = instance.args;
   let place = -1;
   try {
     for await (const seen of instance.client.election(ELECTION).observe({ signal: instance.quieted })) {
       const text = seen === null ? '' : `${seen.term} ${Buffer.from(seen.leader.value).toString('latin1')}`;
       tally.add('sdk observations');
-      ports.trace(`${who} sees ${text}`);
-      const found = ports.held.positionOf(NAMES[0], text, place + 1);
+      deps.trace(`${who} sees ${text}`);
+      const found = deps.held.positionOf(NAMES[0], text, place + 1);
       if (found === undefined)
         findings.add('sdk-observed', `${who}: observed "${text}", which is not in the log after position ${place}`);
       place = found ?? place;

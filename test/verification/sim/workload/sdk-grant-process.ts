@@ -1,7 +1,7 @@
 /** One simulated process that acquires grants through the SDK, and the checks that its workers share. */
 import type { Client } from '../../../../client/client.js';
 import { isQuorateError } from '../../../../client/core/quorate-error.js';
-import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import type { HeldGrant, Holding, SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import type { SdkGrantMix } from './sdk-grant-mix.js';
 import type { GuardedWriteChecker } from './guarded-write-checker.js';
@@ -9,8 +9,8 @@ import type { Tally } from './tally.js';
 import type { Values } from './values.js';
 
 /** The dependencies that all SDK grant processes of a run share. */
-export interface SdkGrantParts {
-  readonly ports: WorkloadPorts;
+export interface SdkGrantArgs {
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly tally: Tally;
   readonly reported: GuardedWriteChecker;
@@ -42,7 +42,7 @@ const EXPECTED_CODES: ReadonlySet<string> = new Set([
 const KNOWN_MAX = 12;
 
 export class SdkGrantProcess {
-  readonly parts: SdkGrantParts;
+  readonly args: SdkGrantArgs;
   readonly client: Client;
   readonly process: SdkProcess;
   /** For each name, the highest exclusive token that this process was granted. */
@@ -53,13 +53,13 @@ export class SdkGrantProcess {
   /** How often the process has been paused. */
   pauses = 0;
 
-  constructor(parts: SdkGrantParts, client: Client, process: SdkProcess) {
-    this.parts = parts;
+  constructor(args: SdkGrantArgs, client: Client, process: SdkProcess) {
+    this.args = args;
     this.client = client;
     this.process = process;
     process.onResumed(() => {
       this.pauses += 1;
-      parts.ports.held.resumed(process.name);
+      args.deps.held.resumed(process.name);
     });
   }
 
@@ -75,7 +75,7 @@ export class SdkGrantProcess {
 
   end(): void {
     this.isOver = true;
-    this.parts.ports.held.processEnded(this.process.name);
+    this.args.deps.held.processEnded(this.process.name);
     this.process.end();
   }
 
@@ -86,7 +86,7 @@ export class SdkGrantProcess {
 
   /** Records a newly acquired grant and starts checking it. */
   hold(who: string, names: readonly string[], grant: HeldGrant, isExclusive: boolean): SdkHolding {
-    const { ports, tally, known } = this.parts;
+    const { deps, tally, known } = this.args;
     const { process } = this;
     const holding: SdkHolding = {
       who,
@@ -98,12 +98,12 @@ export class SdkGrantProcess {
       isBusy: true,
       goodUntilMs: -Infinity,
     };
-    ports.trace(`${who} holds ${names.join()} with token ${grant.token}`);
+    deps.trace(`${who} holds ${names.join()} with token ${grant.token}`);
     tally.add('sdk grants acquired');
     for (const name of names) known.push({ name, token: grant.token });
     if (known.length > KNOWN_MAX) known.splice(0, known.length - KNOWN_MAX);
-    if (isExclusive && ports.held.endOf(grant.attempt) !== 'forced') this.#rises(who, names, grant.token);
-    ports.held.track(holding);
+    if (isExclusive && deps.held.endOf(grant.attempt) !== 'forced') this.#rises(who, names, grant.token);
+    deps.held.track(holding);
     this.#listen(holding);
     this.see(holding);
     return holding;
@@ -111,9 +111,9 @@ export class SdkGrantProcess {
 
   /** Checks the grant's reported state, as its holder may do at any time. */
   see(holding: SdkHolding): void {
-    const { ports, tally } = this.parts;
+    const { deps, tally } = this.args;
     const { grant } = holding;
-    ports.held.check(holding);
+    deps.held.check(holding);
     tally.add('sdk looks at a holding');
     if (grant.state === 'jeopardy') tally.add('sdk looks at a holding in jeopardy');
     holding.goodUntilMs = Math.max(holding.goodUntilMs, this.process.clock.now() + grant.remainingMs);
@@ -121,7 +121,7 @@ export class SdkGrantProcess {
 
   /** Reports an unexpected error as a violation, and returns its code. `alsoExpected` lists further acceptable codes. */
   rejected(who: string, error: unknown, ...alsoExpected: readonly string[]): string {
-    const { findings, tally, ports } = this.parts;
+    const { findings, tally, deps } = this.args;
     if (!isQuorateError(error)) {
       findings.add('sdk', `${who}: rejected with ${error instanceof Error ? (error.stack ?? '') : String(error)}`);
       return 'NO_QUORATE_ERROR';
@@ -129,7 +129,7 @@ export class SdkGrantProcess {
     const { code, message } = error;
     const isValid = EXPECTED_CODES.has(code) || alsoExpected.includes(code) || (code === 'CLOSED' && this.isOver);
     if (!isValid) findings.add('sdk', `${who}: rejected with ${message}`);
-    ports.trace(`${who} gets ${code}`);
+    deps.trace(`${who} gets ${code}`);
     tally.add(`sdk grant code ${code}`);
     return code;
   }
@@ -137,7 +137,7 @@ export class SdkGrantProcess {
   #rises(who: string, names: readonly string[], token: number): void {
     for (const name of names) {
       const before = this.#tokens.get(name) ?? 0;
-      if (token <= before) this.parts.findings.add('sdk-token', `${who}: token ${token} of ${name} after ${before}`);
+      if (token <= before) this.args.findings.add('sdk-token', `${who}: token ${token} of ${name} after ${before}`);
       this.#tokens.set(name, Math.max(before, token));
     }
   }
@@ -148,14 +148,14 @@ export class SdkGrantProcess {
    */
   #listen(holding: SdkHolding): void {
     const { grant, who } = holding;
-    const { ports, findings, tally } = this.parts;
+    const { deps, findings, tally } = this.args;
     const { clock } = this.process;
     grant.signal.addEventListener('abort', () => {
-      ports.trace(`${who} learns that token ${grant.token} is lost`);
+      deps.trace(`${who} learns that token ${grant.token} is lost`);
       tally.add('sdk grants lost');
-      const end = ports.held.endOf(grant.attempt);
+      const end = deps.held.endOf(grant.attempt);
       if (end === 'forced') tally.add('sdk grants lost by force');
-      if (this.isOver || end === 'lost' || end === 'forced' || ports.held.isLeaseOver(grant.attempt)) return;
+      if (this.isOver || end === 'lost' || end === 'forced' || deps.held.isLeaseOver(grant.attempt)) return;
       if (clock.now() >= holding.goodUntilMs - 1) return;
       if (String(grant.signal.reason).includes('a failed transaction')) return;
       const left = Math.round(holding.goodUntilMs - clock.now());

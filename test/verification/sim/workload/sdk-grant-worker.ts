@@ -7,7 +7,7 @@ import type { Term } from '../../../../client/recipes/locks/election.js';
 import type { Grant } from '../../../../client/recipes/locks/grant.js';
 import type { Mutex } from '../../../../client/recipes/locks/mutex.js';
 import type { Random } from '../../../../server/lib/random.js';
-import type { AccessRequest } from '../world/workload-ports.js';
+import type { AccessRequest } from '../world/workload-deps.js';
 import { between, chance, pick } from './draw.js';
 import type { GuardedCall } from './guarded-write-checker.js';
 import type { SdkGrantProcess, SdkHolding } from './sdk-grant-process.js';
@@ -42,7 +42,7 @@ export class SdkGrantWorker {
   constructor(instance: SdkGrantProcess, random: Random) {
     this.instance = instance;
     this.random = random;
-    this.#client = instance.parts.nextClient();
+    this.#client = instance.args.nextClient();
     this.#who = `c${this.#client} of ${instance.process.name}`;
   }
 
@@ -55,8 +55,8 @@ export class SdkGrantWorker {
   }
 
   mutex(name: string): Mutex {
-    const { client, parts } = this.instance;
-    const { keepForMs: keepFor } = parts.mix;
+    const { client, args } = this.instance;
+    const { keepForMs: keepFor } = args.mix;
     if (keepFor === 0) return client.mutex(name);
     const mutex = this.#mutexes.get(name) ?? client.mutex(name, { keepFor });
     this.#mutexes.set(name, mutex);
@@ -64,7 +64,7 @@ export class SdkGrantWorker {
   }
 
   options(): AcquireOptions {
-    const { mix } = this.instance.parts;
+    const { mix } = this.instance.args;
     const { random } = this;
     // A cached lock is reused only for a request with the same options.
     const isUsual = mix.keepForMs > 0 && chance(random, 70);
@@ -85,7 +85,7 @@ export class SdkGrantWorker {
     await this.#write(holding, grant);
     holding.isBusy = false;
     await this.#release(holding, grant);
-    this.instance.parts.ports.held.untrack(holding);
+    this.instance.args.deps.held.untrack(holding);
     return true;
   }
 
@@ -99,13 +99,13 @@ export class SdkGrantWorker {
     holding.isBusy = false;
     if (options.lease !== undefined && chance(this.random, 30)) await this.#revoke(holding, options.lease);
     else await this.#release(holding, grant);
-    this.instance.parts.ports.held.untrack(holding);
+    this.instance.args.deps.held.untrack(holding);
   }
 
   /** Simulates a holder's work for a few rounds. It usually stops early when the grant's signal reports a loss. */
   async work(holding: SdkHolding, holder: Grant | Term): Promise<void> {
     const { instance, random } = this;
-    const { mix } = instance.parts;
+    const { mix } = instance.args;
     const isStubborn = chance(random, mix.stubbornPercent);
     for (let rounds = between(random, 1, ROUNDS_MAX); rounds > 0 && !instance.isOver; rounds -= 1) {
       await instance.pause(random.below(2 * mix.holdMs));
@@ -114,13 +114,13 @@ export class SdkGrantWorker {
       if (chance(random, 60)) await this.#write(holding, holder);
       else if ('proclaim' in holder && 'resign' in holder) await this.#proclaim(holder);
     }
-    if (instance.parts.hasReleaseOps && !instance.isOver && chance(random, 70)) await this.#writeLast(holding, holder);
+    if (instance.args.hasReleaseOps && !instance.isOver && chance(random, 70)) await this.#writeLast(holding, holder);
     else await this.#untilLossReported(holding);
   }
 
   /** Commits a put with a `releaseOp`: with or without `require`, repeated, or in the branch that does not run. */
   async #writeLast(holding: SdkHolding, holder: Grant | Term): Promise<void> {
-    const { client, parts } = this.instance;
+    const { client, args } = this.instance;
     const form = pick(this.random, ['required', 'plain', 'twice', 'skipped'] as const);
     const release = holder.releaseOp();
     holding.isBusy = false;
@@ -131,29 +131,29 @@ export class SdkGrantWorker {
     });
     this.instance.see(holding);
     if (outcome?.kind === 'rejected' && outcome.error.outcome !== 'notApplied' && holder.remainingMs > 0)
-      parts.findings.add('sdk-release', `${holding.who}: the grant is held after a release operation that may apply`);
+      args.findings.add('sdk-release', `${holding.who}: the grant is held after a release operation that may apply`);
     if (outcome?.kind !== 'ok') return;
-    parts.tally.add(`sdk release operations, ${form}`);
+    args.tally.add(`sdk release operations, ${form}`);
     if ((holder.state === 'released') === (form !== 'skipped')) return;
-    parts.findings.add('sdk-release', `${holding.who}: the grant is ${holder.state} after a ${form} release operation`);
+    args.findings.add('sdk-release', `${holding.who}: the grant is ${holder.state} after a ${form} release operation`);
   }
 
   /** If the grant was force-released, waits until its signal aborts, which must eventually happen. */
   async #untilLossReported({ grant }: SdkHolding): Promise<void> {
-    const { ports } = this.instance.parts;
-    while (ports.held.endOf(grant.attempt) === 'forced' && !grant.signal.aborted && !this.instance.isOver) {
+    const { deps } = this.instance.args;
+    while (deps.held.endOf(grant.attempt) === 'forced' && !grant.signal.aborted && !this.instance.isOver) {
       await this.instance.pause(LOSS_POLL_MS);
     }
   }
 
   async #asked({ what, names, room, acquire }: Wanted, options: AcquireOptions): Promise<Grant | undefined> {
     const { instance } = this;
-    const { ports, findings, tally } = instance.parts;
+    const { deps, findings, tally } = instance.args;
     const { clock } = instance.process;
-    const startMs = ports.clock.now();
+    const startMs = deps.clock.now();
     const dueMs = clock.now() + (options.timeout ?? Infinity);
     const pausedBefore = instance.pauses;
-    ports.trace(`${this.#who} ${what} ${names.join()} for ${options.timeout} ms`);
+    deps.trace(`${this.#who} ${what} ${names.join()} for ${options.timeout} ms`);
     const checkTimeout = (): void => {
       const lateMs = Math.round(clock.now() - dueMs);
       if (lateMs <= SLACK_MS || instance.pauses > pausedBefore) return;
@@ -164,7 +164,7 @@ export class SdkGrantWorker {
       checkTimeout();
       if (grant !== null) return grant;
       tally.add('sdk grants not free');
-      if (ports.held.wasTaken(names, room, startMs)) return undefined;
+      if (deps.held.wasTaken(names, room, startMs)) return undefined;
       findings.add(
         'sdk-not-free',
         `${this.#who} ${what} ${names.join()}: reported as taken, but it was free throughout`,
@@ -179,15 +179,15 @@ export class SdkGrantWorker {
 
   async #release(holding: SdkHolding, grant: Grant): Promise<void> {
     const { instance } = this;
-    const { ports, findings, tally, mix } = instance.parts;
+    const { deps, findings, tally, mix } = instance.args;
     if (grant.state === 'released') return;
     try {
       const wasHeld = await (chance(this.random, 80)
         ? grant.release()
         : grant.release({ timeout: pick(this.random, CALL_MS) }));
-      const end = ports.held.endOf(grant.attempt);
+      const end = deps.held.endOf(grant.attempt);
       tally.add(wasHeld ? 'sdk grants released' : 'sdk grants found lost at their release');
-      ports.trace(`${holding.who} has released token ${grant.token}: ${wasHeld}`);
+      deps.trace(`${holding.who} has released token ${grant.token}: ${wasHeld}`);
       // The client has cached the lock, and may not know yet that an operator force-released it.
       if (wasHeld && mix.keepForMs > 0 && (end === undefined || end === 'forced')) {
         tally.add('sdk grants kept');
@@ -212,7 +212,7 @@ export class SdkGrantWorker {
     txnOf = (write: Op<unknown>): AnyTxn => this.instance.client.txn().require(holder).then(write),
   ): Promise<GuardedCall['reported']> {
     const { instance, random } = this;
-    const { ports, reported, tally, values } = instance.parts;
+    const { deps, reported, tally, values } = instance.args;
     const value = values.token(this.#client);
     const who = holding.who;
     const ask: GuardedCall = {
@@ -220,7 +220,7 @@ export class SdkGrantWorker {
       client: this.#client,
       process: holding.process,
       value,
-      startMs: ports.clock.now(),
+      startMs: deps.clock.now(),
       reported: undefined,
     };
     reported.add(ask);
@@ -228,8 +228,8 @@ export class SdkGrantWorker {
     const txn = txnOf(put(key, Buffer.from(value, 'latin1')));
     try {
       const { revision } = await txn.commit({ timeout: pick(random, CALL_MS) });
-      ask.reported = { kind: 'ok', endMs: ports.clock.now(), revision };
-      ports.trace(`${who} has written ${value} at revision ${revision}`);
+      ask.reported = { kind: 'ok', endMs: deps.clock.now(), revision };
+      deps.trace(`${who} has written ${value} at revision ${revision}`);
       tally.add('sdk guarded writes');
     } catch (error) {
       const code = instance.rejected(`${who} write of ${value}`, error, 'FENCED', 'REPLY_TOO_OLD');
@@ -242,7 +242,7 @@ export class SdkGrantWorker {
   async #proclaim(term: Term): Promise<void> {
     try {
       await term.proclaim(`v${this.random.below(100)}`, { timeout: pick(this.random, CALL_MS) });
-      this.instance.parts.tally.add('sdk proclamations');
+      this.instance.args.tally.add('sdk proclamations');
     } catch (error) {
       this.instance.rejected(`${this.#who} proclaim`, error, 'GRANT_NOT_FOUND');
     }
@@ -251,7 +251,7 @@ export class SdkGrantWorker {
   /** Sometimes adds a lease that the caller manages itself. */
   async #withLease(options: AcquireOptions): Promise<AcquireOptions> {
     const { instance, random } = this;
-    if (!chance(random, instance.parts.mix.ownLeasePercent)) return options;
+    if (!chance(random, instance.args.mix.ownLeasePercent)) return options;
     try {
       return { ...options, lease: await instance.client.lease.grant({ ttl: options.ttl ?? 1000 }) };
     } catch (error) {
@@ -264,7 +264,7 @@ export class SdkGrantWorker {
     holding.goodUntilMs = -Infinity;
     try {
       await lease.revoke();
-      this.instance.parts.tally.add('sdk leases revoked under a grant');
+      this.instance.args.tally.add('sdk leases revoked under a grant');
     } catch (error) {
       this.instance.rejected(`${this.#who} revoke`, error);
     }

@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../../server/lib/random.js';
 import type { WatchRefusal, WatchSpec } from '../../../../server/member/member.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import type { Findings } from './findings.js';
 import type { Keys } from './keys.js';
@@ -22,9 +22,9 @@ const RECONNECT_PAUSE_MS = 300;
 /** How often a client checks its stream after the faults have ended. */
 const QUIET_PAUSE_MS = 100;
 
-export interface WatchClientParts {
+export interface WatchClientArgs {
   readonly name: string;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly random: Random;
   readonly mix: WatchMix;
   readonly clients: number;
@@ -38,7 +38,7 @@ export interface WatchClientParts {
 export class WatchClient {
   /** All watches that the client ever created. */
   readonly watches: LongWatch[] = [];
-  readonly #parts: WatchClientParts;
+  readonly #args: WatchClientArgs;
   #reading: WatchReading | undefined;
   #isQuiet = false;
   #isOver = false;
@@ -49,8 +49,8 @@ export class WatchClient {
   /** Numbers the stalls, so that only the timer of the latest stall resumes reading. */
   #stalls = 0;
 
-  constructor(parts: WatchClientParts) {
-    this.#parts = parts;
+  constructor(args: WatchClientArgs) {
+    this.#args = args;
   }
 
   get positions(): readonly number[] {
@@ -58,7 +58,7 @@ export class WatchClient {
   }
 
   async run(): Promise<void> {
-    const { random, mix } = this.#parts;
+    const { random, mix } = this.#args;
     await this.#pause(random.below(mix.thinkMs + 1));
     while (!this.#isOver) {
       this.#checkStream();
@@ -81,8 +81,8 @@ export class WatchClient {
 
   /** Describes what the client is still waiting for, or returns undefined if it has caught up to `revision`. */
   lacks(revision: number): string | undefined {
-    const { name, ports } = this.#parts;
-    const history = ports.history();
+    const { name, deps } = this.#args;
+    const history = deps.history();
     const open = this.#open;
     const reading = this.#reading;
     if (reading === undefined) return open.length === 0 ? undefined : `${name} has no stream`;
@@ -110,7 +110,7 @@ export class WatchClient {
   #act(act: Act): void {
     const reading = this.#reading;
     if (reading === undefined) return;
-    const { random, mix, tally } = this.#parts;
+    const { random, mix, tally } = this.#args;
     switch (act) {
       case 'create':
         if (this.#open.length < mix.watchersMax) this.#create(reading, this.#drawWatch());
@@ -148,13 +148,13 @@ export class WatchClient {
   #cancelOne(reading: WatchReading): bigint | undefined {
     const { cancelable } = reading;
     if (cancelable.length === 0) return undefined;
-    const [id, watch] = pick(this.#parts.random, cancelable);
+    const [id, watch] = pick(this.#args.random, cancelable);
     reading.cancel(id, watch);
     return id;
   }
 
   #askWrongly(reading: WatchReading): void {
-    const { random } = this.#parts;
+    const { random } = this.#args;
     const watch = this.#drawWatch();
     const wrongly = (spec: Partial<WatchSpec>, mustBeRefused: WatchRefusal): void => {
       const wrong = new LongWatch(watch.name, { ...watch.spec, ...spec }, true);
@@ -169,16 +169,16 @@ export class WatchClient {
   }
 
   #drawWatch(): LongWatch {
-    const { name, random, mix, ports, tally, sightings } = this.#parts;
-    const { compactedRevision } = ports.history();
-    const spec = drawSpec({ ...this.#parts, compactedRevision });
+    const { name, random, mix, deps, tally, sightings } = this.#args;
+    const { compactedRevision } = deps.history();
+    const spec = drawSpec({ ...this.#args, compactedRevision });
     if (spec.startRevision > sightings.revision) tally.add('watches from the future');
     tally.add('watches');
     return new LongWatch(`${name}.${this.watches.length}`, spec, chance(random, mix.byEventsPercent));
   }
 
   #drawId(): bigint {
-    const { random } = this.#parts;
+    const { random } = this.#args;
     return chance(random, 70) ? 0n : BigInt(1 + random.below(CHOSEN_IDS));
   }
 
@@ -199,19 +199,19 @@ export class WatchClient {
   }
 
   #isSilent({ isReading, lastHeardMs }: WatchReading): boolean {
-    const { ports, mix } = this.#parts;
-    return isReading && ports.clock.now() - lastHeardMs >= mix.timeoutMs;
+    const { deps, mix } = this.#args;
+    return isReading && deps.clock.now() - lastHeardMs >= mix.timeoutMs;
   }
 
   /**
    * Returns whether the stream's member incarnation is still up. After the faults, silence alone is no reason to leave.
    */
   #isThere({ endpoint }: WatchReading): boolean {
-    return (this.#targets ?? this.#parts.ports.targets()).some(({ watches }) => watches === endpoint);
+    return (this.#targets ?? this.#args.deps.targets()).some(({ watches }) => watches === endpoint);
   }
 
   #connect(): void {
-    const { name, ports, random, mix, tally, findings } = this.#parts;
+    const { name, deps, random, mix, tally, findings } = this.#args;
     const target = this.#target();
     if (this.#isOver || target === undefined) return;
     const isWire = chance(random, mix.wirePercent);
@@ -220,7 +220,7 @@ export class WatchClient {
       { ...mix.streamOptions, isWire },
       {
         name,
-        ports,
+        deps,
         tally,
         findings,
         heard: () => {
@@ -239,8 +239,8 @@ export class WatchClient {
   }
 
   #target(): Target | undefined {
-    const { ports, random } = this.#parts;
-    const targets = this.#targets ?? ports.targets();
+    const { deps, random } = this.#args;
+    const targets = this.#targets ?? deps.targets();
     const others = targets.filter(({ id }) => id !== this.#avoided);
     const candidates = others.length > 0 ? others : targets;
     return candidates.length === 0 ? undefined : pick(random, candidates);
@@ -253,19 +253,19 @@ export class WatchClient {
   }
 
   #broken({ member }: WatchReading, why: string): void {
-    const { tally, random, ports, name } = this.#parts;
+    const { tally, random, deps, name } = this.#args;
     tally.add('watch streams broken');
-    ports.trace(`${name} has lost its stream of m${member}: ${why}`);
+    deps.trace(`${name} has lost its stream of m${member}: ${why}`);
     this.#avoided = chance(random, 50) ? member : undefined;
     this.#leave();
-    ports.clock.setTimer(() => {
+    deps.clock.setTimer(() => {
       if (this.#reading === undefined) this.#connect();
     }, random.below(RECONNECT_PAUSE_MS));
   }
 
   /** Replaces a compacted watch with one that starts at the oldest remaining revision, as real clients do. */
   #compacted(reading: WatchReading, { name, spec }: LongWatch, compactRevision: number): void {
-    const { tally, random, mix } = this.#parts;
+    const { tally, random, mix } = this.#args;
     tally.add('watches compacted');
     if (this.#open.length >= mix.watchersMax) return;
     const next = { ...spec, startRevision: compactRevision };
@@ -277,7 +277,7 @@ export class WatchClient {
     this.#reading.isReading = false;
     this.#stalls += 1;
     const stall = this.#stalls;
-    this.#parts.ports.clock.setTimer(() => {
+    this.#args.deps.clock.setTimer(() => {
       if (stall === this.#stalls) this.#goOnReading();
     }, forMs);
   }
@@ -289,8 +289,8 @@ export class WatchClient {
   }
 
   #pause(ms: number): Promise<void> {
-    const { random, ports } = this.#parts;
+    const { random, deps } = this.#args;
     const wait = this.#reading === undefined && !this.#isQuiet ? random.below(NO_MEMBER_PAUSE_MS) : ms;
-    return new Promise((resolve) => ports.clock.setTimer(resolve, wait));
+    return new Promise((resolve) => deps.clock.setTimer(resolve, wait));
   }
 }

@@ -4,7 +4,7 @@ import type { Event } from '../../../../server/state/model/result.js';
 import { checkWatches } from '../../checkers/watch-checker.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { placeName, withPlaces } from './long-watch.js';
 import type { Board } from './action-context.js';
@@ -17,21 +17,21 @@ const PROGRESS_MS_MAX = 15_000;
 const CLOSE_MS_MAX = 21_000;
 const POLL_MS = 20;
 
-export interface WatchClientsParts {
+export interface WatchClientsArgs {
   readonly plan: Plan;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly findings: Findings;
   readonly board: Board;
 }
 
 export class WatchClients {
-  readonly #ports: WorkloadPorts;
+  readonly #deps: WorkloadDeps;
   readonly #findings: Findings;
   readonly #clients: readonly WatchClient[];
   #targets: readonly Target[] = [];
 
-  constructor({ plan, ports, findings, board }: WatchClientsParts) {
-    this.#ports = ports;
+  constructor({ plan, deps, findings, board }: WatchClientsArgs) {
+    this.#deps = deps;
     this.#findings = findings;
     // A separate random stream, so that this workload does not change the draws of the other clients.
     const random = streamOf(plan.seed, 'watch workload');
@@ -41,7 +41,7 @@ export class WatchClients {
     const { historyDepth } = board.mix;
     this.#clients = Array.from({ length: watchClients }, (_, place) => {
       const own = seededRandom(random.below(0x1_0000_0000));
-      const shared = { ports, mix, clients, historyDepth, keys, sightings, tally, findings };
+      const shared = { deps, mix, clients, historyDepth, keys, sightings, tally, findings };
       return new WatchClient({ ...shared, name: `w${place}`, random: own });
     });
   }
@@ -70,7 +70,7 @@ export class WatchClients {
   async judge(): Promise<void> {
     await this.#catchUp();
     const lacks = this.#lacks;
-    const history = this.#ports.history();
+    const history = this.#deps.history();
     const { events } = history;
     const places = new Map(events.map((event: Event) => [placeName(event), event]));
     const watches = this.#clients.flatMap((client) => client.watches);
@@ -115,11 +115,11 @@ export class WatchClients {
   }
 
   get #revision(): number {
-    return this.#ports.history().events.at(-1)?.revision.main ?? 1;
+    return this.#deps.history().events.at(-1)?.revision.main ?? 1;
   }
 
   async #until(holds: () => boolean, maxMs: number): Promise<void> {
-    const { clock } = this.#ports;
+    const { clock } = this.#deps;
     const endMs = clock.now() + maxMs;
     while (!holds() && clock.now() < endMs) {
       await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_MS));

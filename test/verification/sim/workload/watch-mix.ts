@@ -1,6 +1,6 @@
 /** The random parameters of a run's watch clients: watch options, reading speed and action weights. */
 import type { Random } from '../../../../server/lib/random.js';
-import type { SimWatchOptions } from '../world/watch-ports.js';
+import type { SimWatchOptions } from '../world/watch-deps.js';
 import { between, chance, pick, type Weighted } from './draw.js';
 
 /** The kinds of start revision. */

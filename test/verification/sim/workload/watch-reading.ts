@@ -3,18 +3,18 @@
  * is consistent with them. Create responses must arrive in request order.
  */
 import type { WatchRefusal } from '../../../../server/member/member.js';
-import type { WatchConnection, WatchTarget, SimWatchResponse, SimWatchOptions } from '../world/watch-ports.js';
-import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { WatchConnection, WatchTarget, SimWatchResponse, SimWatchOptions } from '../world/watch-deps.js';
+import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import type { LongWatch } from './long-watch.js';
 import type { Tally } from './tally.js';
 
 const ALL_WATCHERS = -1n;
 
-export interface WatchReadingParts {
+export interface WatchReadingArgs {
   /** The client's name. */
   readonly name: string;
-  readonly ports: WorkloadPorts;
+  readonly deps: WorkloadDeps;
   readonly tally: Tally;
   readonly findings: Findings;
   readonly heard: () => void;
@@ -40,7 +40,7 @@ export class WatchReading {
   lastHeardMs: number;
   /** The revision of the last progress response for the whole stream. */
   progressRevision = 0;
-  readonly #parts: WatchReadingParts;
+  readonly #args: WatchReadingArgs;
   readonly #connection: WatchConnection;
   readonly #creations: Creation[] = [];
   readonly #watches = new Map<bigint, LongWatch>();
@@ -51,14 +51,14 @@ export class WatchReading {
   /** The number of progress requests without a response. Some never get one. */
   #progressAsks = 0;
 
-  constructor({ id, watches }: Target, streamOptions: SimWatchOptions, parts: WatchReadingParts) {
+  constructor({ id, watches }: Target, streamOptions: SimWatchOptions, args: WatchReadingArgs) {
     this.member = id;
     this.endpoint = watches;
-    this.#parts = parts;
-    this.lastHeardMs = parts.ports.clock.now();
+    this.#args = args;
+    this.lastHeardMs = args.deps.clock.now();
     const listener = {
       onResponse: (response: SimWatchResponse) => this.#onResponse(response),
-      onBroken: (why: string) => parts.broken(why),
+      onBroken: (why: string) => args.broken(why),
     };
     this.#connection = watches.open(listener, streamOptions);
   }
@@ -67,7 +67,7 @@ export class WatchReading {
     return this.#connection.isReading;
   }
   set isReading(isReading: boolean) {
-    if (isReading) this.lastHeardMs = this.#parts.ports.clock.now();
+    if (isReading) this.lastHeardMs = this.#args.deps.clock.now();
     this.#connection.isReading = isReading;
   }
   get isAnswered(): boolean {
@@ -132,8 +132,8 @@ export class WatchReading {
   // Responses
 
   #onResponse(response: SimWatchResponse): void {
-    const { ports, tally, heard } = this.#parts;
-    this.lastHeardMs = ports.clock.now();
+    const { deps, tally, heard } = this.#args;
+    this.lastHeardMs = deps.clock.now();
     if (response.kind === 'created' || response.kind === 'refused') this.#answered(response);
     else if (response.kind === 'progress' && response.watchId === ALL_WATCHERS) this.#onStreamProgress(response);
     else this.#onWatcherResponse(response);
@@ -150,7 +150,7 @@ export class WatchReading {
     const { watch, id, mustBeRefused, mayBeRefused } = creation;
     if (response.kind === 'refused') {
       watch.end();
-      this.#parts.tally.add('watches refused');
+      this.#args.tally.add('watches refused');
       if (response.reason !== (mustBeRefused ?? mayBeRefused))
         this.#report(`${watch.name} is refused: ${response.reason}`);
       return;
@@ -168,12 +168,12 @@ export class WatchReading {
     if (this.#progressAsks < 0) this.#report('unrequested progress response');
     if (this.#watches.size === 0) this.#report('progress response on a stream without watchers');
     this.progressRevision = response.revision;
-    this.#parts.tally.add('watch progress answers');
+    this.#args.tally.add('watch progress answers');
     for (const watch of this.#watches.values()) watch.take(response, this.#compactedRevision);
   }
 
   #onWatcherResponse(response: Extract<SimWatchResponse, { kind: 'events' | 'progress' | 'canceled' }>): void {
-    const { tally } = this.#parts;
+    const { tally } = this.#args;
     const watch = this.#watches.get(response.watchId);
     if (watch === undefined) {
       this.#report(`${response.kind} for the unknown watch ID ${response.watchId}`);
@@ -189,7 +189,7 @@ export class WatchReading {
   }
 
   #canceled(watch: LongWatch, { watchId, compactRevision }: Extract<SimWatchResponse, { kind: 'canceled' }>): void {
-    const { tally, compacted } = this.#parts;
+    const { tally, compacted } = this.#args;
     this.#watches.delete(watchId);
     if (compactRevision > 0) compacted(watch, compactRevision);
     else if (this.#cancels.delete(watchId)) tally.add('watches canceled');
@@ -197,13 +197,13 @@ export class WatchReading {
   }
 
   get #compactedRevision(): number {
-    return this.#parts.ports.history().compactedRevision;
+    return this.#args.deps.history().compactedRevision;
   }
 
   #report(complaint: string): void {
-    const { findings, ports, name } = this.#parts;
+    const { findings, deps, name } = this.#args;
     const message = `${name} at m${this.member}: ${complaint}`;
     findings.add('watch', message);
-    ports.trace(`violation: ${message}`);
+    deps.trace(`violation: ${message}`);
   }
 }

@@ -6,7 +6,7 @@ import { ALL_KEYS, endOfPrefix, type Keys, MANY_KEYS, type Span } from './keys.j
 import type { Sightings } from './sightings.js';
 import type { WatchMix } from './watch-mix.js';
 
-export interface SpecParts {
+export interface SpecDeps {
   readonly random: Random;
   readonly mix: WatchMix;
   readonly clients: number;
@@ -17,13 +17,13 @@ export interface SpecParts {
   readonly compactedRevision: number;
 }
 
-export function drawSpec(parts: SpecParts): WatchSpec {
-  const { random, mix } = parts;
+export function drawSpec(deps: SpecDeps): WatchSpec {
+  const { random, mix } = deps;
   const isFiltered = chance(random, mix.filteredPercent);
   const noPut = isFiltered && chance(random, 55);
   return {
-    ...drawSpan(parts),
-    startRevision: drawStart(parts),
+    ...drawSpan(deps),
+    startRevision: drawStart(deps),
     noPut,
     // Sometimes both filters are set, so that the watcher receives only progress notifications.
     noDelete: isFiltered && (!noPut || chance(random, 10)),
@@ -34,7 +34,7 @@ export function drawSpec(parts: SpecParts): WatchSpec {
 }
 
 /** Draws a start revision. 0 means the current revision. */
-function drawStart({ random, mix, sightings, historyDepth, compactedRevision }: SpecParts): number {
+function drawStart({ random, mix, sightings, historyDepth, compactedRevision }: SpecDeps): number {
   switch (pickWeighted(random, mix.starts).name) {
     case 'present':
       return 0;
@@ -49,33 +49,33 @@ function drawStart({ random, mix, sightings, historyDepth, compactedRevision }: 
   }
 }
 
-function drawSpan(parts: SpecParts): Span {
-  const { random, mix, keys } = parts;
+function drawSpan(deps: SpecDeps): Span {
+  const { random, mix, keys } = deps;
   switch (pickWeighted(random, mix.spans).name) {
     case 'key':
-      return { key: drawKey(parts), rangeEnd: '' };
+      return { key: drawKey(deps), rangeEnd: '' };
     case 'someKeys': {
       const span = keys.span(random);
       return span.rangeEnd > span.key ? span : MANY_KEYS;
     }
     case 'keysBetween': {
-      const [one, other] = [drawKey(parts), drawKey(parts)];
+      const [one, other] = [drawKey(deps), drawKey(deps)];
       if (one === other) return { key: one, rangeEnd: '' };
       return one < other ? { key: one, rangeEnd: other } : { key: other, rangeEnd: one };
     }
     case 'prefix': {
-      const key = drawKey(parts);
+      const key = drawKey(deps);
       // Trailing 0xff bytes are removed, because they cannot be incremented to form the range end.
       const prefix = key.slice(0, between(random, 1, key.length)).replace(/\xff+$/, '');
       return { key: prefix, rangeEnd: endOfPrefix(prefix) };
     }
     case 'fromKeyOn':
-      return { key: drawKey(parts), rangeEnd: '\0' };
+      return { key: drawKey(deps), rangeEnd: '\0' };
     case 'everything':
       return chance(random, 50) ? ALL_KEYS : { key: '\0', rangeEnd: '\0' };
   }
 }
 
-function drawKey({ random, keys, clients }: SpecParts): string {
+function drawKey({ random, keys, clients }: SpecDeps): string {
   return keys.any(random.below(clients), random);
 }

@@ -10,7 +10,7 @@ import type { Operation } from '../../checkers/operation.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import type { Plan } from '../plan/plan-types.js';
 import { userName } from '../world/user-changes.js';
-import type { Finding, MakeWorkload, Target, Workload, WorkloadPorts } from '../world/workload-ports.js';
+import type { Finding, MakeWorkload, Target, Workload, WorkloadDeps } from '../world/workload-deps.js';
 import { checkSum } from './bank.js';
 import { Caller } from './caller.js';
 import { Client } from './client.js';
@@ -21,7 +21,7 @@ import { GrantClients } from './grant-clients.js';
 import { Keys } from './keys.js';
 import { LeaseClients } from './lease-clients.js';
 import { drawMix } from './mix.js';
-import type { RetryParts } from './retry.js';
+import type { RetryArgs } from './retry.js';
 import { afterOlderCluster } from './older-cluster.js';
 import { checkMemberLiveness } from './member-liveness.js';
 import { RevisionGaps } from './revision-gaps.js';
@@ -41,11 +41,11 @@ function userOf({ users }: Plan, client: number): string | undefined {
   return users === 0 || client % 2 === 0 ? undefined : userName((client >> 1) % users);
 }
 
-export const makeWorkload: MakeWorkload = (plan, ports) => new ClusterWorkload(plan, ports);
+export const makeWorkload: MakeWorkload = (plan, deps) => new ClusterWorkload(plan, deps);
 
 class ClusterWorkload implements Workload {
   readonly #plan: Plan;
-  readonly #ports: WorkloadPorts;
+  readonly #deps: WorkloadDeps;
   readonly #findings = new Findings();
   readonly #tally = new Tally();
   readonly #board: Board;
@@ -61,18 +61,18 @@ class ClusterWorkload implements Workload {
   #nextClient: number;
   #isProving = true;
 
-  constructor(plan: Plan, ports: WorkloadPorts) {
-    const mix = drawMix(plan, ports.random);
+  constructor(plan: Plan, deps: WorkloadDeps) {
+    const mix = drawMix(plan, deps.random);
     const sightings = new Sightings();
     const isKnown = (revision: number): boolean =>
-      ports.leaseRecords?.isEnd(revision) === true ||
-      ports.sessionRecords.isPut(revision) ||
-      ports.grantRecords.isWrite(revision) ||
-      ports.held.isGuardedWrite(revision) ||
-      ports.cron.revisions.has(revision);
+      deps.leaseRecords?.isEnd(revision) === true ||
+      deps.sessionRecords.isPut(revision) ||
+      deps.grantRecords.isWrite(revision) ||
+      deps.held.isGuardedWrite(revision) ||
+      deps.cron.revisions.has(revision);
     const gaps = new RevisionGaps(isKnown, drawFirstNumber(plan.seed));
     this.#plan = plan;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#nextClient = plan.clients + plan.leaseClients + plan.grantClients;
     this.#board = {
       mix,
@@ -88,11 +88,11 @@ class ClusterWorkload implements Workload {
       gaps.learn(operation);
       checkSum(operation, mix.accounts, this.#findings);
     };
-    this.#caller = new Caller({ ports, findings: this.#findings, tally: this.#tally, sightings, onAnswer });
-    this.#watchClients = new WatchClients({ plan, ports, board: this.#board, findings: this.#findings });
+    this.#caller = new Caller({ deps, findings: this.#findings, tally: this.#tally, sightings, onAnswer });
+    this.#watchClients = new WatchClients({ plan, deps, board: this.#board, findings: this.#findings });
     this.#leaseClients = new LeaseClients({
       plan,
-      ports,
+      deps,
       board: this.#board,
       caller: this.#caller,
       findings: this.#findings,
@@ -100,7 +100,7 @@ class ClusterWorkload implements Workload {
     });
     this.#grantClients = new GrantClients({
       plan,
-      ports,
+      deps,
       board: this.#board,
       caller: this.#caller,
       leaseCaller: this.#leaseClients.leaseCaller,
@@ -109,7 +109,7 @@ class ClusterWorkload implements Workload {
     });
     this.#sdkClients = new SdkClients({
       plan,
-      ports,
+      deps,
       board: this.#board,
       findings: this.#findings,
       tally: this.#tally,
@@ -117,12 +117,12 @@ class ClusterWorkload implements Workload {
     });
     this.#sdkGrantClients = new SdkGrantClients({
       plan,
-      ports,
+      deps,
       board: this.#board,
       findings: this.#findings,
       tally: this.#tally,
     });
-    this.#cronClients = new CronClients({ plan, ports, findings: this.#findings, tally: this.#tally });
+    this.#cronClients = new CronClients({ plan, deps, findings: this.#findings, tally: this.#tally });
   }
 
   get counts(): Readonly<Record<string, number>> {
@@ -130,14 +130,14 @@ class ClusterWorkload implements Workload {
   }
 
   start(): void {
-    const { random } = this.#ports;
+    const { random } = this.#deps;
     this.#clients = Array.from(
       { length: this.#plan.clients },
       (_, client) =>
         // Each client has its own random stream, so that one client's events do not change the draws of the others.
         new Client({
           client,
-          ports: this.#ports,
+          deps: this.#deps,
           caller: this.#caller,
           board: this.#board,
           random: seededRandom(random.below(0x1_0000_0000)),
@@ -170,7 +170,7 @@ class ClusterWorkload implements Workload {
     const proofs = targets.map((target) => {
       const others = targets.filter((other) => other !== target);
       const isOver = (): boolean => !this.#isProving;
-      return checkMemberLiveness(target, others, { ...this.#parts(isOver), values: this.#board.values });
+      return checkMemberLiveness(target, others, { ...this.#retryArgs(isOver), values: this.#board.values });
     });
     // Learners reject sessions, so they are of no use to SDK clients.
     const serving = targets.filter(({ kv }) => !kv.isLearner);
@@ -189,7 +189,7 @@ class ClusterWorkload implements Workload {
     await this.#leaseClients.untilIdle();
     await this.#grantClients.untilIdle();
     await this.#sdkClients.untilIdle();
-    const lastLookMs = this.#ports.clock.now();
+    const lastLookMs = this.#deps.clock.now();
     const finalHistory = await this.#readFinalHistory(target);
     await this.#watchClients.judge();
     if (this.#caller.openCalls > 0) this.#findings.add('client', `${this.#caller.openCalls} calls without an outcome`);
@@ -197,7 +197,7 @@ class ClusterWorkload implements Workload {
     this.#sdkGrantClients.judge();
     this.#cronClients.judge();
     const revision = finalHistory?.revision ?? 0;
-    const { cron, leaseRecords } = this.#ports;
+    const { cron, leaseRecords } = this.#deps;
     const history = [
       ...this.#caller.history,
       ...this.#grantClients.writes(),
@@ -206,7 +206,7 @@ class ClusterWorkload implements Workload {
       ...this.#cronClients.writes(revision),
     ];
     this.#tally.add('operations', history.length);
-    for (const [name, count] of Object.entries(this.#ports.rights.counts)) this.#tally.add(name, count);
+    for (const [name, count] of Object.entries(this.#deps.rights.counts)) this.#tally.add(name, count);
     const { appends } = this.#board;
     // Ignore leases that expired after the final reads, and those with cron keys.
     const lives = (leaseRecords?.lives ?? []).filter(
@@ -222,11 +222,11 @@ class ClusterWorkload implements Workload {
   }
 
   async #readFinalHistory(target: Target): Promise<FinalHistory | undefined> {
-    const { clock } = this.#ports;
+    const { clock } = this.#deps;
     const endMs = clock.now() + FINAL_READS_MS;
     const isOver = (): boolean => clock.now() >= endMs;
     const finalHistory = await readFinalHistory(target, {
-      ...this.#parts(isOver),
+      ...this.#retryArgs(isOver),
       gaps: this.#board.gaps,
       firstRevision: drawFirstNumber(this.#plan.seed),
     });
@@ -235,8 +235,8 @@ class ClusterWorkload implements Workload {
     return finalHistory;
   }
 
-  #parts(isOver: () => boolean): RetryParts {
+  #retryArgs(isOver: () => boolean): RetryArgs {
     this.#nextClient += 1;
-    return { client: this.#nextClient - 1, ports: this.#ports, caller: this.#caller, isOver };
+    return { client: this.#nextClient - 1, deps: this.#deps, caller: this.#caller, isOver };
   }
 }

@@ -5,13 +5,13 @@
 import type { Connection, Metadata, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.js';
 import type { Random } from '../../../../server/lib/random.js';
 import type { NodeId } from '../../../../server/raft/types.js';
-import { ClientStream, type ClientStreamParts, type StreamMember } from '../../../../testing/virtual/client-stream.js';
+import { ClientStream, type ClientStreamDeps, type StreamMember } from '../../../../testing/virtual/client-stream.js';
 import { between, chance, longTail, pick, streamOf } from '../../../../testing/virtual/draws.js';
 import { clockOf, SimProcess } from '../../../../testing/virtual/process.js';
 import { type FaultKind, leaseHolders, type Plan } from '../plan/plan-types.js';
 import type { Trace } from './trace.js';
 import type { VirtualTime } from '../../../../testing/virtual/time.js';
-import type { SdkPorts, SdkProcess, SdkProcessOptions } from './workload-ports.js';
+import type { SdkDeps, SdkProcess, SdkProcessOptions } from './workload-deps.js';
 
 /** Mean interval between two faults of a kind, over all clients, at full strength, in true ms. */
 const EVERY_MS = { cut: 2500, pause: 4000, jump: 6000, away: 20_000 } as const;
@@ -34,7 +34,7 @@ const DECLARED_DRIFT = 10;
 /** Duration of a machine suspend. The SDK documents that it does not detect shorter suspends. */
 const SLEEP_MS = { from: 50, to: 15_000 } as const;
 
-export interface ClientNetworkParts {
+export interface ClientNetworkDeps {
   readonly time: VirtualTime;
   readonly trace: Trace;
   /** Returns the member with this ID, or undefined if it is not accepting streams. */
@@ -49,7 +49,7 @@ export function addressOfMember(id: NodeId): string {
   return `m${id}:1`;
 }
 
-export class ClientNetwork implements SdkPorts {
+export class ClientNetwork implements SdkDeps {
   readonly counts = {
     'client streams': 0,
     'client streams broken': 0,
@@ -61,7 +61,7 @@ export class ClientNetwork implements SdkPorts {
     'client slowdowns': 0,
   };
   readonly #plan: Plan;
-  readonly #parts: ClientNetworkParts;
+  readonly #deps: ClientNetworkDeps;
   readonly #clients = new Set<Client>();
   readonly #random: Random;
   /**
@@ -72,9 +72,9 @@ export class ClientNetwork implements SdkPorts {
   #isFaulty = true;
   #begun = 0;
 
-  constructor(plan: Plan, parts: ClientNetworkParts) {
+  constructor(plan: Plan, deps: ClientNetworkDeps) {
     this.#plan = plan;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#random = streamOf(plan.seed, 'client weather');
     this.#sleeps = leaseHolders(plan) > 0 && streamOf(plan.seed, 'sleep').below(2) === 0;
     if (plan.sessionClients + leaseHolders(plan) === 0) return;
@@ -94,7 +94,7 @@ export class ClientNetwork implements SdkPorts {
   }
 
   begin({ isDriftBounded, wallAheadMs }: SdkProcessOptions): SdkProcess {
-    const { time } = this.#parts;
+    const { time } = this.#deps;
     this.#begun += 1;
     const name = `sdk ${this.#begun}`;
     const random = streamOf(this.#plan.seed, name);
@@ -146,13 +146,13 @@ export class ClientNetwork implements SdkPorts {
    * Draws a client clock rate: the slowest that the SDK tolerates, or faster. A fast clock only gives up leases early.
    */
   #boundedRate(random: Random): number {
-    const fastest = this.#parts.fastestRate();
+    const fastest = this.#deps.fastestRate();
     const slowest = Math.ceil((fastest * (1000 - DECLARED_DRIFT)) / 1000);
     return random.below(2) === 0 ? slowest : Math.ceil(between(random, slowest, fastest + DECLARED_DRIFT));
   }
 
-  #streamParts(client: Client, address: string): ClientStreamParts {
-    const { time, memberOf, ids } = this.#parts;
+  #streamParts(client: Client, address: string): ClientStreamDeps {
+    const { time, memberOf, ids } = this.#deps;
     const memberAt = (): NodeId | undefined => [...ids()].find((id) => addressOfMember(id) === address);
     this.counts['client streams'] += 1;
     const stream = this.counts['client streams'];
@@ -168,7 +168,7 @@ export class ClientNetwork implements SdkPorts {
       isLost: () => this.#isLost(client),
       delayMs: () => this.#delayMs(client),
       over: (stream) => client.streams.delete(stream),
-      note: (what) => this.#parts.trace.note(() => `stream ${stream} of ${client.name} to ${address} ${what}`),
+      note: (what) => this.#deps.trace.note(() => `stream ${stream} of ${client.name} to ${address} ${what}`),
     };
   }
 
@@ -176,7 +176,7 @@ export class ClientNetwork implements SdkPorts {
     const strength = this.#plan.faults.messageLoss;
     if (!this.#isFaulty || strength === undefined || !chance(random, LOST_FRAMES_SHARE * strength)) return false;
     this.counts['client streams broken'] += 1;
-    this.#parts.trace.event(() => `a stream of ${name} breaks`, name.length);
+    this.#deps.trace.event(() => `a stream of ${name} breaks`, name.length);
     return true;
   }
 
@@ -191,7 +191,7 @@ export class ClientNetwork implements SdkPorts {
     const strength = this.#plan.faults[kind];
     if (strength === undefined) return;
     const next = (): void => {
-      this.#parts.time.after(between(this.#random, 0, (2 * everyMs) / strength), () => {
+      this.#deps.time.after(between(this.#random, 0, (2 * everyMs) / strength), () => {
         if (!this.#isFaulty) return;
         if (this.#clients.size > 0) action();
         next();
@@ -201,7 +201,7 @@ export class ClientNetwork implements SdkPorts {
   }
 
   get #addresses(): readonly string[] {
-    return [...this.#parts.ids()].map(addressOfMember);
+    return [...this.#deps.ids()].map(addressOfMember);
   }
 
   /** Temporarily disconnects the client from one, some or all members. */
@@ -221,10 +221,10 @@ export class ClientNetwork implements SdkPorts {
 
   #cutFrom(client: Client, cut: ReadonlySet<string>, ms: number): void {
     this.counts['client cuts'] += 1;
-    this.#parts.trace.event(() => `${client.name} is cut off from ${[...cut].join(' ')}`, cut.size, ms);
+    this.#deps.trace.event(() => `${client.name} is cut off from ${[...cut].join(' ')}`, cut.size, ms);
     client.cutOff = cut;
     for (const stream of client.streams) if (cut.has(client.addressOf(stream))) stream.break();
-    this.#parts.time.after(ms, () => {
+    this.#deps.time.after(ms, () => {
       if (client.cutOff === cut) client.cutOff = new Set();
     });
   }
@@ -237,9 +237,9 @@ export class ClientNetwork implements SdkPorts {
         ? between(this.#random, SILENCE_MS.from, SILENCE_MS.to)
         : longTail(this.#random, 10, pick(this.#random, PAUSE_MS_MAX));
     this.counts['client pauses'] += 1;
-    this.#parts.trace.event(() => `${client.name} is paused for ${Math.round(ms)} ms`, ms);
+    this.#deps.trace.event(() => `${client.name} is paused for ${Math.round(ms)} ms`, ms);
     client.process.pause();
-    this.#parts.time.after(ms, () => client.resume());
+    this.#deps.time.after(ms, () => client.resume());
   }
 
   /** Delays the frames of a random client for a while, then disconnects it. */
@@ -248,8 +248,8 @@ export class ClientNetwork implements SdkPorts {
     if (client.slowMs > 0) return;
     client.slowMs = between(this.#random, SLOWDOWN.ms.from, SLOWDOWN.ms.to);
     this.counts['client slowdowns'] += 1;
-    this.#parts.trace.event(() => `frames of ${client.name} take ${Math.round(client.slowMs)} ms`, client.slowMs);
-    this.#parts.time.after(between(this.#random, SLOWDOWN.lastsMs.from, SLOWDOWN.lastsMs.to), () => {
+    this.#deps.trace.event(() => `frames of ${client.name} take ${Math.round(client.slowMs)} ms`, client.slowMs);
+    this.#deps.time.after(between(this.#random, SLOWDOWN.lastsMs.from, SLOWDOWN.lastsMs.to), () => {
       client.slowMs = 0;
       if (this.#isFaulty && this.#clients.has(client)) this.#cut(client);
     });
@@ -261,9 +261,9 @@ export class ClientNetwork implements SdkPorts {
     if (client.process.isPaused) return;
     const ms = longTail(this.#random, SLEEP_MS.from, SLEEP_MS.to);
     this.counts['client machines asleep'] += 1;
-    this.#parts.trace.event(() => `the machine of ${client.name} sleeps for ${Math.round(ms)} ms`, ms);
+    this.#deps.trace.event(() => `the machine of ${client.name} sleeps for ${Math.round(ms)} ms`, ms);
     client.process.sleep();
-    this.#parts.time.after(ms, () => client.resume());
+    this.#deps.time.after(ms, () => client.resume());
   }
 
   /** Makes the wall clock of a random client jump. To the SDK, a forward jump looks like a machine suspend. */
@@ -272,12 +272,12 @@ export class ClientNetwork implements SdkPorts {
     const size = longTail(this.#random, 10, pick(this.#random, JUMP_MS_MAX));
     const ms = this.#random.below(3) === 0 && !this.#sleeps ? -size : size;
     this.counts['client wall clock jumps'] += 1;
-    this.#parts.trace.event(() => `the wall clock of ${client.name} jumps by ${Math.round(ms)} ms`, ms);
+    this.#deps.trace.event(() => `the wall clock of ${client.name} jumps by ${Math.round(ms)} ms`, ms);
     client.process.jumpWallClock(ms);
   }
 }
 
-type StreamPartsOf = (address: string) => ClientStreamParts;
+type StreamPartsOf = (address: string) => ClientStreamDeps;
 
 /** The transport of one client process. */
 class Client implements Transport {

@@ -2,7 +2,7 @@
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../../server/member/member.js';
 import type { Event } from '../../../../server/state/model/result.js';
 import type { Outlet, ServedWatch } from './watch-stream.js';
-import type { SimWatchRequest, SimWatchResponse } from './watch-ports.js';
+import type { SimWatchRequest, SimWatchResponse } from './watch-deps.js';
 
 export class DirectWatch implements ServedWatch, StreamReader {
   readonly #outlet: Outlet;

@@ -24,9 +24,9 @@ import type { DeleteCause, Event, KeyValue } from '../../../../server/state/mode
 import { noCredentials } from '../../../server/rpc/open-auth.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
 import type { Outlet, ServedWatch } from './watch-stream.js';
-import { UNKNOWN_SUB, type SimWatchRequest, type SimWatchResponse, type SimWatchOptions } from './watch-ports.js';
+import { UNKNOWN_SUB, type SimWatchRequest, type SimWatchResponse, type SimWatchOptions } from './watch-deps.js';
 
-export interface GrpcWatchParts {
+export interface GrpcWatchDeps {
   readonly source: WatchSource;
   readonly outlet: Outlet;
   readonly process: SimProcess;
@@ -38,7 +38,7 @@ export class GrpcWatch implements ServedWatch {
   readonly #call: FlowControlledCall;
   readonly #watchCall: WatchCall;
 
-  constructor({ source, outlet, process, random, options }: GrpcWatchParts) {
+  constructor({ source, outlet, process, random, options }: GrpcWatchDeps) {
     this.#call = new FlowControlledCall(process, outlet, options.writesMax);
     const { progressIntervalMs, fragmentBytes } = options;
     const over = (): void => undefined;

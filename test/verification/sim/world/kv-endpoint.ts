@@ -44,7 +44,7 @@ const CLIENT_LATENCY_MS = { from: 0.1, to: 2 } as const;
 /** The calls that must always complete or fail, unlike a wait for a grant. */
 const KV_CALLS: ReadonlySet<string> = new Set(['put', 'deleteRange', 'txn', 'range']);
 
-export interface KvEndpointParts {
+export interface KvEndpointDeps {
   readonly id: bigint;
   readonly kv: KvMember;
   readonly process: SimProcess;
@@ -69,11 +69,11 @@ export interface Call<T> {
 
 export class KvEndpoint implements Member, Admin {
   readonly admin: Admin = this;
-  readonly #parts: KvEndpointParts;
+  readonly #deps: KvEndpointDeps;
   readonly #pending = new Set<object>();
 
-  constructor(parts: KvEndpointParts) {
-    this.#parts = parts;
+  constructor(deps: KvEndpointDeps) {
+    this.#deps = deps;
   }
 
   /** The number of key-value requests that the member has received and has neither completed nor failed. */
@@ -203,23 +203,23 @@ export class KvEndpoint implements Member, Admin {
   }
 
   defragment(): Promise<void> {
-    return this.#parts.kv.admin.defragment();
+    return this.#deps.kv.admin.defragment();
   }
 
   openBackup(): Promise<Backup> {
-    return this.#parts.kv.admin.openBackup();
+    return this.#deps.kv.admin.openBackup();
   }
 
   get isLearner(): boolean {
-    return this.#parts.kv.isLearner;
+    return this.#deps.kv.isLearner;
   }
 
   get isReady(): boolean {
-    return this.#parts.kv.isReady;
+    return this.#deps.kv.isReady;
   }
 
   onReadyChange(listener: (isReady: boolean) => void): void {
-    this.#parts.kv.onReadyChange(listener);
+    this.#deps.kv.onReadyChange(listener);
   }
 
   /** Sends a call through the simulated network and checks its response. The lease and grant endpoints use it too. */
@@ -228,7 +228,7 @@ export class KvEndpoint implements Member, Admin {
   }
 
   #call<T>(options: RequestOptions | undefined, call: Call<T>): Promise<T> {
-    const { process, kv, checks } = this.#parts;
+    const { process, kv, checks } = this.#deps;
     const floor = call.isLinearizable ? checks.floor : undefined;
     return new Promise<T>((resolve, reject) => {
       this.#transmit(() =>
@@ -244,9 +244,9 @@ export class KvEndpoint implements Member, Admin {
   }
 
   #respond<T>(call: Call<T>, response: T, floor: number | undefined, arrive: () => void): void {
-    const { process, id, checks, trace } = this.#parts;
+    const { process, id, checks, trace } = this.#deps;
     this.#pending.delete(call);
-    this.#parts.beforeResponse();
+    this.#deps.beforeResponse();
     if (process.isEnded) return;
     const header = call.headerOf(response);
     const revision = header?.revision ?? 0;
@@ -256,7 +256,7 @@ export class KvEndpoint implements Member, Admin {
   }
 
   #reject<T>(call: Call<T>, error: unknown, arrive: () => void): void {
-    const { process, id, trace } = this.#parts;
+    const { process, id, trace } = this.#deps;
     this.#pending.delete(call);
     if (process.isEnded) return;
     const code = error instanceof QuorateError ? error.code : String(error);
@@ -265,8 +265,8 @@ export class KvEndpoint implements Member, Admin {
   }
 
   #transmit(arrive: () => void): void {
-    if (this.#parts.isLost()) return;
-    this.#parts.time.after(longTail(this.#parts.random, CLIENT_LATENCY_MS.from, CLIENT_LATENCY_MS.to), arrive);
+    if (this.#deps.isLost()) return;
+    this.#deps.time.after(longTail(this.#deps.random, CLIENT_LATENCY_MS.from, CLIENT_LATENCY_MS.to), arrive);
   }
 
   /**
@@ -274,7 +274,7 @@ export class KvEndpoint implements Member, Admin {
    * abort is delivered only while the process runs. A call without a user has all permissions.
    */
   #local({ deadline, signal, caller = MEMBER }: RequestOptions = {}): RequestOptions {
-    const { process } = this.#parts;
+    const { process } = this.#deps;
     const local = new AbortController();
     if (signal?.aborted === true) local.abort();
     else signal?.addEventListener('abort', () => process.run(() => local.abort()), { once: true });

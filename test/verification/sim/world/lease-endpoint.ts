@@ -11,7 +11,7 @@ import type { KvEndpoint } from './kv-endpoint.js';
 
 const headerOf = ({ header }: { readonly header: Header }): Header => header;
 
-export interface LeaseEndpointParts {
+export interface LeaseEndpointDeps {
   readonly kvEndpoint: KvEndpoint;
   readonly leases: LeaseMember;
   /** Records that the member is handling a keepalive for this lease. Call the returned function when it is done. */
@@ -19,27 +19,27 @@ export interface LeaseEndpointParts {
 }
 
 export class LeaseEndpoint implements Omit<LeaseMember, 'boundLeases'> {
-  readonly #parts: LeaseEndpointParts;
+  readonly #deps: LeaseEndpointDeps;
 
-  constructor(parts: LeaseEndpointParts) {
-    this.#parts = parts;
+  constructor(deps: LeaseEndpointDeps) {
+    this.#deps = deps;
   }
 
   grant(request: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
-    const { kvEndpoint, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#deps;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseGrantReply> => leases.grant(request, local);
     return kvEndpoint.call(options, { name: 'leaseGrant', isLinearizable: true, make, headerOf });
   }
 
   revoke(id: bigint, options?: RequestOptions): Promise<{ readonly header: Header }> {
-    const { kvEndpoint, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#deps;
     const make = (_: unknown, local: RequestOptions): Promise<{ header: Header }> => leases.revoke(id, local);
     return kvEndpoint.call(options, { name: 'leaseRevoke', isLinearizable: true, make, headerOf });
   }
 
   /** Not linearizable: the member builds the header from its own state, before it responds. */
   keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
-    const { kvEndpoint, leases, renewing } = this.#parts;
+    const { kvEndpoint, leases, renewing } = this.#deps;
     const make = async (_: unknown, local: RequestOptions): Promise<LeaseKeepAliveReply> => {
       const renewed = renewing(id);
       try {
@@ -55,7 +55,7 @@ export class LeaseEndpoint implements Omit<LeaseMember, 'boundLeases'> {
     request: { readonly id: bigint; readonly keys: boolean },
     options?: RequestOptions,
   ): Promise<LeaseTimeToLiveReply> {
-    const { kvEndpoint, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#deps;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseTimeToLiveReply> =>
       leases.timeToLive(request, local);
     // Not checked for linearizability: the remaining time comes from the leader and has no revision. The keys are read
@@ -64,7 +64,7 @@ export class LeaseEndpoint implements Omit<LeaseMember, 'boundLeases'> {
   }
 
   leases(options?: RequestOptions): Promise<LeaseListReply> {
-    const { kvEndpoint, leases } = this.#parts;
+    const { kvEndpoint, leases } = this.#deps;
     const make = (_: unknown, local: RequestOptions): Promise<LeaseListReply> => leases.leases(local);
     return kvEndpoint.call(options, { name: 'leases', isLinearizable: false, make, headerOf });
   }

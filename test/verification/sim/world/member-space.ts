@@ -1,7 +1,7 @@
 /** Limits the space of the simulated members, and runs their NOSPACE alarms and their compaction under pressure. */
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import type { KvMember } from '../../../../server/member/kv-member.js';
-import { SpaceAlarm, type SpaceAlarmParts } from '../../../../server/member/maintenance/space-alarm.js';
+import { SpaceAlarm, type SpaceAlarmDeps } from '../../../../server/member/maintenance/space-alarm.js';
 import type { Report } from '../checks/check-report.js';
 import { PressureChecks } from '../checks/pressure.js';
 import type { ReferenceState } from '../checks/reference-state.js';
@@ -17,7 +17,7 @@ export interface SpaceWorld {
   readonly isFaulty: boolean;
 }
 
-type MemberParts = Pick<SpaceAlarmParts, 'node' | 'store' | 'clock' | 'logger' | 'heap'>;
+type MemberDeps = Pick<SpaceAlarmDeps, 'node' | 'store' | 'clock' | 'logger' | 'heap'>;
 
 export class MemberSpace {
   /** Defined only in runs with a full store. */
@@ -37,20 +37,20 @@ export class MemberSpace {
   }
 
   /** Starts a member's alarm. Returns undefined if the run does not limit space. */
-  start(kv: KvMember, parts: MemberParts): SpaceAlarm | undefined {
+  start(kv: KvMember, deps: MemberDeps): SpaceAlarm | undefined {
     const alarm =
-      this.#full === undefined ? this.#withPassingQuota(kv, parts) : this.#withPressure(kv, parts, this.#full);
+      this.#full === undefined ? this.#withPassingQuota(kv, deps) : this.#withPressure(kv, deps, this.#full);
     alarm?.start();
     return alarm;
   }
 
   /** The quota is lifted when the fault phase ends, because the key-value clients do not free space. */
-  #withPassingQuota(kv: KvMember, parts: MemberParts): SpaceAlarm | undefined {
+  #withPassingQuota(kv: KvMember, deps: MemberDeps): SpaceAlarm | undefined {
     const world = this.#world;
     const bytes = drawQuotaBytes(world.plan.seed);
     if (bytes === 0) return undefined;
     return new SpaceAlarm({
-      ...parts,
+      ...deps,
       member: kv.admin,
       get quotaBytes() {
         return world.isFaulty ? bytes : 0;
@@ -58,8 +58,8 @@ export class MemberSpace {
     });
   }
 
-  #withPressure(kv: KvMember, parts: MemberParts, { resource, limitBytes }: FullStore): SpaceAlarm {
-    const { node, heap } = parts;
+  #withPressure(kv: KvMember, deps: MemberDeps, { resource, limitBytes }: FullStore): SpaceAlarm {
+    const { node, heap } = deps;
     heap?.track(() => node.machine);
     const compact: KvMember['compact'] = (command, ...rest) => {
       this.checks?.proposed(node.id, node.machine, command.revision);
@@ -67,7 +67,7 @@ export class MemberSpace {
     };
     const quotaBytes = resource === 'quota' ? limitBytes : 0;
     return new SpaceAlarm({
-      ...parts,
+      ...deps,
       member: kv.admin,
       quotaBytes,
       pressure: { resources: [resource], member: { compact } },

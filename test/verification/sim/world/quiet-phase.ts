@@ -15,7 +15,7 @@ import { possibleConfs } from '../checks/possible-confs.js';
 import { describeMembers } from '../checks/reference-state.js';
 import { drawCut } from '../../../../testing/virtual/disk.js';
 import { describeError, type World } from './world.js';
-import type { Target, Workload } from './workload-ports.js';
+import type { Target, Workload } from './workload-deps.js';
 
 const ELECTIONS_MAX = 20;
 /** The slowest member clock runs at 90% of true time. */

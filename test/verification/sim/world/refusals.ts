@@ -6,7 +6,7 @@ import type { Random } from '../../../../server/lib/random.js';
 import type { NodeId } from '../../../../server/raft/types.js';
 import { between, chance, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
 import type { Incarnation } from './host.js';
-import type { Workload } from './workload-ports.js';
+import type { Workload } from './workload-deps.js';
 import type { World } from './world.js';
 
 /** An early election must end within this many heartbeat intervals. The shortest election timeout is five. */

@@ -23,7 +23,7 @@ import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
 import { serveWatches } from '../../../../server/rpc/watch/watch-service.js';
 import type { ServedStream, StreamOutlet } from '../../../../testing/virtual/client-stream.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { memberAuth, memberCallPorts, noCredentials } from '../../../server/rpc/open-auth.js';
+import { memberAuth, memberCallDeps, noCredentials } from '../../../server/rpc/open-auth.js';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
@@ -37,7 +37,7 @@ export interface SdkStreamsOptions {
   readonly random: Random;
 }
 
-export interface SdkStreamsParts extends SdkStreamsOptions {
+export interface SdkStreamsDeps extends SdkStreamsOptions {
   readonly member: KvMember;
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
@@ -50,18 +50,18 @@ export class SdkStreams {
   readonly #methods = new MethodRegistry();
   readonly #leaderLoss: LeaderLoss;
 
-  constructor(parts: SdkStreamsParts) {
-    const { member, leases, grants, process: clock, limiter, longCalls, renewing, electionMs, random } = parts;
+  constructor(deps: SdkStreamsDeps) {
+    const { member, leases, grants, process: clock, limiter, longCalls, renewing, electionMs, random } = deps;
     this.#leaderLoss = new LeaderLoss(member, clock, electionMs);
     const guard = new StreamGuard({ member, longCalls, leaderLoss: this.#leaderLoss, auth: memberAuth });
     const methods = this.#methods;
-    const streams = new StreamCalls(methods, memberCallPorts.stats);
+    const streams = new StreamCalls(methods, memberCallDeps.stats);
     const logger = silentLogger;
-    const calls = new UnaryCalls({ methods, limiter, longCalls, member, ...memberCallPorts, clock, logger });
+    const calls = new UnaryCalls({ methods, limiter, longCalls, member, ...memberCallDeps, clock, logger });
     serveLeases(calls, watched(leases, renewing), { streams, limiter, guard, logger });
     serveCoordination(calls, { grants, streams, guard, logger }, LIMITS);
     const { maxRequestBytes: fragmentBytes } = LIMITS;
-    const { stats } = memberCallPorts;
+    const { stats } = memberCallDeps;
     const progressIntervalMs = PROGRESS_MS;
     serveWatches({ streams, source: member, clock, random, stats, progressIntervalMs, guard, fragmentBytes });
   }

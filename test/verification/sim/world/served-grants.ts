@@ -44,11 +44,11 @@ import type {
 } from '../../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { noCredentials, memberAuth, memberCallPorts } from '../../../server/rpc/open-auth.js';
+import { noCredentials, memberAuth, memberCallDeps } from '../../../server/rpc/open-auth.js';
 
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
 
-export interface ServedGrantsParts {
+export interface ServedGrantsDeps {
   readonly kv: KvMember;
   readonly grants: GrantMember;
   readonly process: SimProcess;
@@ -61,10 +61,10 @@ export class ServedGrants {
   readonly #longCalls = new LongCalls();
   readonly #methods = new MethodRegistry();
 
-  constructor({ kv, grants, process, electionMs }: ServedGrantsParts) {
+  constructor({ kv, grants, process, electionMs }: ServedGrantsDeps) {
     this.#process = process;
     const methods = this.#methods;
-    const streams = new StreamCalls(methods, memberCallPorts.stats);
+    const streams = new StreamCalls(methods, memberCallDeps.stats);
     const [longCalls, logger, limiter] = [this.#longCalls, silentLogger, new RequestLimiter()];
     const guard = new StreamGuard({
       member: kv,
@@ -77,7 +77,7 @@ export class ServedGrants {
       limiter,
       longCalls,
       member: kv,
-      ...memberCallPorts,
+      ...memberCallDeps,
       clock: process,
       logger,
     });

@@ -19,7 +19,7 @@ const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
 const nothing = (): void => undefined;
 
-export interface SessionEndpointParts {
+export interface SessionEndpointDeps {
   readonly kv: KvMember;
   readonly leases: LeaseMember;
   readonly grants: GrantMember;
@@ -33,16 +33,16 @@ export interface SessionEndpointParts {
 
 export class SessionEndpoint implements StreamMember {
   readonly process: SimProcess;
-  readonly #parts: SessionEndpointParts;
+  readonly #deps: SessionEndpointDeps;
   readonly #limiter = new RequestLimiter();
   readonly #longCalls = new LongCalls();
   readonly #exchanges: MemberSessions;
   readonly #streams: SdkStreams | undefined;
 
-  constructor(parts: SessionEndpointParts) {
-    const { kv: member, leases, grants, sessions, process: clock } = parts;
+  constructor(deps: SessionEndpointDeps) {
+    const { kv: member, leases, grants, sessions, process: clock } = deps;
     this.process = clock;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#exchanges = new MemberSessions({
       member,
       leases,
@@ -55,8 +55,8 @@ export class SessionEndpoint implements StreamMember {
       logger: silentLogger,
       stats: new CallStats(),
     });
-    const streamParts = { member, leases, grants, process: clock, limiter: this.#limiter, longCalls: this.#longCalls };
-    this.#streams = parts.streams && new SdkStreams({ ...streamParts, ...parts.streams });
+    const streamDeps = { member, leases, grants, process: clock, limiter: this.#limiter, longCalls: this.#longCalls };
+    this.#streams = deps.streams && new SdkStreams({ ...streamDeps, ...deps.streams });
   }
 
   open(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
@@ -76,7 +76,7 @@ export class SessionEndpoint implements StreamMember {
   }
 
   beforeSend(): boolean {
-    if (!this.process.isEnded) this.#parts.beforeResponse();
+    if (!this.process.isEnded) this.#deps.beforeResponse();
     return !this.process.isEnded;
   }
 

@@ -13,7 +13,7 @@ import type { Trace } from './trace.js';
 import { type Link, VirtualNetwork } from '../../../../testing/virtual/network.js';
 import type { VirtualTime } from '../../../../testing/virtual/time.js';
 
-export interface NetworkPorts {
+export interface NetworkDeps {
   readonly time: VirtualTime;
   readonly trace: Trace;
   readonly counts: FaultCounts;
@@ -36,7 +36,7 @@ const WORST = { loss: 0.3, duplication: 0.1, delay: 0.3, delayMs: 5000, replay: 
 const REMEMBERED = 256;
 
 export class SimNetwork extends VirtualNetwork {
-  readonly #ports: NetworkPorts;
+  readonly #deps: NetworkDeps;
   readonly #plan: Plan;
   readonly #random: Random;
   /** A separate random stream for state hash messages, so that they do not change the runs of existing seeds. */
@@ -47,11 +47,11 @@ export class SimNetwork extends VirtualNetwork {
   /** Messages are lost, duplicated, delayed and replayed only while this is true. */
   isFaulty = true;
 
-  constructor(plan: Plan, ports: NetworkPorts) {
+  constructor(plan: Plan, deps: NetworkDeps) {
     const random = streamOf(plan.seed, 'network');
-    super(ports.time, random);
+    super(deps.time, random);
     this.#plan = plan;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#random = random;
     this.#hashRandom = streamOf(plan.seed, 'state checks');
     this.#isOnWire = streamOf(plan.seed, 'wire').below(4) === 0;
@@ -82,13 +82,13 @@ export class SimNetwork extends VirtualNetwork {
         isOrdered = false;
       }
     }
-    if (link.slowMs > 0) this.#ports.counts.add('slowLink');
+    if (link.slowMs > 0) this.#deps.counts.add('slowLink');
     this.carry(link, isOrdered ? channelOf(envelope.message) : undefined, ms, () => this.#deliver(envelope));
   }
 
   /** Sends a state hash message with the same faults as other messages, but drawn from the separate random stream. */
   #postStateCheck({ from, to, message }: Envelope<StateCheck>, link: Link): void {
-    const { time, trace } = this.#ports;
+    const { time, trace } = this.#deps;
     const { messageLoss = 0, messageDelay = 0, messageDuplication = 0 } = this.isFaulty ? this.#plan.faults : {};
     trace.note(() => `m${from} -> m${to} ${describePeerMessage(message)}`);
     if (link.cuts > 0 || chance(this.#hashRandom, messageLoss * WORST.loss)) return;
@@ -102,7 +102,7 @@ export class SimNetwork extends VirtualNetwork {
         : 0;
       const ms = this.latencyMs(from, to, this.#hashRandom) + delayMs;
       time.after(ms, () => {
-        const incarnation = this.#ports.incarnationOf(to);
+        const incarnation = this.#deps.incarnationOf(to);
         if (incarnation?.receiver === undefined || this.isCut(from, to)) return;
         const { receiver, process } = incarnation;
         process.run(() => receiver.receive(from, this.#isOnWire ? overTheWire(message) : message));
@@ -111,14 +111,14 @@ export class SimNetwork extends VirtualNetwork {
   }
 
   #deliver({ from, to, message }: Envelope): void {
-    const incarnation = this.#ports.incarnationOf(to);
+    const incarnation = this.#deps.incarnationOf(to);
     if (incarnation?.receiver === undefined || this.isCut(from, to)) return;
     const { receiver, process } = incarnation;
-    this.#ports.trace.mix(this.#ports.time.now);
-    this.#ports.trace.mix(codeOf(message));
+    this.#deps.trace.mix(this.#deps.time.now);
+    this.#deps.trace.mix(codeOf(message));
     process.run(() => {
       receiver.receive(from, this.#isOnWire ? overTheWire(message) : message);
-      this.#ports.received(incarnation, message);
+      this.#deps.received(incarnation, message);
     });
   }
 
@@ -128,18 +128,18 @@ export class SimNetwork extends VirtualNetwork {
     else if (this.#random.below(4) === 0) this.#old[this.#random.below(REMEMBERED)] = envelope;
     if (!this.#happens('messageReplay', WORST.replay)) return;
     const old = pick(this.#random, this.#old);
-    this.#ports.time.after(longTail(this.#random, 0, 1000), () => this.#deliver(old));
+    this.#deps.time.after(longTail(this.#random, 0, 1000), () => this.#deliver(old));
   }
 
   #happens(kind: FaultKind, worst: number): boolean {
     const strength = this.#plan.faults[kind];
     if (strength === undefined || !chance(this.#random, strength * worst)) return false;
-    this.#ports.counts.add(kind);
+    this.#deps.counts.add(kind);
     return true;
   }
 
   #traceMessage(arrow: string, from: NodeId, to: NodeId, message: TracedMessage): void {
-    const { trace } = this.#ports;
+    const { trace } = this.#deps;
     const text = (): string => `m${from} ${arrow} m${to} ${describePeerMessage(message)}`;
     if (message.kind !== 'raft') {
       trace.event(

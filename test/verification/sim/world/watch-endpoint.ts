@@ -14,10 +14,10 @@ import type { AnswerChecks } from '../checks/answers.js';
 import type { Trace } from './trace.js';
 import type { VirtualTime } from '../../../../testing/virtual/time.js';
 import { type Outlet, type ServedWatch, SimWatchStream } from './watch-stream.js';
-import type { WatchConnection, WatchListener, WatchTarget, SimWatchResponse, SimWatchOptions } from './watch-ports.js';
+import type { WatchConnection, WatchListener, WatchTarget, SimWatchResponse, SimWatchOptions } from './watch-deps.js';
 import { GrpcWatch } from './grpc-watch.js';
 
-export interface WatchEndpointParts {
+export interface WatchEndpointDeps {
   readonly id: bigint;
   readonly kv: KvMember;
   readonly process: SimProcess;
@@ -34,20 +34,20 @@ export interface WatchEndpointParts {
 }
 
 export class WatchEndpoint implements WatchTarget {
-  readonly #parts: WatchEndpointParts;
+  readonly #deps: WatchEndpointDeps;
   readonly #streams = new Set<SimWatchStream>();
   readonly #sources = new Set<CheckedStream>();
 
-  constructor(parts: WatchEndpointParts) {
-    this.#parts = parts;
+  constructor(deps: WatchEndpointDeps) {
+    this.#deps = deps;
   }
 
   get watchers(): number {
-    return this.#parts.kv.watchers;
+    return this.#deps.kv.watchers;
   }
 
   open(listener: WatchListener, options: SimWatchOptions): WatchConnection {
-    const { process, time, random, isLost } = this.#parts;
+    const { process, time, random, isLost } = this.#deps;
     const stream = new SimWatchStream(listener, {
       process,
       time,
@@ -78,15 +78,15 @@ export class WatchEndpoint implements WatchTarget {
    * when no deferred callback is pending, because the member catches up in such callbacks.
    */
   checkWakeups(): void {
-    const { kv, process, report, id } = this.#parts;
+    const { kv, process, report, id } = this.#deps;
     if (kv.watchersBehind === 0 || kv.openReads > 0 || !kv.isReady || process.isPaused) return;
     if ([...this.#sources].some(({ needsHistory }) => needsHistory))
       report('watch-wakes', `m${id} reads no history for a lagging watcher whose stream is empty`);
   }
 
   #serve(outlet: Outlet, options: SimWatchOptions): ServedWatch {
-    const { process, random } = this.#parts;
-    const stream = new CheckedStream(this.#parts);
+    const { process, random } = this.#deps;
+    const stream = new CheckedStream(this.#deps);
     this.#sources.add(stream);
     const served = options.isWire
       ? new GrpcWatch({ source: stream, outlet, process, random, options })
@@ -109,7 +109,7 @@ export class WatchEndpoint implements WatchTarget {
   }
 
   #beforeSend(response: SimWatchResponse): boolean {
-    const { process, beforeResponse, checks, id, trace } = this.#parts;
+    const { process, beforeResponse, checks, id, trace } = this.#deps;
     if (process.isEnded) return false;
     beforeResponse();
     if (process.isEnded) return false;
@@ -131,11 +131,11 @@ export class WatchEndpoint implements WatchTarget {
 class CheckedStream implements WatchSource {
   /** The number of requests that the client has sent on the stream. */
   requests = 0;
-  readonly #parts: WatchEndpointParts;
+  readonly #deps: WatchEndpointDeps;
   #stream: WatchStream | undefined;
 
-  constructor(parts: WatchEndpointParts) {
-    this.#parts = parts;
+  constructor(deps: WatchEndpointDeps) {
+    this.#deps = deps;
   }
 
   /** Whether a watcher is behind and the buffer is empty. It avoids `takesHistory`, which can change the stream. */
@@ -148,7 +148,7 @@ class CheckedStream implements WatchSource {
       this.check();
       reader.readable();
     };
-    this.#stream = this.#parts.kv.watch({ readable, ended: () => reader.ended() }, MEMBER);
+    this.#stream = this.#deps.kv.watch({ readable, ended: () => reader.ended() }, MEMBER);
     return this.#stream;
   }
 
@@ -157,7 +157,7 @@ class CheckedStream implements WatchSource {
    * cancels.
    */
   check(): void {
-    const { limits, report, id } = this.#parts;
+    const { limits, report, id } = this.#deps;
     const { streamBatchesMax } = limits;
     const outputs = this.#stream?.queued.outputs ?? 0;
     if (outputs <= streamBatchesMax + 2 * this.requests) return;
@@ -168,13 +168,13 @@ class CheckedStream implements WatchSource {
   }
 
   header(revision: number): ReturnType<WatchSource['header']> {
-    return this.#parts.kv.header(revision);
+    return this.#deps.kv.header(revision);
   }
   get isReady(): boolean {
-    return this.#parts.kv.isReady;
+    return this.#deps.kv.isReady;
   }
   onReadyChange(listener: (isReady: boolean) => void): void {
-    this.#parts.kv.onReadyChange(listener);
+    this.#deps.kv.onReadyChange(listener);
   }
 }
 

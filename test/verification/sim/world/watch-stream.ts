@@ -6,7 +6,7 @@ import type { Random } from '../../../../server/lib/random.js';
 import { longTail } from '../../../../testing/virtual/draws.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
 import { UNITS_PER_MS, type VirtualTime } from '../../../../testing/virtual/time.js';
-import type { SimWatchRequest, WatchConnection, WatchListener, SimWatchResponse } from './watch-ports.js';
+import type { SimWatchRequest, WatchConnection, WatchListener, SimWatchResponse } from './watch-deps.js';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
 
@@ -30,7 +30,7 @@ export interface Outlet {
   end(why: string): void;
 }
 
-export interface SimWatchStreamParts {
+export interface SimWatchStreamDeps {
   readonly process: SimProcess;
   readonly time: VirtualTime;
   readonly random: Random;
@@ -43,7 +43,7 @@ export interface SimWatchStreamParts {
 }
 
 export class SimWatchStream implements WatchConnection, Outlet {
-  readonly #parts: SimWatchStreamParts;
+  readonly #deps: SimWatchStreamDeps;
   readonly #listener: WatchListener;
   #served: ServedWatch | undefined;
   #isReading = true;
@@ -59,9 +59,9 @@ export class SimWatchStream implements WatchConnection, Outlet {
   /** The number of responses that the client has read since its last window update. */
   #taken = 0;
 
-  constructor(listener: WatchListener, parts: SimWatchStreamParts) {
+  constructor(listener: WatchListener, deps: SimWatchStreamDeps) {
     this.#listener = listener;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** Opens the stream. `serve` creates the member's end when the request arrives there. */
@@ -75,7 +75,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
 
   request(ask: SimWatchRequest): void {
     if (this.#isClosed || this.#isBroken) return;
-    if (this.#parts.isLost()) this.#break();
+    if (this.#deps.isLost()) this.#break();
     else this.#up(() => this.#served?.request(ask));
   }
 
@@ -96,19 +96,19 @@ export class SimWatchStream implements WatchConnection, Outlet {
   // Member side
 
   get hasRoom(): boolean {
-    return this.#unread < this.#parts.window;
+    return this.#unread < this.#deps.window;
   }
 
   send(told: SimWatchResponse): void {
-    if (!this.#parts.beforeSend(told) || this.#isClosed || this.#isBroken) return;
+    if (!this.#deps.beforeSend(told) || this.#isClosed || this.#isBroken) return;
     this.#unread += 1;
-    if (this.#parts.isLost()) this.#break();
+    if (this.#deps.isLost()) this.#break();
     else this.#down(() => this.#arrive(told));
   }
 
   end(why: string): void {
     this.#down(() => this.#notifyBroken(why));
-    this.#parts.over(this);
+    this.#deps.over(this);
   }
 
   stopped(): void {
@@ -120,7 +120,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
    * loss.
    */
   processEnded(): void {
-    if (this.#parts.random.below(3) > 0) this.#down(() => this.#notifyBroken('its member is gone'));
+    if (this.#deps.random.below(3) > 0) this.#down(() => this.#notifyBroken('its member is gone'));
     this.#isBroken = true;
   }
 
@@ -134,7 +134,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
 
   #leave(): void {
     this.#up(() => this.#served?.gone());
-    this.#parts.over(this);
+    this.#deps.over(this);
   }
 
   #arrive(told: SimWatchResponse): void {
@@ -154,7 +154,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
   /** Counts a read response, and sends a window update once half of the window is consumed, as HTTP/2 does. */
   #consumed(): void {
     this.#taken += 1;
-    if (this.#taken * 2 < this.#parts.window) return;
+    if (this.#taken * 2 < this.#deps.window) return;
     const taken = this.#taken;
     this.#taken = 0;
     this.#up(() => {
@@ -170,7 +170,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
   }
 
   #up(arrive: () => void): void {
-    this.#transmit('up', () => this.#parts.process.run(arrive));
+    this.#transmit('up', () => this.#deps.process.run(arrive));
   }
 
   #down(arrive: () => void): void {
@@ -178,7 +178,7 @@ export class SimWatchStream implements WatchConnection, Outlet {
   }
 
   #transmit(way: 'up' | 'down', arrive: () => void): void {
-    const { time, random } = this.#parts;
+    const { time, random } = this.#deps;
     const latency = Math.ceil(longTail(random, LATENCY_MS.from, LATENCY_MS.to) * UNITS_PER_MS);
     const at = Math.max(time.now + latency, this.#arrivals[way]);
     this.#arrivals[way] = at;

@@ -61,7 +61,7 @@ import type { EntryDecoder } from '../checks/durable-image.js';
 import { Trace } from './trace.js';
 import { UNITS_PER_MS, VirtualTime } from '../../../../testing/virtual/time.js';
 import { WatchEndpoint } from './watch-endpoint.js';
-import type { Target } from './workload-ports.js';
+import type { Target } from './workload-deps.js';
 
 export type MakeDisk = (
   time: VirtualTime,
@@ -443,7 +443,7 @@ export class World {
       ...{ node, clock: process, clusterId: CLUSTER_ID, secrets: plainSecrets, tokens, logger: this.#logger(id) },
     });
     const kv = new KvMember(node, store, process, CLUSTER_ID, { watchLimits: limits });
-    const parts = {
+    const deps = {
       id,
       kv,
       process,
@@ -458,11 +458,11 @@ export class World {
     };
     // The labels seed the random streams. Renaming one changes the run of every seed.
     const random = (what: string): Random => streamOf(this.plan.seed, `${what} ${id} ${loaded.boot}`);
-    const kvEndpoint = new KvEndpoint({ ...parts, random: random('door'), isLost: () => this.#isCallLost() });
+    const kvEndpoint = new KvEndpoint({ ...deps, random: random('door'), isLost: () => this.#isCallLost() });
     const { report } = this;
     const streamFaults = random('stream weather');
     const isLost = (): boolean => this.#isStreamBroken(streamFaults);
-    const watches = new WatchEndpoint({ ...parts, random: random('watch door'), isLost, limits, report });
+    const watches = new WatchEndpoint({ ...deps, random: random('watch door'), isLost, limits, report });
     const leases = new NodeLeaseMember({
       node,
       clock: process,
@@ -480,12 +480,12 @@ export class World {
     });
     const servedGrants = new ServedGrants({ kv, grants, process, electionMs: this.plan.electionMs });
     const sessionTtlMs = drawSessionTtlMs(this.plan.seed);
-    const sessionParts = { node, clock: process, clusterId: CLUSTER_ID, kv, leases, sessionTtlMs };
-    const memberSessions = new NodeSessionMember(sessionParts);
+    const sessionDeps = { node, clock: process, clusterId: CLUSTER_ID, kv, leases, sessionTtlMs };
+    const memberSessions = new NodeSessionMember(sessionDeps);
     const { electionMs } = this.plan;
     const streams =
       leaseHolders(this.plan) === 0 ? undefined : { renewing, electionMs, random: random('client watches') };
-    const sessions = new SessionEndpoint({ ...parts, leases, grants, sessions: memberSessions, streams });
+    const sessions = new SessionEndpoint({ ...deps, leases, grants, sessions: memberSessions, streams });
     void node.fatal.then((fatal) => this.#fatal(incarnation, fatal));
     this.checks.starting(id, node);
     await node.start();

@@ -1,11 +1,11 @@
 /** The parts of the client that schedules depend on. */
 import type { Leases } from '../../api/lease.js';
 import type { Mutex } from '../locks/mutex.js';
-import type { RecipePorts } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
 import type { Logger } from '../../lib/logger.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 
-export interface CronPorts extends RecipePorts {
+export interface CronDeps extends RecipeDeps {
   readonly leases: Pick<Leases, 'timeToLive'>;
   /** Returns the mutex that a cron run holds while it executes. */
   readonly lock: (name: string) => Mutex;

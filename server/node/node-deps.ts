@@ -10,7 +10,7 @@ import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import type { NodeOptions } from './options.js';
 import type { PeerTransport } from './ports.js';
 
-export interface NodeParts {
+export interface NodeDeps {
   readonly store: MemberStore;
   readonly loaded: LoadedMember;
   /** The state machine as loaded from disk, at the log position `loaded.applied`. */

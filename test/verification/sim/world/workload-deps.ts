@@ -14,7 +14,7 @@ import type { LeaseHistory } from '../../checkers/lease-checker.js';
 import type { LeaseLife } from '../../checkers/lease-life.js';
 import type { GrantTarget } from './grant-endpoint.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { WatchTarget } from './watch-ports.js';
+import type { WatchTarget } from './watch-deps.js';
 
 /** The true permissions according to the committed log. See ../checks/rights.ts. */
 export interface RightsRecords extends Pick<RightsChecks, 'now' | 'since' | 'counts'> {
@@ -185,13 +185,13 @@ export interface SdkProcessOptions {
   readonly wallAheadMs?: number;
 }
 
-export interface SdkPorts {
+export interface SdkDeps {
   begin(options: SdkProcessOptions): SdkProcess;
   addressOf(member: bigint): string;
   readonly counts: Readonly<Record<string, number>>;
 }
 
-export interface WorkloadPorts {
+export interface WorkloadDeps {
   /** The workload's own random stream, derived from the seed. */
   readonly random: Random;
   /** True virtual time in ms, unaffected by pauses and clock drift. */
@@ -213,7 +213,7 @@ export interface WorkloadPorts {
   readonly rights: RightsRecords;
   /** The NOSPACE alarms according to the committed log. See ../checks/space.ts. */
   readonly space: { readonly hasAlarm: boolean; readonly counts: Readonly<Record<string, number>> };
-  readonly sdk: SdkPorts;
+  readonly sdk: SdkDeps;
   /** Checks the revision of each response. See ../checks/answers.ts. */
   readonly answers: {
     readonly floor: number;
@@ -242,4 +242,4 @@ export interface Finding {
   readonly message: string;
 }
 
-export type MakeWorkload = (plan: Plan, ports: WorkloadPorts) => Workload;
+export type MakeWorkload = (plan: Plan, deps: WorkloadDeps) => Workload;
