@@ -4,7 +4,7 @@ import { groups } from '../ctl/spec/commands.js';
 import { globalOptions } from '../ctl/spec/global-options.js';
 import { markdownTable } from './markdown-table.js';
 
-export const BEGIN = '<!-- made by npm run docs:commands -->\n';
+export const BEGIN = '<!-- made by npm run docs:reference -->\n';
 export const END = '<!-- until here -->\n';
 
 export function commandReference(): string {

@@ -35,7 +35,7 @@ Client operations fail with a \`QuorateError\`. Test for one with \`isQuorateErr
 \`isQuorateError(error, 'COMPACTED')\`. The \`code\` is stable across releases, but the message text may change. \`outcome\` reports
 whether a write took effect: \`notApplied\`, \`applied\` or \`unknown\`. \`retryable\` is true if the same call may succeed later.
 
-\`npm run docs:errors\` generates this page from \`client/core/error-code.ts\`.
+\`npm run docs:reference\` generates this page from \`client/core/error-code.ts\`.
 `;
   return `${head}\n${sections.join('\n')}`;
 }

@@ -6,7 +6,7 @@ import { markdownTable } from './markdown-table.js';
 
 const INTRODUCTION = `# etcd flags
 
-<!-- Generated from server/config by npm run docs:flags. Do not edit. -->
+<!-- Generated from server/config by npm run docs:reference. Do not edit. -->
 
 This page shows what \`quorate\` does with each server flag of etcd 3.4 to 3.7. The same applies to the flag's
 [\`ETCD_*\` variable](../operations/configuration.md#etcd-environment-variables), to its key in the config file, and to its

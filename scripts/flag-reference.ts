@@ -5,7 +5,7 @@ import { markdownTable } from './markdown-table.js';
 const HEAD = ['Flag', 'Environment variable', 'Default', 'Description'];
 const INTRODUCTION = `# Server flags
 
-<!-- Generated from server/config/config-options.ts by npm run docs:flags. Do not edit. -->
+<!-- Generated from server/config/config-options.ts by npm run docs:reference. Do not edit. -->
 
 This page lists every flag of the \`quorate\` command. [Configuration](../operations/configuration.md) has examples.
 [\`quorate dev\`](dev.md) has its own page.

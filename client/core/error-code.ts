@@ -1,5 +1,5 @@
 /**
- * Lists every error code of the client. `npm run docs:errors` generates docs/reference/errors.md from this table. A
+ * Lists every error code of the client. `npm run docs:reference` generates docs/reference/errors.md from this table. A
  * code never changes its meaning and is never reused.
  */
 import type { Outcome } from './outcome.js';

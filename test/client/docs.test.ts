@@ -60,7 +60,7 @@ function linksOf(file: string): readonly { link: string; target: string; anchor:
 }
 
 describe('the documentation', () => {
-  it('has an up-to-date error reference (npm run docs:errors)', () => {
+  it('has an up-to-date error reference (npm run docs:reference)', () => {
     expect(read('docs/reference/errors.md')).toBe(errorReference());
   });
 

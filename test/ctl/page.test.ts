@@ -14,7 +14,7 @@ describe('the quoratectl reference page', () => {
     page = await readFile(resolve(import.meta.dirname, '../../docs/reference/quoratectl.md'), 'utf8');
   });
 
-  it('matches the command definitions (npm run docs:commands)', () => {
+  it('matches the command definitions (npm run docs:reference)', () => {
     expect(page).toBe(withReference(page));
   });
 

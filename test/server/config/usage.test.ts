@@ -15,12 +15,12 @@ it('--help fits into 120 columns', () => {
   expect(usage()).not.toMatch(/^.{121}/m);
 });
 
-it('docs/reference/server-flags.md is up to date (npm run docs:flags)', () => {
+it('docs/reference/server-flags.md is up to date (npm run docs:reference)', () => {
   const page = new URL('../../../docs/reference/server-flags.md', import.meta.url);
   expect(readFileSync(page, 'utf8')).toBe(flagReference());
 });
 
-it('docs/reference/etcd-flags.md is up to date (npm run docs:flags), and lists each flag once', () => {
+it('docs/reference/etcd-flags.md is up to date (npm run docs:reference), and lists each flag once', () => {
   const page = readFileSync(new URL('../../../docs/reference/etcd-flags.md', import.meta.url), 'utf8');
   expect(page).toBe(etcdFlagReference());
   const listed = page.match(/(?<=^\| `--)[a-z0-9-]+/gm) ?? [];
