@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { transformSync } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import { type MutantResult } from './run-mutant.js';
 import { resultLine, resultTable, resultTotals } from './report.js';
@@ -28,10 +29,14 @@ const resultOf = (name: string, seeds: number, isFound = true): MutantResult => 
 describe('the mutants (deliberate bugs for mutation testing)', () => {
   it.each([...MUTANTS, ...RIGHTS_MUTANTS])('can each be patched into the current source code: $name', (mutant) => {
     expect(mutant.replacements.length).toBeGreaterThan(0);
+    const patched = new Map<string, string>();
     for (const replacement of mutant.replacements) {
-      const text = readFileSync(join(ROOT, pathOf(replacement)), 'utf8');
-      expect(applied(mutant, replacement, text)).not.toBe(text);
+      const path = pathOf(replacement);
+      const text = patched.get(path) ?? readFileSync(join(ROOT, path), 'utf8');
+      patched.set(path, applied(mutant, replacement, text));
+      expect(patched.get(path)).not.toBe(text);
     }
+    for (const code of patched.values()) expect(() => transformSync(code, { loader: 'ts' })).not.toThrow();
   });
 
   it('have unique names and a sentence that describes their harm', () => {

@@ -57,7 +57,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
       {
         file: LEASE,
         find: 'this.#keeper.keep(granted, {',
-        replace: 'this.#keeper.keep({ ...granted, sent: momentOf(this.#clock) }, {',
+        replace: 'this.#keeper.keep({ ...granted, sent: momentOf(this.#deps.clock) }, {',
       },
     ],
   },
