@@ -52,7 +52,7 @@ describe.each(['etcd 3.4', 'quorate'] as const)('the client against a 3-member c
     expect(await client.kv.count({ prefix: '' })).toBe(1);
   });
 
-  it('increments a counter with a TTL, and a watch-backed cache (client.mirror) sees the key expire', async () => {
+  it('expires a counter with a TTL, and removes it from a watch-backed cache', async () => {
     const value = {
       '~standard': { version: 1, vendor: 'test', validate: (given: unknown) => ({ value: given }) },
     } as const;

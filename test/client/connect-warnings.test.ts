@@ -59,14 +59,14 @@ describe('connect', () => {
     ],
     ['nothing without options', 'http://a:1', {}, []],
   ])(
-    'logs warnings only for ignored or inconsistent options: it warns of %s',
+    'warns about ignored or inconsistent options, and not about valid ones (%s)',
     async (_name, endpoint, options, expected) => {
       expect(await warningsOf(endpoint, options)).toEqual(expected.map((text) => expect.stringContaining(text)));
     },
   );
 });
 
-it('a client accepts one options object for several methods, and warns once of an option without effect', async () => {
+it('a client warns only once about an option that does not apply to the called method', async () => {
   const warnings = await warningsOf('a:1', {}, async (client) => {
     const shared = { consistency: 'session', timeout: 5_000, ttl: undefined, requestId: undefined } as const;
     for (let call = 0; call < 3; call += 1) await client.kv.put('k', 'v', shared);

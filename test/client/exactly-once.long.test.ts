@@ -216,7 +216,9 @@ describe.skipIf(!requirePeer('quorate'))('writes under broken connections and le
     expectEnough(outcome);
   });
 
-  it('are detected as duplicates by the checker when a naive client resends them', { timeout: 300_000 }, async () => {
+  it('are applied twice by a client that retries naively, which proves that the test detects duplicates', {
+    timeout: 300_000,
+  }, async () => {
     const outcome = await run('naive', controlSize);
     report('naive', outcome);
     const { twice = 0, miscounted = 0 } = countsBy(outcome.verdict.violations.map(({ kind }) => kind));

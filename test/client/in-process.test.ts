@@ -19,7 +19,7 @@ describe('a client of an in-process member', () => {
     expect(await server.done).toBe('stopped');
   });
 
-  it('has exactly-once writes without any listening port', () => {
+  it('supports exactly-once writes even though the member listens on no network port', () => {
     expect(server.clientUrls).toEqual([]);
     expect(client.isExactlyOnce).toBe(true);
   });
@@ -214,7 +214,7 @@ describe('a client of an in-process member', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
-  it('yields null at once from observe() for an election that never had a leader', async () => {
+  it('reports "no leader" (null) immediately when it observes an election that never had one', async () => {
     const fresh = await startServer({ dataDir: ':memory:' });
     const observer = await connect(fresh);
     const leaders = observer.election('first').observe();

@@ -111,7 +111,7 @@ it.each<Reply>([RESET, 'hang', rejection('OUTCOME_UNKNOWN')])(
   },
 );
 
-it('a rejected admin write is not resent when too little time is left for the response', async () => {
+it('the admin client stops retrying a rejected write shortly before its timeout, so the outcome stays known', async () => {
   const { admin, sent } = scripted(() => rejection('UNHEALTHY_CLUSTER'), { timeout: 1_000 });
   await expect(admin.members.remove('a')).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER', outcome: 'notApplied' });
   // Sent to both members at 0, 200 and 400 ms. At 600 ms less than 500 ms would be left.
@@ -172,7 +172,7 @@ it('the admin client logs in at a reachable member, and again when its token has
   );
 });
 
-it('admin calls pinned to one endpoint share one login there, so another member that hangs cannot delay them', async () => {
+it('concurrent admin calls to a specific endpoint log in once, and only at that endpoint', async () => {
   const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? 'hang' : token('t')), { auth });
   const options = { endpoint: 'b:1', timeout: 2_000 };
   await Promise.all([admin.users.list(options), admin.roles.list(options)]);
@@ -203,7 +203,7 @@ it.each(['NOT_ON_LEARNER', 'NO_LEADER'])(
   },
 );
 
-it("an admin call to a learner uses a concurrent call's auth token if its own login hangs at another member", async () => {
+it('an admin call whose login hangs proceeds with the auth token that a concurrent call obtained', async () => {
   const logins: Record<string, Reply> = { 'a:1': 'hang', 'b:1': token('t'), 'c:1': rejection('NOT_ON_LEARNER') };
   const { admin, sent } = scripted(({ member, method }) => (method === 'Authenticate' && logins[member]) || EMPTY, {
     auth,

@@ -48,7 +48,7 @@ describe.each(['Quorate', 'etcd'])('kv.add (atomic increment) on %s', (server) =
 });
 
 describe('a transaction', () => {
-  it('increments a counter and appends a sequential key atomically, and omits the namespace from that key', async () => {
+  it('atomically increments a counter and creates a sequentially numbered key', async () => {
     const { cluster, client } = await startWithClients();
     const sell = client
       .txn()
@@ -85,7 +85,7 @@ describe('a transaction', () => {
   });
 });
 
-it('while a down member keeps a new cluster from enabling extensions, kv.add works and kv.append is UNSUPPORTED', async () => {
+it('kv.append, unlike kv.add, fails with UNSUPPORTED in a new cluster until all members are connected', async () => {
   const cluster = new SdkCluster(3, SLOW_TICKS);
   await cluster.startAll();
   const other = await cluster.connect();

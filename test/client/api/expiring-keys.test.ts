@@ -31,20 +31,23 @@ describe('writing a key with the `ttl` option', () => {
           [name, 'etcd'],
         ] as const,
     ),
-  )('through %s on %s creates a key that outlives its client and expires at most 2 s late', async (name, server) => {
-    const { cluster, other } = await startWithClients();
-    const client = await connectCustom(cluster, 'writer', {
-      namespace: 'app/',
-      ...(server === 'etcd' && { wrapTransport: asEtcd }),
-    });
-    const calledAt = cluster.now;
-    await cluster.advanceUntil(writes[name]?.(client, 2_500) ?? expect.unreachable());
-    await cluster.advanceUntil(client.close());
-    await cluster.advance(calledAt + 2_500 - cluster.now);
-    expect(await other.kv.count('k')).toBe(1);
-    await cluster.advance(2_000);
-    expect(await other.kv.count('k')).toBe(0);
-  });
+  )(
+    'keeps the key for its TTL and at most 2 s longer, even after the client closes (%s on %s)',
+    async (name, server) => {
+      const { cluster, other } = await startWithClients();
+      const client = await connectCustom(cluster, 'writer', {
+        namespace: 'app/',
+        ...(server === 'etcd' && { wrapTransport: asEtcd }),
+      });
+      const calledAt = cluster.now;
+      await cluster.advanceUntil(writes[name]?.(client, 2_500) ?? expect.unreachable());
+      await cluster.advanceUntil(client.close());
+      await cluster.advance(calledAt + 2_500 - cluster.now);
+      expect(await other.kv.count('k')).toBe(1);
+      await cluster.advance(2_000);
+      expect(await other.kv.count('k')).toBe(0);
+    },
+  );
 
   it('shares one lease among up to 2,000 keys that expire at about the same time', async () => {
     const { client } = await startWithClients();
@@ -87,7 +90,7 @@ describe('writing a key with the `ttl` option', () => {
     expect((await client.kv.get('k'))?.text()).toBe('second');
   });
 
-  it('retries with a new lease if its lease was revoked, unless the retry would overwrite a later write', async () => {
+  it('replaces a revoked lease and retries, unless the client has since sent another write to the key', async () => {
     const { client, other } = await startWithClients();
     const revoke = async (): Promise<void> =>
       other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
@@ -100,7 +103,7 @@ describe('writing a key with the `ttl` option', () => {
     expect((await client.kv.get('k'))?.text()).toBe('4');
   });
 
-  it('in a transaction that is committed twice restarts the TTL at the second commit', async () => {
+  it('starts a new TTL each time the same transaction object is committed', async () => {
     const { cluster, client } = await startWithClients();
     const txn = client.txn().then(put('k', '', { ttl: 2_000 }));
     await txn.commit();

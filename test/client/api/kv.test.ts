@@ -61,7 +61,7 @@ describe('the lease of a key', () => {
     });
   });
 
-  it('can be revoked between the read and the write of kv.update, which then retries and sees no key', async () => {
+  it('can be revoked during kv.update, which then reruns its callback with the key deleted', async () => {
     const lease = await client.lease.grant({ ttl: 30_000 });
     await client.kv.put('ended', '1', { lease });
     const seen: (string | undefined)[] = [];

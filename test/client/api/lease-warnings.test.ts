@@ -48,7 +48,7 @@ describe('the default logger', () => {
   });
 });
 
-it('the leaseGranted event has the requested TTL as requestedMs and as its deprecated alias askedMs', async () => {
+it('the leaseGranted diagnostics event reports the requested TTL in both requestedMs and the deprecated askedMs', async () => {
   const events: unknown[] = [];
   const record = (event: unknown): void => void events.push(event);
   const cluster = await startCluster();

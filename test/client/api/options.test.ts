@@ -33,7 +33,7 @@ beforeEach(async ({ task }) => {
 });
 afterEach(() => client.close());
 
-it('reads return the state at the `revision` option, and reject a `consistency.revision` that differs from it', async () => {
+it('a read with the `revision` option returns the data as of that revision', async () => {
   const { revision } = await client.kv.put('r/a', 'old');
   await client.kv.put('r/a', 'new');
   const { revision: later } = await client.kv.put('r/b', 'new');
@@ -177,21 +177,24 @@ it.each<[string, (body: (handle: object) => Promise<void>) => Promise<unknown>]>
           .catch(reject);
       }),
   ],
-])('a %s object passed as the options of a KV call is not misread as a `ttl` or `revision` option', async (_, hold) => {
-  await hold(async (handle) => {
-    await client.kv.put('h/a', '1', handle);
-    await client.kv.update('h/a', () => '2', handle);
-    expect(await client.kv.get('h/a', handle)).toMatchObject({ version: 2, lease: undefined });
-    expect((await client.keyspace('h/', { value: z.number() }).list(handle)).count).toBe(1);
-    const { results } = await client
-      .txn()
-      .then(get({ prefix: 'h/' }, handle))
-      .commit(handle);
-    expect(results[0]?.count).toBe(1);
-    await expectRejected('limit', () => client.kv.delete('h/a', { ...handle, limit: 1 } as object));
-    await client.kv.delete('h/a', handle);
-  });
-});
+])(
+  'a KV call accepts a %s object as its options, without treating its fields as `ttl` or `revision`',
+  async (_, hold) => {
+    await hold(async (handle) => {
+      await client.kv.put('h/a', '1', handle);
+      await client.kv.update('h/a', () => '2', handle);
+      expect(await client.kv.get('h/a', handle)).toMatchObject({ version: 2, lease: undefined });
+      expect((await client.keyspace('h/', { value: z.number() }).list(handle)).count).toBe(1);
+      const { results } = await client
+        .txn()
+        .then(get({ prefix: 'h/' }, handle))
+        .commit(handle);
+      expect(results[0]?.count).toBe(1);
+      await expectRejected('limit', () => client.kv.delete('h/a', { ...handle, limit: 1 } as object));
+      await client.kv.delete('h/a', handle);
+    });
+  },
+);
 
 it('passing a lock or lease object as the options of kv.put logs a warning, or fails with strictOptions', async () => {
   await client.mutex('m').run((lock) => client.kv.put('a', 'v', lock));

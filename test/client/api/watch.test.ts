@@ -89,7 +89,7 @@ describe('client.watch', () => {
     expect([setup.ended > 0, setup.isOver]).toEqual([true, true]);
   });
 
-  it('with a start revision yields no initial `synced` marker, and reports a compaction with a `resync` marker', async () => {
+  it('from a given revision yields events, and a `resync` marker where a compaction removed some', async () => {
     const setup = new Setup([[began(7), events(5, 'a'), compacted(20), events(20, 'b')]]);
     expect(await setup.all({ from: revision(5) })).toEqual(['a', 'resync @20', 'b']);
     expect(setup.opened).toEqual(['5']);
@@ -123,7 +123,7 @@ describe('client.watch', () => {
     }
   });
 
-  it('yields a snapshot at one revision and then later events with initial: true', async () => {
+  it('with `initial: true` yields a snapshot at one revision, and then the later events', async () => {
     const setup = new Setup([[began(9), events(8, 'z')]], [page(['a', 'b'], 7, true), page(['c'], 9)]);
     expect(await setup.all({ initial: true })).toEqual(['initial a b @7', 'initial c @7', 'synced @7', 'z']);
     expect(setup.read).toEqual([
@@ -137,7 +137,7 @@ describe('client.watch', () => {
     expect(await new Setup([[]], [page([], 7)]).all({ initial: true })).toEqual(['synced @7']);
   });
 
-  it('yields a new snapshot after a compaction with initial: true', async () => {
+  it('with `initial: true` yields a new snapshot after a compaction', async () => {
     const setup = new Setup([[events(8, 'x'), compacted(20)], [events(31, 'y')]], [page(['a'], 7), page(['b'], 30)]);
     expect(await setup.all({ initial: true })).toEqual([
       'initial a @7',

@@ -75,7 +75,7 @@ it.each([
   ['leaderless', 50],
   ['silent', 250],
 ] as const)(
-  'if one endpoint is %s during the cluster ID check, connect and a write take at most %i ms',
+  'an endpoint that is %s cannot stall the cluster ID check: connect and a write finish within %i ms',
   async (state, ms) => {
     const setup = new Setup({}, { clusterId: 2n, state });
     const startedAt = setup.clock.now();
@@ -121,7 +121,7 @@ it('a write that times out while the cluster IDs of the endpoints are checked is
   expect(setup.calls).not.toContain('Put b');
 });
 
-it('a write answered by another cluster has an unknown outcome, and writes resume once that member is down', async () => {
+it("a write fails with MULTIPLE_CLUSTERS and an unknown outcome if its response has another cluster's ID", async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   setup.a = { clusterId: 2n };

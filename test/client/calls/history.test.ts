@@ -3,7 +3,7 @@ import { History } from '../../../client/calls/history.js';
 import { type Revision, revision } from '../../../client/core/ids.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 
-it("the SDK's revision rollback check queries again, with no false alarm, if a watch advances during its query", async () => {
+it('the SDK does not mistake an outdated response for a rollback of the cluster revision, and queries again', async () => {
   const events: string[] = [];
   const answers: ((newest: Revision) => void)[] = [];
   const history = new History({

@@ -32,7 +32,7 @@ class Setup {
   }
 }
 
-describe('KeyedQueue', () => {
+describe('KeyedQueue (runs async tasks one at a time per key)', () => {
   it('runs the tasks of one key in FIFO order, independently of other keys', async () => {
     const setup = new Setup();
     for (const text of ['a', 'b', 'c']) void setup.run(text);

@@ -78,7 +78,7 @@ describe('lease renewal with slow members', () => {
   });
 
   it.each([[[2_000]], [[2_000, 10_000]], [[3_000, 15_000]]])(
-    'keeps leases with ttls of %j ms, at whatever time one member starts to hang',
+    'loses no lease when one of two members hangs, whenever the hang begins (TTLs %j ms)',
     async (ttls) => {
       for (let hangsAt = 500; hangsAt < 6_000; hangsAt += 250) {
         const delayMs = (member: string, now: number): number => (member === 'a:1' && now >= hangsAt ? Infinity : 0);

@@ -12,7 +12,7 @@ describe('lease IDs and revisions', () => {
     },
   );
 
-  it('throw a RangeError for invalid input', () => {
+  it('are validated: a malformed lease ID or a negative or fractional revision throws a RangeError', () => {
     expect(() => leaseId('7')).toThrow(RangeError);
     expect(() => revision(1.5)).toThrow(RangeError);
     expect(() => revision(-1)).toThrow(RangeError);

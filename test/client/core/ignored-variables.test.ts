@@ -22,7 +22,7 @@ describe('connect() without endpoints', () => {
   });
 
   it.each(['QUORATE', 'ETCDCTL'])(
-    'logs no warning if all its environment variables share the prefix %s_',
+    'logs no warning about ignored variables if only %s_* environment variables are set',
     async (prefix) => {
       expect(await warningsWith({ [`${prefix}_ENDPOINTS`]: '127.0.0.1:1', [`${prefix}_USER`]: 'a:b' })).toEqual([]);
     },

@@ -36,7 +36,7 @@ describe('SDK failover to members discovered from the cluster', () => {
     expect(rotation.prefer(['c'])).toBeUndefined();
   });
 
-  it('follows a leader hint once it is connected to a discovered member', () => {
+  it('switches from one discovered member to another that is reported as the leader', () => {
     const rotation = new MemberRotation(['a'], first);
     rotation.learn(['b', 'c']);
     addressesTried(rotation, 1);
@@ -62,7 +62,7 @@ describe('in SDK failover, a sole configured endpoint (such as a load balancer)'
     expect(addressesTried(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
   });
 
-  it('is retried after each advertised member address for as long as it fails fast', () => {
+  it('alternates with the advertised member addresses while connections to it fail immediately', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
     const tried = Array.from({ length: 7 }, () => {
@@ -73,7 +73,7 @@ describe('in SDK failover, a sole configured endpoint (such as a load balancer)'
     expect(tried).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
   });
 
-  it('keeps being retried after each advertised member address, even if one of its attempts times out', () => {
+  it('keeps getting every other connection attempt even after one attempt on it has timed out', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b', 'c']);
     const tried = [true, false, false, false, false].map((isQuick) => {

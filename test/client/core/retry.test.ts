@@ -16,7 +16,7 @@ describe('the jittered exponential retry backoff', () => {
   });
 });
 
-describe('RetryBudget', () => {
+describe("RetryBudget (a token bucket that limits the SDK's retries)", () => {
   const withdrawals = (budget: RetryBudget): number => {
     let count = 0;
     while (budget.withdraw()) count += 1;

@@ -3,7 +3,7 @@ import { SequenceWindow } from '../../../client/core/sequence-window.js';
 import { seededRandom } from '../../../server/lib/random.js';
 
 describe('SequenceWindow (sequence numbers of in-flight writes)', () => {
-  it('counts from 1, and advances its completion watermark only over consecutive completed writes', () => {
+  it('reports the highest sequence number up to which all writes have completed', () => {
     const window = new SequenceWindow(8);
     expect([window.assign(), window.assign(), window.assign()]).toEqual([1, 2, 3]);
     window.applied(2);
@@ -23,7 +23,7 @@ describe('SequenceWindow (sequence numbers of in-flight writes)', () => {
     expect(window.assign()).toBe(3);
   });
 
-  it('holds back the successor of an abandoned write until all earlier writes have completed', () => {
+  it('preserves write order: if write 2 is abandoned, write 3 waits until write 1 completes', () => {
     const window = new SequenceWindow(8);
     for (let count = 0; count < 3; count += 1) window.assign();
     window.abandoned(2);
@@ -34,7 +34,7 @@ describe('SequenceWindow (sequence numbers of in-flight writes)', () => {
     expect(window.mayFollow(3)).toBe(true);
   });
 
-  it('lets a write be sent once its direct predecessor is applied, even if an earlier write is pending', () => {
+  it('allows sending write 3 once write 2 is applied, even if the reply to write 1 is pending', () => {
     const window = new SequenceWindow(8);
     for (let count = 0; count < 3; count += 1) window.assign();
     window.applied(2);

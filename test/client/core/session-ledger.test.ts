@@ -40,7 +40,7 @@ const sent = (ledger: SessionLedger<Entry>, now = 0, bytesMax = never): readonly
     .map(({ name, number, sequence, isVoid }) => `${isVoid ? 'void of ' : ''}${name} #${number} s${sequence}`);
 
 describe("SessionLedger (the SDK's record of pending requests)", () => {
-  it('assigns a request number to every request, and a sequence number to every write', () => {
+  it('numbers all requests to match their replies, and numbers writes separately to order them', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'r', 'b');
     expect(sent(ledger)).toEqual(['a #1 s1', 'b #2 s2', 'r #3 s0']);
@@ -61,7 +61,7 @@ describe("SessionLedger (the SDK's record of pending requests)", () => {
     expect(sent(ledger)).toEqual(['c #4 s3']);
   });
 
-  it('respects the in-flight and frame size limits, but always sends one request', () => {
+  it('batches requests within the count and size limits, and sends an oversized request alone', () => {
     const ledger = begun({ requestsInFlight: 3 });
     submitted(ledger, 'a', 'b', 'c', 'd');
     expect(sent(ledger, 0, 1)).toEqual(['a #1 s1']);
@@ -127,7 +127,7 @@ describe("SessionLedger (the SDK's record of pending requests)", () => {
     expect(ledger.backoffUntil).toBe(150);
   });
 
-  it('resends a write that was rejected as out of order after resending its predecessor', () => {
+  it('resends two writes in their original order if the second reached the leader without the first', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'b');
     sent(ledger);
@@ -138,7 +138,7 @@ describe("SessionLedger (the SDK's record of pending requests)", () => {
     expect(sent(ledger, 50)).toEqual(['a #3 s1', 'b #4 s2']);
   });
 
-  it('resends the successor of a permanently rejected write only after all earlier writes have completed', () => {
+  it('preserves write order: if write 2 fails permanently, write 3 is resent only after write 1 completes', () => {
     const ledger = begun();
     const [, b] = submitted(ledger, 'a', 'b', 'c');
     sent(ledger);
@@ -158,7 +158,7 @@ describe("SessionLedger (the SDK's record of pending requests)", () => {
     expect(ledger.refused(1, final, 0)).toEqual({ verdict: 'rejected', entry: r });
   });
 
-  it('records the outcome `applied` for REPLY_TOO_LARGE', () => {
+  it('treats a write that fails with REPLY_TOO_LARGE as applied, since only its response is missing', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a');
     sent(ledger);
@@ -195,7 +195,7 @@ describe("abandoning a request in the SDK's exactly-once session", () => {
     expect(ledger.settled).toBe(2);
   });
 
-  it('ignores a late error for an abandoned write, and waits for the reply to the no-op that cancels it', () => {
+  it('ignores a late error for the write, and waits until its cancellation is confirmed', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -207,7 +207,7 @@ describe("abandoning a request in the SDK's exactly-once session", () => {
     expect(ledger.inFlightCount).toBe(0);
   });
 
-  it('sends a no-op to cancel a sent write, even if the write is rejected before the no-op goes out', () => {
+  it('sends the cancellation of a write even if an error for that write arrives in the meantime', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);
@@ -270,20 +270,20 @@ describe('an exactly-once write whose first attempt is lost and whose retry is r
     return { ledger, a };
   }
 
-  it('fails only after a no-op has taken its sequence number, so the lost attempt cannot apply', () => {
+  it('fails only after the server confirms that the lost attempt is canceled', () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.answered(3)).toBe(a);
     expect(a.refusal).toEqual(final);
     expect(ledger.settled).toBe(1);
   });
 
-  it('has the outcome `notApplied` if the no-op sent to cancel it gets the same error as the retry', () => {
+  it("is reported as not applied if the request to cancel it fails with the retry's error", () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.refused(3, final, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('notApplied');
   });
 
-  it('has an unknown outcome if the no-op sent to cancel it gets a different error than the retry', () => {
+  it('has an unknown outcome if the request to cancel it fails with an unrelated error', () => {
     const { ledger, a } = lostThenRejected();
     expect(ledger.refused(3, { ...final, code: 'UNIMPLEMENTED' }, 0)).toEqual({ verdict: 'rejected', entry: a });
     expect(a.outcome).toBe('unknown');
@@ -315,7 +315,7 @@ describe("the expiry of the SDK's exactly-once session", () => {
     expect(sent(ledger)).toEqual(['r #5 s0', 'c #6 s1', 'd #7 s2']);
   });
 
-  it('drops the pending no-op requests that were meant to cancel abandoned writes', () => {
+  it('discards the pending cancellations of writes that their callers abandoned', () => {
     const ledger = begun();
     const [a] = submitted(ledger, 'a') as [Entry];
     sent(ledger);

@@ -4,7 +4,7 @@ import { StreamRotation } from '../../../client/core/stream-rotation.js';
 
 const first = { below: () => 0 };
 
-it("the SDK's stream failover advances by only one endpoint if the same member's failure is reported twice", () => {
+it('a reconnecting SDK stream does not skip an endpoint when one failure is reported twice', () => {
   const rotation = new StreamRotation(['a', 'b'], first);
   rotation.failed('a');
   rotation.failed('a');
@@ -13,7 +13,7 @@ it("the SDK's stream failover advances by only one endpoint if the same member's
   expect(rotation.current).toBe('a');
 });
 
-it("the SDK's stream failover alternates between a discovered working member and the configured endpoints", () => {
+it('a reconnecting SDK stream tries the last working member after each configured endpoint that fails', () => {
   const discovered: DiscoveredMembers = { addresses: ['x', 'y'] };
   const rotation = new StreamRotation(['a', 'b'], first, discovered);
   discovered.fallbackMember = 'x';

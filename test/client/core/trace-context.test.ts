@@ -14,14 +14,14 @@ it.each([undefined, 7, '', 'x', `${recorded} `, `01-${trace}-${span}-01`, `00-${
   },
 );
 
-it('the ID of a lock request embeds the trace and span IDs, and stays within its length limit', () => {
+it('a lock request carries the W3C trace context in its ID, without exceeding the maximum ID length', () => {
   const attempt = tracedAttempt(id, recorded);
   expect(attempt).toBe(`0123456789abcd-${trace}-${span}`);
   expect(attempt).toHaveLength(ATTEMPT_LENGTH_MAX);
   expect(traceparentOf(attempt)).toBe(recorded);
 });
 
-it('the ID of a lock request does not embed the IDs of an unsampled trace', () => {
+it('a lock request carries no trace context in its ID if the trace is not sampled', () => {
   expect(tracedAttempt(id, `00-${trace}-${span}-00`)).toBe(id);
   for (const other of [id, '', 'my own name', `${id}${id}`]) expect(traceparentOf(other)).toBeUndefined();
 });

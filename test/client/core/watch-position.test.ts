@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { WatchPosition } from '../../../client/core/watch-position.js';
 
 describe('WatchPosition (the revision at which a watch resumes)', () => {
-  it('starts after the revision of the first `created` response, and ignores those after reconnects', () => {
+  it('starts just after the revision at which the watch was created, and does not move on a reconnect', () => {
     const position = new WatchPosition(undefined);
     expect(position.next).toBeUndefined();
     position.began(41);
@@ -11,7 +11,7 @@ describe('WatchPosition (the revision at which a watch resumes)', () => {
     expect(position.next).toBe(42);
   });
 
-  it('advances past delivered revisions, and treats them as duplicates', () => {
+  it('advances past a delivered revision, so that a second delivery is recognized as a duplicate', () => {
     const position = new WatchPosition(10);
     position.began(99);
     expect([9, 10, 11].map((revision) => position.isNew(revision))).toEqual([false, true, true]);

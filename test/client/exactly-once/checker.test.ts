@@ -63,7 +63,7 @@ function withPut(place: number, changed: Partial<LoggedPut>): Evidence {
   return { ...history, log: log.map((each, index) => (index === place ? { ...each, ...changed } : each)) };
 }
 
-describe('the exactly-once checker', () => {
+describe('the checker that verifies exactly-once writes in a test history', () => {
   it('accepts a correct history, and counts the outcomes', () => {
     expect(checkHistory(history)).toEqual({
       violations: [],
@@ -118,7 +118,7 @@ describe('the exactly-once checker', () => {
     ['a revision that is missing', withPut(7, { revision: 8 }), ['incomplete']],
     ['a version that is missing', withPut(7, { version: 4 }), ['incomplete']],
     ['a log that ends too early', { ...history, lastRevision: 9 }, ['incomplete']],
-  ])('detects %s', (_, evidence, kinds) => {
+  ])('reports a violation for %s', (_, evidence, kinds) => {
     expect(kindsIn(evidence)).toEqual(kinds);
   });
 });

@@ -215,7 +215,7 @@ describe("SessionCaller (the SDK's exactly-once request stream)", () => {
     expect(setup.arrivals('b:1')).toEqual(['put 2']);
   });
 
-  it('resends a write to the new leader if the old stream has not responded within a second', async () => {
+  it('resends a write after a leader change if the old leader has not responded within a second', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ delayMs: 60_000 });
     const stuck = setup.put('k');
@@ -357,7 +357,7 @@ describe('the error outcome in an SDK session', () => {
     expect(setup.stats).toMatchObject({ inFlight: 0, waiting: 0 });
   });
 
-  it('is `unknown` for a timed-out write, whose background cancellation does not inherit the expired timeout', async () => {
+  it('is `unknown` for a write with a very short timeout, which does not block later writes', async () => {
     const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
     const opening = setup.caller.start(5_000);
     await setup.clock.advance(10);
@@ -415,7 +415,7 @@ describe('the error outcome in an SDK session', () => {
     });
   });
 
-  it('is `notApplied` for a rejected retry only after the SDK has canceled the lost first attempt', async () => {
+  it('is `notApplied` once the SDK has canceled a lost write whose retry was rejected', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ cut: 'beforeApply' });
     setup.cluster.leader = 'b:1';
@@ -427,7 +427,7 @@ describe('the error outcome in an SDK session', () => {
     expect(setup.arrivals('b:1')).toEqual(['put 1', 'void 1']);
   });
 
-  it('is not reported, and the write succeeds, if its retry is rejected but its first attempt was applied', async () => {
+  it('is replaced by success if a rejected retry belongs to a write that was already applied', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = () => ({ cut: 'afterApply' });
     setup.cluster.member('b:1').fault = ({ request }) =>
@@ -547,7 +547,7 @@ describe('read load balancing in an SDK session', () => {
     expect(reads(setup, 'b:1')).toBeGreaterThan(before);
   });
 
-  it('cancels reads on followers when they time out', async () => {
+  it('sends a cancellation to the follower that is serving a timed-out read', async () => {
     const setup = await Setup.open();
     await read(setup, 3);
     for (const member of setup.cluster.members.values()) member.fault = () => ({ delayMs: 10_000 });
@@ -736,7 +736,7 @@ describe('the SDK, after its exactly-once session expires,', () => {
     expect(await later).toEqual({ revision: 2 });
   });
 
-  it('opens one new session if a new leader is the first to report the expiry', async () => {
+  it('opens exactly one new session when it learns of the expiry from a new leader', async () => {
     const setup = await Setup.open();
     setup.cluster.sessions.clear();
     // The client moves to the new leader with its expired session, and the current stream reports nothing.
@@ -749,7 +749,7 @@ describe('the SDK, after its exactly-once session expires,', () => {
     expect(setup.events.filter(({ kind }) => kind === 'sessionExpired')).toHaveLength(1);
   });
 
-  it('reports the expiry once if it occurs while connecting to a new leader', async () => {
+  it('emits only one sessionExpired event, even during a leader change', async () => {
     const setup = await Setup.open();
     setup.cluster.member('b:1').latencyMs = 30;
     setup.cluster.elect('b:1');
@@ -764,7 +764,7 @@ describe('the SDK, after its exactly-once session expires,', () => {
     expect(setup.events.filter(({ kind }) => kind === 'sessionExpired')).toHaveLength(1);
   });
 
-  it('opens the new session at its only endpoint, without trying the advertised addresses', async () => {
+  it('opens a new session at its configured endpoint, not at an advertised member address', async () => {
     const setup = await Setup.open(['a:1']);
     setup.rotation.learn(['stale:1']);
     setup.cluster.member('a:1').cut();

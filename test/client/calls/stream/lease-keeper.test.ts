@@ -274,7 +274,7 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
     return { setup, lease };
   }
 
-  it('reconnects without backoff, and is reported lost before that period ends if all attempts fail', async () => {
+  it('is reported as lost before the grace period ends if every reconnect fails', async () => {
     const { setup, lease } = await renewed('1.1');
     for (let attempt = 0; attempt < 45; attempt += 1) {
       expect([lease.state, setup.members.last.isOver]).toEqual(['held', false]);
@@ -284,7 +284,7 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
     expect(setup.events.at(-1)).toBe('452 1 lost');
   });
 
-  it('fails over from an unresponsive member in time to be renewed', async () => {
+  it('skips an unresponsive member when it reconnects, and is renewed within the grace period', async () => {
     const { setup, lease } = await renewed('1.1');
     setup.members.last.end();
     await setup.clock.advance(300);
@@ -294,7 +294,7 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
     expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
   });
 
-  it('waits for a slow but reachable member for most of that period', async () => {
+  it('stays held if the member that it reconnects to responds late in the grace period', async () => {
     const { setup, lease } = await renewed('1.1');
     setup.members.last.end();
     await setup.clock.advance(10);
@@ -305,7 +305,7 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
     expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
   });
 
-  it('starts that period when its old stream, kept open after a keepalive timeout, breaks', async () => {
+  it('enters the grace period only when the stream breaks, not when a keepalive times out', async () => {
     const { setup, lease } = await renewed('1.1');
     const bound = setup.members.last;
     await setup.clock.advance(4_600);
@@ -315,24 +315,27 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
     expect(lease.state).toBe('lost');
   });
 
-  it.each(['renewal', 'release', 'close'])('keeps a timed-out stream open until the next %s', async (event) => {
-    const { setup, lease } = await renewed('1.1');
-    const bound = setup.members.last;
-    await setup.clock.advance(4_600);
-    expect(bound.isOver).toBe(false);
-    if (event === 'renewal') setup.answer(1n);
-    else if (event === 'release') setup.keeper.release(lease);
-    else setup.keeper.close();
-    await setup.clock.advance(1);
-    expect([bound.isOver, lease.isDisconnected]).toEqual([true, false]);
-  });
+  it.each(['renewal', 'release', 'close'])(
+    'keeps a timed-out stream open to avoid revocation, and closes it on %s',
+    async (event) => {
+      const { setup, lease } = await renewed('1.1');
+      const bound = setup.members.last;
+      await setup.clock.advance(4_600);
+      expect(bound.isOver).toBe(false);
+      if (event === 'renewal') setup.answer(1n);
+      else if (event === 'release') setup.keeper.release(lease);
+      else setup.keeper.close();
+      await setup.clock.advance(1);
+      expect([bound.isOver, lease.isDisconnected]).toEqual([true, false]);
+    },
+  );
 
   it.each([
     { graceMs: 500, token: 't', refreshes: 3 },
     { graceMs: 500, token: undefined, refreshes: 0 },
     { graceMs: undefined, token: 't', refreshes: 0 },
   ])(
-    'refreshes an existing auth token periodically: $refreshes times in 10 min (grace $graceMs, token $token)',
+    'keeps an existing auth token fresh for fast reconnects ($refreshes logins, grace $graceMs, token $token)',
     async (row) => {
       const setup = Object.assign(new Setup(), { token: row.token });
       setup.keep(1n, 3_600_000, row.graceMs);
@@ -355,7 +358,7 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
     expect(lease.state).toBe('atRisk');
   });
 
-  it('has no grace period if the server does not support the option', async () => {
+  it('stays held after a stream break if the server does not support releaseOnDisconnect', async () => {
     const { setup, lease } = await renewed(undefined);
     setup.members.last.end();
     await setup.clock.advance(1_000);

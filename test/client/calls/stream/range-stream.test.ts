@@ -45,7 +45,7 @@ describe("the SDK's RangeStream reader", () => {
     expect(await next).toMatchObject({ done: true });
   });
 
-  it('waits for the gRPC status after the last chunk before it cancels the stream', async () => {
+  it('gives the server 2 seconds to end the stream after the last chunk, and then cancels it', async () => {
     const { clock, call, chunks } = await afterFirstChunk({ revision: 1n });
     await chunks.return();
     expect(call.isCanceled).toBe(false);

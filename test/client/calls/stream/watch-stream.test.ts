@@ -111,7 +111,7 @@ async function watchOfFormerCluster() {
 }
 
 describe('the watch stream', () => {
-  it('delivers the revision at which a watch was created and then its events, and closes after its last watch', async () => {
+  it('delivers the creation revision and events of a watch, and closes once no watch remains', async () => {
     const setup = new Setup();
     expect(setup.requested).toBe('+0');
     expect(setup.members.last.metadata).toEqual({ hasleader: 'true' });
@@ -340,7 +340,7 @@ describe('the watch stream', () => {
     expect(setup.members.streams.length).toBe(1);
   });
 
-  it('reports a history gap and restarts if the cluster revision has gone back, but not if one member lags', async () => {
+  it("reports missed events if the whole cluster's revision has gone back, but not if one member lags", async () => {
     const setup = new Setup();
     let newest = revision(20);
     let questions = 0;
@@ -368,7 +368,7 @@ describe('the watch stream', () => {
     expect(await setup.next()).toBe('k4');
   });
 
-  it('reports the history gap only once when it reconnects to a cluster that was restored from a backup', async () => {
+  it('reports missed events only once after it reconnects to a cluster restored from a backup', async () => {
     const { setup, newest } = await watchOfFormerCluster();
     setup.created(100, 0, 2);
     setup.deliver({ watchId: 0n, canceled: true, compactRevision: 100n });
@@ -384,7 +384,7 @@ describe('the watch stream', () => {
     expect(notifications).toEqual(['began 7', 'compacted 100', 'k101 k102', 'k103']);
   });
 
-  it('delivers no duplicates when a new cluster continues the revisions of the old one', async () => {
+  it('delivers no event twice after the cluster is replaced by one that continues its revision numbers', async () => {
     const { setup, newest } = await watchOfFormerCluster();
     setup.created(9, 0, 2);
     setup.events(8, 9);
@@ -405,7 +405,7 @@ describe('the watch stream', () => {
   });
 });
 
-it('a watch reports no history gap if its member, but not the cluster, is behind the start revision', async () => {
+it('a watch does not report missed events merely because it is connected to a lagging member', async () => {
   const setup = new Setup(21);
   setup.history.begin(() => Promise.resolve(revision(20)));
   setup.created(5);
@@ -449,7 +449,7 @@ describe('a fragmented watch response', () => {
     expect(await setup.next()).toBe('compacted 9');
   });
 
-  it('fails the watch without a retry if the member reports that it is too large', async () => {
+  it("that exceeds the member's size limit fails the watch with RESPONSE_TOO_LARGE", async () => {
     const setup = await afterFragment();
     const cancelReason =
       'rpc error: code = ResourceExhausted desc = quorate: response is too large: 9 bytes, at most 8';

@@ -98,7 +98,7 @@ describe("fenced() (a SQL transaction guarded by a lock's fencing token)", () =>
     expect(trace.events).toEqual([...before, 'body', 'assertHeld', 'RELEASE', 'COMMIT', 'release']);
   });
 
-  it('checks the lock and verifies with a savepoint that the transaction is still open (MySQL)', async () => {
+  it('verifies before COMMIT that the lock is held and the MySQL transaction is still open', async () => {
     const trace = new Trace();
     expect(await fenced(new MysqlFake(trace), trace.claim(), body(trace))).toBe('result');
     const before = ['assertHeld', 'connect', 'assertHeld', 'SET', 'START', 'INSERT', 'UPDATE', 'SAVEPOINT'];
@@ -278,7 +278,7 @@ describe('fencedRedis() (Redis commands guarded by a fencing token)', () => {
     expect(received).toEqual(['eval']);
   });
 
-  it('routes by the key that stores the token on Redis Cluster, and to the master with Sentinel', async () => {
+  it('sends its script to the Redis Cluster node that stores the token, or to the Sentinel master', async () => {
     const received: unknown[] = [];
     const reply = async (...parameters: readonly unknown[]): Promise<unknown> => {
       received.push(parameters.slice(0, -2));

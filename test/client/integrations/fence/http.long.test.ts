@@ -106,7 +106,7 @@ describe.skipIf(!requireDatabase('postgres'))('an HTTP service that checks fenci
 
   testNoLostUpdates(openRemote, 'slow');
 
-  it('rejects a write that passed the middleware before a higher token arrived', async () => {
+  it('rejects an in-flight write if a higher token arrives between the token check and the write', async () => {
     const register = await openRemote();
     const [passed, overtaken] = [createDeferred<void>(), createDeferred<void>()];
     service.beforeWrite = () => {

@@ -112,7 +112,7 @@ describe('the HTTP middleware that checks fencing tokens', () => {
     expect(await pass('a;5', async () => undefined)).toMatchObject({ name: 'a', grant: { token: 5 } });
   });
 
-  it('responds with 409 to a stale token, and with 400 to an invalid header without a store call', async () => {
+  it('responds with 409 to a stale token, and with 400 to an invalid or missing header', async () => {
     const refuses = async (): Promise<never> => {
       throw new QuorateError('FENCED');
     };
@@ -129,7 +129,7 @@ describe('the HTTP middleware that checks fencing tokens', () => {
     expect(await pass('a;5', () => Promise.reject(failure))).toBe(failure);
   });
 
-  it('must have run before requestClaim() reads the token of a request, or that call throws', () => {
+  it('is required by requestClaim(), which throws for a request whose token was not checked', () => {
     expect(() => requestClaim({} as IncomingMessage)).toThrow('INVALID_ARGUMENT');
   });
 });

@@ -139,7 +139,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
     expect(await register.readUnclaimed()).toBe(0);
   });
 
-  it('rejects with OUTCOME_UNKNOWN if the callback hides a COMMIT behind a comment, and commits nothing later', async () => {
+  it('rejects with OUTCOME_UNKNOWN if the callback commits early with a COMMIT that follows a SQL comment', async () => {
     const register = await openRegister(pool);
     const { name } = register;
     const unseen = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
@@ -291,7 +291,7 @@ describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL transaction guarded 
     expect(deliveries).toEqual(['resync', 'synced', 'put d/b', 'delete d/a']);
   });
 
-  it('receives the events of a change feed again after a database restore has lost them', async () => {
+  it('that copies key changes into a table reapplies the changes lost in a database restore', async () => {
     const member = await startServer({ dataDir: ':memory:' });
     const client = await connect(member, { timeout: 60_000 });
     onTestFinished(() => client.close().then(() => member.stop()));

@@ -158,7 +158,7 @@ describe.skipIf(!requireDatabase('redis'))('fencedRedis() size limits', () => {
   const port = useDatabase('redis');
   const members = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => String(at));
 
-  it('accepts 7,997 arguments in one command, and nearly 100,000 in total', async () => {
+  it('allow 7,997 arguments per command (the Lua stack limit), and nearly 100,000 per call', async () => {
     const redis = new Redis({ host: '127.0.0.1', port: port() });
     const client = createClient({ socket: { host: '127.0.0.1', port: port() } });
     await client.connect();

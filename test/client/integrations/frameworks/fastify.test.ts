@@ -261,14 +261,17 @@ describe('a Fastify route with idempotency keys', () => {
     ['a stream', async () => Readable.from(['text'])],
     ['a body above 64 KiB', async () => 'x'.repeat(65_537)],
     ['a hijacked response', (_, reply) => void reply.hijack().raw.end('text')],
-  ])('sends a response that cannot be stored (%s) once, and responds to a retry with 409', async (_, handler) => {
-    const app = await idempotent(handler);
-    expect((await send(app)).body).toMatch(/^(text|x{65537})$/);
-    expect(refusalOf(await send(app))).toEqual([409, 'QUORATE_IDEMPOTENCY_NO_REPLAY', undefined]);
-    expect(runs).toBe(1);
-  });
+  ])(
+    'responds with 409 to a retry if the original response could not be stored for replay (%s)',
+    async (_, handler) => {
+      const app = await idempotent(handler);
+      expect((await send(app)).body).toMatch(/^(text|x{65537})$/);
+      expect(refusalOf(await send(app))).toEqual([409, 'QUORATE_IDEMPOTENCY_NO_REPLAY', undefined]);
+      expect(runs).toBe(1);
+    },
+  );
 
-  it('authenticates a replay, and applies each onSend hook to it once', async () => {
+  it('runs the authentication and onSend hooks when it replays a stored response', async () => {
     const app = await create({ client });
     app.addHook('onSend', async (_request, _reply, payload) => `global(${String(payload)})`);
     app.post(
@@ -334,7 +337,7 @@ describe('a Fastify route with idempotency keys', () => {
       expect([(await retry).body, runs]).toEqual(['charged', 1]);
     });
 
-    it('does not run the handler for a retry while the first call is still running past its handlerTimeout', async () => {
+    it('does not run the handler for a retry while the timed-out original request is still running', async () => {
       const { app, entered, finish } = await blocked({ handlerTimeout: 500 });
       const first = inject(app);
       await entered;
@@ -348,7 +351,7 @@ describe('a Fastify route with idempotency keys', () => {
 describe('a Fastify rate limit', () => {
   const rateLimit = { limit: 2, window: 60_000, scope };
 
-  it('is shared by all instances, separate for each caller, and ends with its window', async () => {
+  it("counts each caller's requests across all app instances, and resets when the time window ends", async () => {
     const one = addRoute(await create({ client }), { rateLimit });
     const two = addRoute(await create({ client: other }), { rateLimit });
     expect([(await send(one)).statusCode, (await send(two)).statusCode]).toEqual([200, 200]);
