@@ -78,7 +78,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     { console: 'auto', local: 200, remote: 403 },
     { console: 'on', local: 409, remote: 200 },
   ])(
-    'limits write actions by origin with --console=$console (remote: HTTP $remote, then local: HTTP $local)',
+    'allows or denies remote and local writes according to --console=$console (remote: HTTP $remote, local: HTTP $local)',
     async ({ console, local, remote }) => {
       const { deleteKey, call } = await start({ console });
       const proxied = { 'quorate-console': '1', 'x-forwarded-for': '192.0.2.1' };
@@ -114,7 +114,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     ]);
   });
 
-  it("restores a key's previous value that was written before a compaction and overwritten after it", async () => {
+  it('restores the previous value of a key, even if that value was written before the last compaction', async () => {
     const { server, call } = await start();
     const client = await connect(server);
     await client.kv.compact((await client.kv.put('other', '')).revision);
@@ -127,7 +127,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     await client.close();
   });
 
-  it('ignores UI elements forged in stored records, and does not indent deeply nested JSON', async () => {
+  it('renders crafted stored values safely: they cannot inject action buttons or inflate the response', async () => {
     const { server, call } = await start();
     const client = await connect(server);
     const schedule = await client.cron('job', { rule: '0 3 1 1 *', timezone: 'UTC' }, () => undefined);

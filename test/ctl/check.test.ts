@@ -44,7 +44,7 @@ describe('quoratectl check load', () => {
     expect(result.maxMs).toBeGreaterThanOrEqual(50);
   });
 
-  it('counts failed writes, and rejects when aborted', async () => {
+  it('counts failed writes, and throws if the run is aborted', async () => {
     const fails = (number: number): Promise<void> =>
       number % 2 === 0 ? Promise.resolve() : Promise.reject(new Error());
     // Each writer starts one write immediately, so a pause of this process cannot change the count.

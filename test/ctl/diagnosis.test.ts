@@ -237,7 +237,7 @@ it('quoratectl corrects displayed times for the clock skew of each member', asyn
   expect(Math.abs(Date.parse(ended) - Date.now())).toBeLessThan(MINUTE_MS);
 });
 
-it('quoratectl put suggests `quoratectl doctor` on a timeout, without calling the members unreachable', async () => {
+it('quoratectl put suggests `quoratectl doctor` if a member accepts the connection but never responds', async () => {
   // Imitates a member without a leader, which cannot open a session.
   const silent = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   await once(silent, 'listening');

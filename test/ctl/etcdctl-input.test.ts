@@ -29,7 +29,7 @@ function ctl(line: string, input = ''): Promise<Outcome> {
   return runCtl(line.split(' '), { environment, input });
 }
 
-it('quoratectl txn keeps quotes inside a word and honours --prefix=false', async () => {
+it('quoratectl txn stores a JSON value with its quotes, and does not delete by prefix with --prefix=false', async () => {
   await ctl('txn', '\nput json {"port":80}\n\n\n');
   expect((await ctl('txn', '\ndel j --prefix=false\n\n\n')).code).toBe(0);
   expect((await ctl('get json -o raw')).output).toBe('{"port":80}');

@@ -17,7 +17,7 @@ it.each([
   });
 });
 
-it('quoratectl locks run does not treat its lease as expired early because macOS rounds uptime to seconds', () => {
+it('quoratectl locks run allows for the one-second resolution of macOS uptime when it checks lease expiry', () => {
   setPlatform('darwin');
   const deadline = { awakeMs: 600, bootMs: 600 };
   expect(isPast(deadline, { awakeMs: 10, bootMs: 1_000 })).toBe(false);

@@ -61,7 +61,7 @@ it('quoratectl lists and addresses locks and elections by full name or with --na
   expect((await ctl(`locks force stock --token ${token} --namespace orders/`)).code).toBe(0);
 });
 
-it('quoratectl locks ls does not mistake a mutex in the namespace newsfeed/ for a change feed', async () => {
+it('quoratectl locks ls lists a mutex as a mutex even if its namespace ends in feed/, the prefix of change feeds', async () => {
   const news = await connect(server.clientUrls[0] ?? '', { namespace: 'newsfeed/', timeout: 60_000 });
   onTestFinished(() => news.close());
   await news.mutex('stock').acquire();
@@ -90,7 +90,7 @@ it.each(['members ls', 'leases ls'])('quoratectl %s rejects --namespace as inapp
   expect((await ctl(`${command} --namespace n/`)).errors).toContain(`${command} does not take --namespace`);
 });
 
-it("quoratectl's namespace search finds a namespace too large to scan, and reports that it stopped early", async () => {
+it('quoratectl stops searching the keys for namespaces at a page limit, and marks the result as incomplete', async () => {
   const puts = Array.from({ length: 120 }, (_, index) => put(`archive/${index}`, ''));
   await orders
     .txn()

@@ -55,7 +55,7 @@ async function diagnose(command: string, ...args: string[]) {
 
 const HEALTHY = { code: 0, findings: ['client-urls-unreachable'], reports: ['a', 'b', 'c'] };
 
-it('quoratectl status and doctor relay queries via the only reachable member, and detect a stopped one', async () => {
+it('quoratectl status and doctor query members that they cannot reach through a member that they can reach', async () => {
   const endpoint = `--endpoints=${await startThree(unreachable)}`;
   await expect.poll(() => diagnose('doctor', endpoint), { interval: 300 }).toEqual(HEALTHY);
   expect((await runCtl(['status', endpoint])).output).toContain('cannot be reached from here: b at 127.0.0.2:');

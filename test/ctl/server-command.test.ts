@@ -24,17 +24,20 @@ test.each([
     script: SIBLING,
   },
   { expected: 'the command name without a shim', bin: '.', files: [INSTALLED], script: undefined },
-])('quoratectl finds the server executable for each installation layout: $expected', async ({ bin, files, script }) => {
-  const root = await mkdtemp(join(tmpdir(), 'quorate-server-command-'));
-  onTestFinished(() => rm(root, { recursive: true }));
-  for (const file of files) {
-    await mkdir(dirname(join(root, file)), { recursive: true });
-    await writeFile(join(root, file), '');
-  }
-  await mkdir(join(root, 'package'), { recursive: true });
-  await writeFile(join(root, 'package/package.json'), '{ "name": "quorate" }');
-  const from = pathToFileURL(join(root, 'package/dist/ctl/commands/server-command.js')).href;
-  expect(serverCommand(join(root, bin), from)).toEqual(
-    script === undefined ? ['quorate'] : [process.execPath, join(root, script)],
-  );
-});
+])(
+  'quoratectl finds the quorate server executable in each npm installation layout (expected: $expected)',
+  async ({ bin, files, script }) => {
+    const root = await mkdtemp(join(tmpdir(), 'quorate-server-command-'));
+    onTestFinished(() => rm(root, { recursive: true }));
+    for (const file of files) {
+      await mkdir(dirname(join(root, file)), { recursive: true });
+      await writeFile(join(root, file), '');
+    }
+    await mkdir(join(root, 'package'), { recursive: true });
+    await writeFile(join(root, 'package/package.json'), '{ "name": "quorate" }');
+    const from = pathToFileURL(join(root, 'package/dist/ctl/commands/server-command.js')).href;
+    expect(serverCommand(join(root, bin), from)).toEqual(
+      script === undefined ? ['quorate'] : [process.execPath, join(root, script)],
+    );
+  },
+);

@@ -305,7 +305,7 @@ it('quoratectl -o raw prints binary keys and values unchanged', async () => {
   expect(await raw('tree', 'bytes')).toEqual(Buffer.concat([key, line]));
 });
 
-it('quoratectl locks force releases a lock, and reports no new holder while lockDelay blocks waiters', async () => {
+it('quoratectl locks force reports that the released lock has no new holder during its grace period (lockDelay)', async () => {
   const environment = { QUORATE_ENDPOINTS: endpoint };
   const held = await client.mutex('delayed').acquire({ ...unrenewed, lockDelay: 600_000 });
   const giveUp = new AbortController();

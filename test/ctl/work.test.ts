@@ -89,7 +89,7 @@ it('quoratectl services drain marks an unresponsive service instance for drainin
   expect([kv?.text(), kv?.lease]).toEqual(['{"address":"a:1","state":"ready","owner":"x","drain":true}', lease.id]);
 });
 
-it("quoratectl partitions release evicts a work partition's owner; the next has a higher fencing token", async () => {
+it("quoratectl partitions release revokes a worker's partition, which is reassigned with a higher fencing token", async () => {
   const started: Partition[] = [];
   void client.partitions('mail', { count: 2 }).run((partition) => void started.push(partition));
   await expect.poll(() => started.length).toBe(2);
@@ -143,7 +143,7 @@ it('quoratectl queues retry --all terminates even if the retried jobs are dead-l
   expect((await client.kv.get('queue/mail/depth'))?.text()).toBe('0');
 });
 
-it('quoratectl queues remove drops the jobs of one queue, and its running consumer takes new jobs', async () => {
+it('quoratectl queues remove deletes the jobs of a queue without stopping its running consumer', async () => {
   const queue = client.queue('mail', { value });
   const started: Job<string>[] = [];
   void queue.process(

@@ -218,7 +218,7 @@ async function renderKind(kind: string, values: string, chart = ownChart): Promi
 }
 
 describe.skipIf(tools === undefined)('the Helm chart', () => {
-  it('renders the same objects with the values of the first release, as --reuse-values passes them', async () => {
+  it('uses defaults for values added since the first release, which helm upgrade --reuse-values omits', async () => {
     const added = `smallRevisions selectorName commonLabels
       fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
       securityContext platformAssignsIds extraVolumes extraVolumeMounts prometheusRule.backupOnly`.split(/\s+/);
@@ -241,7 +241,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     expect(args).toContain(`--initial-root-password-file=${environment['QUORATE_PASSWORD_FILE']}`);
   });
 
-  it('passes only flags that the 0.1.0 image supports, except --initial-root-password-file', async () => {
+  it('stays compatible with the 0.1.0 image: its only newer flag is the optional --initial-root-password-file', async () => {
     const released =
       `peer-service founding-size leave-on-scale-down listen-client-urls listen-peer-urls listen-metrics-urls data-dir
       auto-compaction-retention cert-file key-file trusted-ca-file peer-cert-file peer-key-file peer-trusted-ca-file`.split(
@@ -252,7 +252,7 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     expect(flags.filter((flag) => !released.includes(flag))).toEqual(['initial-root-password-file']);
   });
 
-  it('lets its test and backup pods reach the client port, but does not label them as members', async () => {
+  it('admits its test and backup pods to the client port in the NetworkPolicy', async () => {
     const values = 'backup.claimName=backups,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8';
     const own = { 'app.kubernetes.io/name': 'quorate', 'app.kubernetes.io/instance': 'quorate' };
     const labelled = (component: string) => ({
@@ -387,7 +387,7 @@ describe.skipIf(tools === undefined)('the Helm chart, when user values reuse a n
     expect(environment).toMatchObject(startedAs('quorate-0', { env: [...own.env, ...extraEnv] })[1]);
   });
 
-  it('leaves an escaped $$(NAME) reference to that environment variable unchanged', async () => {
+  it('does not rewrite an escaped $$(NAME) in the value of an overriding environment variable', async () => {
     const extraEnv = variables('QUORATE_NAME=$$(QUORATE_NAME)');
     const [{ env }] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
     expect(env.filter(({ name }) => name.endsWith('QUORATE_NAME'))).toEqual(extraEnv);
@@ -416,7 +416,7 @@ describe.skipIf(tools === undefined)('the Helm chart, when user values reuse a n
     expect(kinds.toSorted().join(' ')).toBe('CronJob Pod PrometheusRule PrometheusRule ServiceMonitor StatefulSet');
   });
 
-  it("renders no duplicates in the restore Job, and keeps the Job's data and backup volumes", async () => {
+  it("does not let the user's volumes replace the data and backup volumes of the restore Job", async () => {
     const values = [
       'extraEnv[0].name=QUORATE_DATA_DIR,extraEnv[0].value=/mine,podLabels.helm\\.sh/chart=mine',
       'extraVolumes[0].name=data,extraVolumes[1].name=backups,extraVolumes[2].name=other',
@@ -443,11 +443,14 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['are recorded by the restore', { ...stopped, values: 'replicaCount=0' }, JSON.stringify(before)],
     ['stay recorded without the file', { ...restored, values: 'replicaCount=0,restore.file=' }, JSON.stringify(before)],
     ['are forgotten when the members start', { ...restored, claims: first }, undefined],
-  ])('tracks the old PersistentVolumeClaims in an annotation: they %s', async (_, live, recorded) => {
-    const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
-    const { annotations } = (set?.metadata ?? {}) as { readonly annotations?: Readonly<Record<string, string>> };
-    expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
-  });
+  ])(
+    'tracks the volume claims from before the restore in a StatefulSet annotation (the claims %s)',
+    async (_, live, recorded) => {
+      const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
+      const { annotations } = (set?.metadata ?? {}) as { readonly annotations?: Readonly<Record<string, string>> };
+      expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
+    },
+  );
 
   // As in a values file, --set-json yields floats, which Helm would print as 2e+09.
   it.each([
@@ -466,13 +469,16 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['replicaCount=2,foundingSize=4', false],
     ['replicaCount=2,bootstrapSize=4', false],
     ['replicaCount=0,restore.waitForMajority=false', false],
-  ])('passes --wait-for-majority only if enabled and replicaCount allows it (%s: %s)', async (values, waits) => {
-    expect(
-      JSON.stringify(await renderRestore({ values: `restore.waitForMajority=true,${values}` })).includes(
-        '"--wait-for-majority"',
-      ),
-    ).toBe(waits);
-  });
+  ])(
+    'passes --wait-for-majority if requested, unless replicaCount starts only a minority (values: %s, passed: %s)',
+    async (values, waits) => {
+      expect(
+        JSON.stringify(await renderRestore({ values: `restore.waitForMajority=true,${values}` })).includes(
+          '"--wait-for-majority"',
+        ),
+      ).toBe(waits);
+    },
+  );
 
   it('lets the restore Job reach the peer port through the NetworkPolicy', async () => {
     const objects = await renderRestore({});
@@ -518,9 +524,12 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
     ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],
     ['in a restored cluster that was scaled to 0', { claims: all, replicas: 0, restored: 'a.db' }, []],
-  ])('renders the restore Job only if needed: %s', async (_, live, kinds) => {
-    expect(hooksOf(await renderRestore(live)).map(({ kind }) => kind)).toEqual(kinds);
-  });
+  ])(
+    'renders the restore Job only while the requested file is not recorded as restored (case: %s)',
+    async (_, live, kinds) => {
+      expect(hooksOf(await renderRestore(live)).map(({ kind }) => kind)).toEqual(kinds);
+    },
+  );
 
   it.each<[LiveObjects, string]>([
     [{ claims: first, replicas: 3 }, '--set replicaCount=0'],
@@ -537,9 +546,12 @@ describe.skipIf(tools === undefined)('a restore through the Helm value restore.f
     [{ claims: first, replicas: 0, restored: 'a.db' }, 'a.db was restored before'],
     [{ claims: all, replicas: 3, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],
     [{ claims: [] }, 'the claim backups was not found'],
-  ])('fails with instructions if the Kubernetes objects are not ready for the next step: %j', async (live, message) => {
-    await expect(renderRestore(live)).rejects.toThrow(message);
-  });
+  ])(
+    'fails with instructions if a precondition such as stopped members is not met (cluster state: %j)',
+    async (live, message) => {
+      await expect(renderRestore(live)).rejects.toThrow(message);
+    },
+  );
 });
 
 async function copyChart(): Promise<string> {

@@ -43,7 +43,7 @@ it('the NetworkPolicy admits the restore pod to the peer port', async () => {
   });
 });
 
-it('the restore pod handles SIGTERM', async () => {
+it('the Kubernetes pod for restoring a backup exits with 0 on SIGTERM', async () => {
   const { spec }: Restoring = parse(await read('kubernetes/restore-pod.yaml'));
   const [shell = '', flag = '', script = ''] = spec.containers[0].command;
   const pod = spawn(shell, [flag, script.replace('sleep infinity', '(echo started; exec cat <&3)')], {

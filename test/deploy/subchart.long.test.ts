@@ -57,7 +57,7 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     parent = await createParent();
   });
 
-  it('is omitted if enabled=false, and fails to render if no dependency condition reads that value', async () => {
+  it('is omitted if enabled=false, and reports an error if that value would have no effect', async () => {
     expect(valuesOf('serviceName', await render([]))).toEqual(['shop-locks-headless']);
     await expect(tools?.helm('template', join(parent, '../quorate'), '--set=enabled=false')).rejects.toThrow(
       'condition: quorate.enabled',
@@ -68,9 +68,12 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     ['the released name under an alias', ALL_OBJECTS, 'quorate'],
     ['the released name without an alias', ['quorate.enabled=true', 'locks.enabled=false'], 'quorate'],
     ['selectorName', [...ALL_OBJECTS, 'locks.selectorName=locks'], 'locks'],
-  ])('sets the selector label app.kubernetes.io/name to the expected name: %s', async (_, values, name) => {
-    expect(valuesOf('app.kubernetes.io/name', await render(values))).toEqual([name]);
-  });
+  ])(
+    'sets the label app.kubernetes.io/name to "quorate" unless selectorName overrides it (case: %s)',
+    async (_, values, name) => {
+      expect(valuesOf('app.kubernetes.io/name', await render(values))).toEqual([name]);
+    },
+  );
 
   it('gives two clusters different pod selectors with the example values from the documentation', async () => {
     const file = join(scratch, 'values.yaml');
@@ -134,7 +137,7 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     );
   });
 
-  it("names its own values in error messages, not the parent's", async () => {
+  it('prefixes the --set hints in its error messages with its alias in the parent chart', async () => {
     const chart = await createParent();
     await writeFile(
       join(chart, '../quorate/templates/error.yaml'),

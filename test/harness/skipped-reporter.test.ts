@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-it('SkippedReporter lists each skipped file with its own reason', async () => {
+it('SkippedReporter (a Vitest reporter) lists each skipped test file with the reason for the skip', async () => {
   const files = ['test/integration/e2e/leaks.long.test.ts', 'test/deploy/monitoring/certificates.long.test.ts'];
   const args = ['run', '--maxWorkers=1', '--reporter=./test/harness/skipped-reporter.ts', ...files];
   const options = { cwd: resolve(import.meta.dirname, '../..'), env: { PATH: '/nowhere' } };

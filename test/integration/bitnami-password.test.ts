@@ -54,7 +54,7 @@ it.each([
   [`ETCD_ROOT_PASSWORD_FILE: ${missing}: does not exist`, { ETCD_ROOT_PASSWORD_FILE: missing }],
   ['ETCD_ROOT_PASSWORD: the password has 4097 bytes, at most 4096', { ETCD_ROOT_PASSWORD: 'x'.repeat(4_097) }],
 ])(
-  'a too long or unreadable ETCD_ROOT_PASSWORD is an error for a bootstrap, but not for a join or restore (%#)',
+  'an invalid ETCD_ROOT_PASSWORD prevents a bootstrap, but not a join or a restore (case %#)',
   (problem, environment) => {
     const flags = ['--data-dir=:memory:'];
     expect(() => loadConfig(flags, environment)).toThrow(problem);

@@ -34,7 +34,7 @@ function start(name: string, url: string, others: readonly string[]): Promise<Ru
   return server;
 }
 
-it('a member that started a cluster alone and loses its disk after others joined rejoins instead of bootstrapping', async () => {
+it('the first member of a cluster that has since grown does not bootstrap a second cluster after losing its disk', async () => {
   const urlOf = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
   const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
   const first = await start('a', a, []);

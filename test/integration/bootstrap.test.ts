@@ -63,19 +63,22 @@ describe('a new member that has probed its two peers', () => {
     ['one was restored from a backup, without this member', restored, about(3n), 'lost'],
     ['one belongs to another cluster, which has added this member', letIn, about(3n), 'lost'],
     ['one has another list of members', about(2n, 'd2', 5n), about(3n), 'wait'],
-  ])('decides correctly whether to bootstrap the cluster or wait (peers: %s)', (_, second, third, kind) => {
-    const answers: Responses = new Map([
-      ['m2', second],
-      ['m3', third],
-    ]);
-    expect(verdictOf(question, answers).kind).toBe(kind);
-  });
+  ])(
+    'bootstraps only if the peers agree on the cluster and it has lost no earlier data (peers: %s)',
+    (_, second, third, kind) => {
+      const answers: Responses = new Map([
+        ['m2', second],
+        ['m3', third],
+      ]);
+      expect(verdictOf(question, answers).kind).toBe(kind);
+    },
+  );
 });
 
 it.each([
   ['is waiting to join a cluster', new Map<bigint, string>()],
   ['was restored from a backup', new Map([[8n, 'restore-1']])],
-])('a member waits to bootstrap, and gives as the reason that a peer %s', (reason, bootstrapDisks) => {
+])('a new member postpones the bootstrap and reports why if a peer %s', (reason, bootstrapDisks) => {
   const answers: Responses = new Map([
     ['m2', { clusterId: 5n, members: [], bootstrapDisks }],
     ['m3', about(3n)],
@@ -83,7 +86,7 @@ it.each([
   expect(verdictOf(question, answers)).toEqual({ kind: 'wait', reasons: [expect.stringContaining(reason)] });
 });
 
-it('a pod whose peers have no DNS name logs which setting may be missing', () => {
+it('a pod that cannot resolve its peers in DNS suggests podManagementPolicy: Parallel and --bootstrap-start', () => {
   const nowhere = ['q-0: 14 UNAVAILABLE: Name resolution failed for target dns:q-0.quorate-headless:2380'];
   expect(podAdvice(true, nowhere).advice).toContain('--bootstrap-start');
   // By default, a StatefulSet starts its pods sequentially.
@@ -158,7 +161,7 @@ describe('three initial members', () => {
     await write('a', 'v');
   });
 
-  it('keep a write stored on only two of them if one loses its disk and the other restarts last', async () => {
+  it('keep an acknowledged write after one of the two members that stored it loses its disk', async () => {
     await Promise.all(['a', 'b', 'c'].map((name) => start(name)));
     await write('a', 'first');
     await stop('c');
@@ -231,7 +234,7 @@ describe('three initial members', () => {
     expect(lines.filter((line) => line.includes('the only member of its cluster'))).toHaveLength(1);
   });
 
-  it('bootstrap one cluster from empty disks, even with --force-new-cluster', async () => {
+  it('ignore --force-new-cluster if their disks are empty, and bootstrap one cluster together', async () => {
     const servers = ['a', 'b', 'c'].map((name) => start(name, undefined, { 'force-new-cluster': true }));
     await write('a', 'v');
     for (const server of await Promise.all(servers)) {

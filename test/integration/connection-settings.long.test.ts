@@ -120,11 +120,14 @@ describe.skipIf(!requirePeer('etcd'))('connection settings from environment vari
       ['QUORATE', 'USER=root:a:b PASSWORD=unused'],
       ['QUORATE', 'USER=root:a:b PASSWORD_FILE=<file>.absent'],
       ['ETCDCTL', 'USER=root:a:b PASSWORD=unused'],
-    ])('the SDK and quoratectl log in with the %s_* variables %s', async (prefix, row) => {
-      const environment = expand(`ENDPOINTS=<plain> ${row}`, prefix);
-      await useSdk(environment);
-      expect(await useCtl(environment)).toMatchObject({ code: 0, errors: '' });
-    });
+    ])(
+      'the SDK and quoratectl log in if USER contains a colon (variable prefix %s, settings %s)',
+      async (prefix, row) => {
+        const environment = expand(`ENDPOINTS=<plain> ${row}`, prefix);
+        await useSdk(environment);
+        expect(await useCtl(environment)).toMatchObject({ code: 0, errors: '' });
+      },
+    );
 
     it('a user name that contains a colon cannot log in with a wrong password', async () => {
       const environment = expand('ENDPOINTS=<plain> USER=system:node PASSWORD=wrong');

@@ -96,7 +96,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
     }
   });
 
-  it('warns if etcd was written to after the snapshot, and fails if it would reuse those revisions', async () => {
+  it('warns if the snapshot is older than the running etcd, and fails if revision numbers would be reused', async () => {
     const file = join(folder, 'snapshot.db');
     await etcdctl(endpoint, root, 'put', 'later', 'x');
     expect((await runImport('file', file)).out).toContain('not checked whether etcd was written to');
@@ -148,7 +148,7 @@ describe.skipIf(!requirePeer('etcd'))('quorate import-etcd from a three-member c
     for (const { spec } of source().members) expect(identity).toContain(spec.peerUrl);
   });
 
-  it('adds only 10^9 to the revision, and fencing tokens still rise after a later restore or import', async () => {
+  it('raises the revision by 10^9, and fencing tokens keep increasing after a later restore or import', async () => {
     async function use(name: string): Promise<{ revision: number; token: number }> {
       const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
       const server = await startServer(createConfig({ ...urls, 'data-dir': pathOf(name) }));

@@ -50,7 +50,7 @@ it('a joining member logs the peer URL that the cluster expects if its own URL d
   controller.abort();
 });
 
-it('a joining member requests to be added before it reads the member list, so it never reuses its old member ID', async () => {
+it('a member that rejoins after losing its disk gets a new member ID, even if a stale peer still lists the old ID', async () => {
   const [ownPort, otherPort] = [await freePort(), await freePort()];
   const own = `http://127.0.0.1:${ownPort}`;
   const recordOf = (id: bigint) => ({ id, name: '', peerUrls: [own], clientUrls: [] });

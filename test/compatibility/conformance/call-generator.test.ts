@@ -109,7 +109,7 @@ describe('CallGenerator (random requests for the comparison with etcd)', () => {
   });
 });
 
-describe('sweep (the reads that compare the stored history with etcd)', () => {
+describe('the request generator for comparing the MVCC history with etcd', () => {
   it('generates a read of every uncompacted revision, or of a sample if there are many', () => {
     expect(sweep({ revision: 5, compacted: 3 }, 100)).toHaveLength(1 + 3);
     expect(sweep({ revision: 1000, compacted: -1 }, 100).length).toBeLessThanOrEqual(1 + 101);

@@ -153,7 +153,7 @@ describe('comparison of Quorate and etcd responses', () => {
   });
 });
 
-describe('comparison of sorted Range responses', () => {
+describe('comparison of sorted Range responses from Quorate and etcd', () => {
   const byVersion: Call = { kind: 'range', request: { ...plainRange(Buffer.from('a')), sortTarget: 1, sortOrder: 1 } };
 
   function answerOf(keys: string, versions: string, more = false, count = BigInt(keys.length)): Answer {
@@ -167,7 +167,7 @@ describe('comparison of sorted Range responses', () => {
     ).toBe(true);
   });
 
-  it('requires ties in key order among up to 12 keys', () => {
+  it("detects reordered keys with equal sort values among up to 12 keys, where etcd's order is deterministic", () => {
     expect(
       areEqual(byVersion, answerOf('abcdefghijkl', '111111222222'), answerOf('bacdefghijkl', '111111222222')),
     ).toBe(false);
@@ -186,7 +186,7 @@ describe('comparison of sorted Range responses', () => {
     ).toBe(false);
   });
 
-  it('accepts different keys where the limit cuts through a tie, but requires the same number of keys', () => {
+  it('allows different keys among equal sort values if the limit returns only some of those keys', () => {
     const cut = answerOf('abcdef', '111222', true, 20n);
     expect(areEqual(byVersion, cut, answerOf('bacxyz', '111222', true, 20n))).toBe(true);
     expect(areEqual(byVersion, cut, answerOf('bacxy', '11122', true, 20n))).toBe(false);

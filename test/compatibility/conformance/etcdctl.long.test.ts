@@ -21,17 +21,21 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl on ${ta
   describe.each(rounds)('round %i', (round) => {
     const prefix = `/m${round}/`;
 
-    it.each(stepGroups)('$title has the same output and exit codes', { timeout: timeoutMs }, async ({ steps }) => {
-      for (const [place, step] of steps(prefix, await currentRevision(reference(), round)).entries()) {
-        const number = 1 + ((round + place) % memberNumbers.length);
-        const [expected, actual] = await Promise.all([
-          runStep(reference(), number, step),
-          runStep(subject(), number, step),
-        ]);
-        expect(expected.exitCode, `etcdctl ${step.args.join(' ')} at etcd: ${expected.stderr}`).toBe(step.exitCode);
-        expect(actual, `etcdctl ${step.args.join(' ')} ${JSON.stringify(step.stdin ?? '')}`).toEqual(expected);
-      }
-    });
+    it.each(stepGroups)(
+      'the command sequence "$title" has the same output and exit codes on both servers',
+      { timeout: timeoutMs },
+      async ({ steps }) => {
+        for (const [place, step] of steps(prefix, await currentRevision(reference(), round)).entries()) {
+          const number = 1 + ((round + place) % memberNumbers.length);
+          const [expected, actual] = await Promise.all([
+            runStep(reference(), number, step),
+            runStep(subject(), number, step),
+          ]);
+          expect(expected.exitCode, `etcdctl ${step.args.join(' ')} at etcd: ${expected.stderr}`).toBe(step.exitCode);
+          expect(actual, `etcdctl ${step.args.join(' ')} ${JSON.stringify(step.stdin ?? '')}`).toEqual(expected);
+        }
+      },
+    );
   });
 
   describe.each(memberNumbers)('connected to member %i', (number) => {

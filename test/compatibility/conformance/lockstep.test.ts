@@ -32,7 +32,7 @@ function scripted(...answers: readonly RawAnswer[]): Caller {
   return { call: async () => left.shift() ?? { ok: false, code: 2, text: 'the script has ended' } };
 }
 
-describe('Lockstep (sends each request to two servers)', () => {
+describe('Lockstep (a test helper that compares the responses of two servers)', () => {
   it('counts matching responses and tracks the revision', async () => {
     const lockstep = new Lockstep(scripted(putAnswer, rangeAnswer('v')), scripted(putAnswer, rangeAnswer('v')));
     await lockstep.send(put);

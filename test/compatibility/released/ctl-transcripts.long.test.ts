@@ -84,7 +84,7 @@ const fakeClusters = new Map<string, readonly FakeMember[]>([
 /** Since 0.2.0, `doctor` queries an unreachable member through its peers, so this case has other findings. */
 const SUPERSEDED = 'febb792a doctor/the-leader-does-not-answer-here-though-the-others-follow-it: doctor -o raw';
 
-describe.runIf(needsHistory())('quoratectl commands replayed from the recordings', () => {
+describe.runIf(needsHistory())('backward compatibility: the recorded quoratectl commands', () => {
   // The first release had no quoratectl.
   describe.each(RELEASES.slice(1))('of release %s', (release) => {
     const transcripts = new Map<string, readonly RecordedCommand[]>();
@@ -97,7 +97,7 @@ describe.runIf(needsHistory())('quoratectl commands replayed from the recordings
       }
     });
 
-    it('number at least 350, and every recording has a test fixture to replay it on', () => {
+    it('include at least 350 commands, each with a test fixture to run against', () => {
       expect([...transcripts.keys()].filter((name) => !(name in setups) && !fakeClusters.has(name))).toEqual([]);
       expect([...transcripts.values()].flat().length).toBeGreaterThanOrEqual(350);
     });

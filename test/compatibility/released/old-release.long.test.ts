@@ -52,7 +52,7 @@ it.runIf(needsHistory()).each([
   { where: 'in the log', isApplied: false, code: 7, reason: 'a log entry without a proposal id' },
   { where: 'in the state', isApplied: true, code: 4, reason: 'has format version 2, this release reads 1 only' },
 ])(
-  'the old release ab26b6b exits with an error if its data has a newer format version $where',
+  'the old release ab26b6b refuses to run on a data directory with a newer format version $where',
   { timeout: timeoutMs },
   async ({ isApplied, code, reason }) => {
     const main = await buildRelease('ab26b6b');

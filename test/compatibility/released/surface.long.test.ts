@@ -73,7 +73,7 @@ describe.runIf(requirePeer('quorate')).each(RELEASES.slice(1))('the public inter
   };
 
   it.each([...new Set(matches(released, /^(\S+) /gm))])(
-    'keeps all its names of the kind "%s" in the current version',
+    'has lost no name in the current version (kind of name: %s)',
     async (kind) => {
       const today = (await offered[kind]?.()) ?? [];
       const names = matches(released, new RegExp(`^${kind} (.+)`, 'gm'));

@@ -19,7 +19,7 @@ it.runIf(requirePeer('promtool')).each([
   ['etcd_server_has_leader', [0, 0, 0]],
   ['up', [1, 0, 0]],
 ])(
-  'the alert QuorateNoLeader fires if the members report %s as %j, even if another namespace has a healthy cluster',
+  'a healthy cluster in another namespace does not suppress the alert QuorateNoLeader (metric %s, values %j)',
   async (metric, values) => {
     const expr = 'count by (alertname, namespace) (ALERTS{alertstate="firing",alertname!="QuorateMemberDown"})';
     const firing = { labels: '{alertname="QuorateNoLeader",namespace="production"}', value: 1 };

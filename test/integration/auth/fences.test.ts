@@ -3,7 +3,7 @@ import { MEMBER } from '../../../server/state/model/caller.js';
 import type { AuthChange, TxnCommand } from '../../../server/state/model/command.js';
 import { SdkCluster } from '../../client/sdk-cluster.js';
 
-it('a fencing token check in a Txn requires read permission, except when applying log entries of older releases', async () => {
+it('a Txn that checks the fencing token of a key requires read permission on that key', async () => {
   const cluster = new SdkCluster(1);
   await cluster.startAll();
   const { auth, kv, node } = cluster.nodes.member(1n);

@@ -93,7 +93,7 @@ it('lease ownership is checked in the failure branch of a Txn and in nested tran
   expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);
 });
 
-it("acquiring locks with another user's lease requires that the lease owner may write every lock name", async () => {
+it("a user can acquire locks with another user's lease only if the lease owner has write permission on all of them", async () => {
   const { as } = await started();
   await as('alice').grant();
   const colleague = as('colleague');
@@ -123,7 +123,7 @@ it('lease ownership is enforced through a follower that has not yet applied the 
   expect(await cluster.run(attached)).toBe(DENIED);
 });
 
-it('the owner of a lease is persisted, and does not change the state hash', () => {
+it('the owner of a lease is persisted, but excluded from the hash that members compare to detect divergence', () => {
   const lease = { id: LEASE, ttlMs: 9_000, remainingMs: 0, grantedIndex: 4 };
   const owned = { ...lease, owner: 12 };
   expect(decodeLease(Buffer.from(encodeLease(owned)))).toEqual(owned);

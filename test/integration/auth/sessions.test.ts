@@ -68,7 +68,7 @@ it('a client session can be resumed only by the user who opened it', async () =>
   expect(await members.open('alice', 'app 1', session as bigint)).toBe(session);
 });
 
-it('a session opened before AuthEnable belongs to the first user who resumes it with its non-empty client name', async () => {
+it('a client session opened before AuthEnable is bound to the first user who presents its ID and client name', async () => {
   const members = new Members();
   await members.start();
   const [named, unnamed] = [await members.open('', 'app 1'), await members.open('', '')];

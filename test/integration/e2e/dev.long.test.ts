@@ -66,7 +66,7 @@ describe.skipIf(!requirePeer('quorate'))('quorate dev (a local development clust
     expect((await client.kv.get('greeting'))?.text()).toBe('hello');
   });
 
-  it('keeps serving if its in-memory leader is killed, and leaves no process or file if killed itself', async () => {
+  it('survives SIGKILL of its leader, and leaves no process or file when the command itself is killed', async () => {
     const TMPDIR = await tempFolder();
     const dev = await startDev(['--members', '3', '--port', String(await freePorts(6))], { TMPDIR });
     await expect.poll(dev.log).toContain(READY);

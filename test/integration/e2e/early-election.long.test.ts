@@ -37,7 +37,7 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
     },
   );
 
-  it('starts if a leader behind a proxy is killed, but not if only the proxies fail', async () => {
+  it('starts when the leader is killed, but not when only proxies between the members fail', async () => {
     const proxies: FaultProxy[] = [];
     const forPeers = async (endpoint: string) => {
       const proxy = await FaultProxy.start(endpoint);

@@ -155,7 +155,7 @@ describe.runIf(hasSubject())(`${subject}: three members`, () => {
 /** The exit codes that server/host/exit-codes.ts documents. */
 const exitCodes = { badConfig: 2, dataDirLocked: 3, badDataDir: 4, cannotListen: 6 };
 
-describe.runIf(subject === 'quorate' && hasSubject())('quorate: refuses to start with', () => {
+describe.runIf(subject === 'quorate' && hasSubject())('the server refuses to start with', () => {
   async function refusal(spec: MemberSpec, extraArgs: readonly string[] = []): Promise<{ code: unknown; log: string }> {
     const process = await start(spec, extraArgs);
     const { code } = await process.exited;
@@ -172,7 +172,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: refuses to start
     await untilServing(process, holder.endpoint);
   });
 
-  it("another member's data directory, but accepts its own after a change of the cluster token", {
+  it('the data directory of a member with a different name', {
     timeout: testTimeoutMs,
   }, async () => {
     const spec = await planOne();

@@ -59,7 +59,7 @@ describe.skipIf(!requirePeer('quorate', 'etcdctl'))('three members with certific
   });
 
   it.for(['', newerEtcdFolder])(
-    'serve etcdctl over TLS (folder of the binary, if not the default: %s)',
+    'serve each tested etcdctl version over TLS (etcdctl directory: %s)',
     async (folder, { skip }) => {
       skip(folder !== '' && !requirePeer('etcd 3.5'), 'there is no newer etcdctl');
       expect(await etcdctl(['put', 'k', 'v'], folder)).toBe('OK\n');
