@@ -120,7 +120,7 @@ describe('three members', () => {
     expect((await (await sdkOf(newcomer)).kv.get('k', { consistency: 'serializable' }))?.text()).toBe('v');
   });
 
-  it('admit members that join automatically, also to replace one that lost its disk', async () => {
+  it('let a new or wiped member add itself to the cluster if it is configured to join automatically', async () => {
     const [places, servers] = await startCluster(3);
     const [first, second] = servers as [RunningServer, RunningServer];
     const [, b] = places as [MemberSpec, MemberSpec];

@@ -115,7 +115,7 @@ describe.runIf(requirePeer('quorate'))('a second cluster that appears among the 
     ['loop', 'second', 'events'],
     ['worker', 'first', 'resync'],
   ] as const)(
-    "blocks the client's requests and lease keepalives (keepalive mode: %s) until the %s cluster stops",
+    'makes requests and lease keepalives fail until one cluster stops (keepalive mode: %s, stopped: %s)',
     async (leaseRenewer, stopped, kind) => {
       const [first, place] = [await start(await plan('a')), await plan('b')];
       const client = await connected([first.address, place.address], { leaseRenewer });
@@ -137,7 +137,7 @@ describe.runIf(requirePeer('quorate'))('a second cluster that appears among the 
     },
   );
 
-  it("is reported by `quoratectl doctor` and the web console if it has taken over a member's address", async () => {
+  it("is reported by the CLI diagnostics and the web console if it has taken over a member's address", async () => {
     const places = [await plan('a'), await plan('b'), await plan('c')] as const;
     const [a, , c] = await Promise.all(places.map((place) => start(place, [...places])));
     const place = { ...(await plan('c')), address: places[2].address };

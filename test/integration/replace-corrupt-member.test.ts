@@ -115,7 +115,7 @@ it('a corrupt member keeps its data and fails to start if the healthy members ha
   expect(lines).toContain('the data is corrupt, and the cluster cannot replace this member now');
 }, 60_000);
 
-it('the first member of a restored cluster also rejoins after data corruption', async () => {
+it('the member that bootstrapped a restored cluster rejoins that cluster after its data is corrupted', async () => {
   const [first] = await Promise.all(NAMES.map(start));
   if (first === undefined) throw new Error('no member was started');
   const file = join(folder, 'backup.db');

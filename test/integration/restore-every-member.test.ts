@@ -140,12 +140,12 @@ it('each restore with --small-revisions raises the revision, but keeps it within
   }
 });
 
-it('restore --small-revisions (at most 14 digits) warns if the restored revision has more digits anyway', async () => {
+it('quorate restore warns that --small-revisions has no effect if the restored revision exceeds 14 digits', async () => {
   const flags = [`--data-dir=${join(folder, 'long')}`, '--small-revisions', `--bump-revision=${1e14}`];
   expect((await runRestore(backup, ...flags)).out).toContain('warning: --small-revisions has no effect');
 });
 
-it('a restored member waits for the first listed member, and joins only if their backup and --bump-revision match', async () => {
+it('a restored member does not join a peer that was restored from another backup or with another --bump-revision', async () => {
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);
   await restore('c', 'mixed', backup, '--bump-revision=0');
@@ -190,7 +190,7 @@ it('a restored member listed first in --initial-cluster does not serve while a l
 });
 
 it.each(['new', 'existing'])(
-  "if only one member is restored, it serves although a peer listed before it has no data (peer's cluster state: %s)",
+  'the only restored member bootstraps the cluster, and an empty peer with --initial-cluster-state=%s can join',
   async (state) => {
     const run = `only-${state}`;
     await restore('b', run);
@@ -220,25 +220,25 @@ it('a restored member whose join is interrupted by a power loss does not bootstr
   expect(await identityFile.read()).toContain('"joining"');
 });
 
-it('a second restore into one directory fails with the advice to empty it, rather than to use --replace', async () => {
+it('a restore into a directory that holds an unused earlier restore fails with the advice to empty the directory', async () => {
   await restore('b', 'twice', backup, '--initial-memory-map-size', '1024');
   const { error } = await runRestore(backup, `--data-dir=${join(folder, 'twice', 'b')}`);
   expect(error).toContain('empty the directory');
   expect(error).not.toContain('--replace');
 });
 
-it('an empty member that waits to join exits when a restore fills its data directory', async () => {
+it('a member that is waiting to join a cluster exits if quorate restore writes to its empty data directory', async () => {
   const { outcome } = await startWaiting('a', 'filled', { 'initial-cluster-state': 'existing' });
   await restore('a', 'filled');
   expect(await outcome).toMatchObject({ reason: 'dataDirLocked' });
 });
 
-it("an empty member that waits to join responds to a peer's bootstrap probe with an error", async () => {
+it('a member that is waiting to join a cluster returns an error when a peer requests its cluster information', async () => {
   await startWaiting('b', 'silent', { 'initial-cluster-state': 'existing' });
   await expect(fetchDescription({ url: urls.b, certificates: undefined })).rejects.toThrow('is waiting to join');
 });
 
-it('a restored member listed first in --initial-cluster waits while a peer accepts connections but never responds', async () => {
+it('a restored member delays its bootstrap while a peer accepts connections but never responds', async () => {
   await restore('a', 'mute');
   const peer = createServer((socket) => socket.destroy());
   await once(peer.listen(Number(new URL(urls.c).port), '127.0.0.1'), 'listening');
@@ -250,7 +250,7 @@ it.each([
   ['a', 'b'],
   ['b', 'a'],
 ] as const)(
-  'restored member %s does not bootstrap a second cluster while its peer %s is joining one that is unreachable',
+  'restored member %s does not bootstrap a second cluster if its peer %s has already begun to join a cluster',
   async (name, joiner) => {
     const run = `second-${name}`;
     for (const each of [name, joiner]) await restore(each, run);

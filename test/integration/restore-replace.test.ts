@@ -93,7 +93,7 @@ describe('quorate restore --replace', () => {
     expect(lstatSync(link).isSymbolicLink()).toBe(true);
   });
 
-  it('keeps its copy of the original data when it is repeated without a member start in between', async () => {
+  it('does not overwrite its safety copy of the original data when it runs several times in a row', async () => {
     const data = oldData('repeated');
     for (const _ of [1, 2, 3]) expect((await replace(backup, data)).out).toContain('data.before-restore');
     expect([await valueIn(data), await valueIn(`${data}.before-restore`)]).toEqual(['saved', 'old']);
@@ -106,7 +106,7 @@ describe('quorate restore --replace', () => {
     expect(await valueIn(data)).toBe('old');
   });
 
-  it('after failing on an empty volume, prevents the member from starting until a restore succeeds', async () => {
+  it('blocks startup after a failed restore into an empty volume, so that the member cannot start empty', async () => {
     const data = dataOf('new');
     expect((await replace(join(folder, 'absent.db'), data)).reason).toBe('badBackup');
     expect(await valueIn(data)).toEqual(UNFINISHED);
@@ -124,7 +124,7 @@ describe('quorate restore --replace', () => {
     ]);
   });
 
-  it('if killed midway, never lets the member start empty, and a rerun keeps a copy of the old data', async () => {
+  it('does not lose the old data if it is killed midway and then run again', async () => {
     const data = oldData('killed');
     const copies: string[] = [];
     // A copy of the volume before a rename is what a kill at that moment leaves. Earlier renames change no old data.

@@ -85,7 +85,7 @@ describe('the server command line', () => {
     [{ ETCD_LOG_OUTPUTS: '/dev/null' }, true],
     [{ ETCD_LOG_LEVEL: 'error', QUORATE_LOG_LEVEL: 'error' }, false],
   ])(
-    'prints startup warnings to stderr only if an ETCD_* variable hides them from the log (variables: %j)',
+    "prints startup warnings to stderr if etcd's logging variables would hide them, and only then (variables: %j)",
     async (variables, isPrinted) => {
       const host = new FakeProcess(['--data-dir=:memory:']);
       host.environment = { ...variables, ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379' };
@@ -143,7 +143,7 @@ describe('signal handling of the server', () => {
     expect(server.stops).toBe(1);
   });
 
-  it('SIGINT during startup stops the member once it has started', async () => {
+  it('SIGINT during startup shuts the member down as soon as the startup completes', async () => {
     const host = new FakeProcess();
     const started = createDeferred<RunningServer>();
     const server = new FakeServer();

@@ -128,7 +128,7 @@ it('with --small-revisions, a bootstrap after total data loss raises fencing tok
   expect(earlier.token).toBeGreaterThan(30 * earlier.revision);
 });
 
-it('if one initial member lacks --small-revisions (at most 14 digits), all use longer revisions and the others warn', async () => {
+it('a member with --small-revisions warns that revisions exceed 14 digits if another initial member lacks the flag', async () => {
   await place('a', 'b', 'c');
   withSmallRevisions = ['a', 'b'];
   const [a, , c] = await Promise.all([clientOf(start('a')), clientOf(start('b')), clientOf(start('c'))]);
@@ -199,7 +199,7 @@ it("three initial members that lost their disks delay a new bootstrap while a fo
   expect((await Promise.allSettled(emptied)).map(({ status }) => status)).toEqual(Array(3).fill('rejected'));
 });
 
-it('a new cluster starts at revision 1, not at a time-based one, if an older member reports no disk creation time', async () => {
+it("a new cluster starts at revision 1 if a member's release is too old to support a time-based initial revision", async () => {
   await place('a', 'b', 'c');
   const [first] = await Promise.all([start('a'), start('b', false), start('c')]);
   expect((await (await clientOf(Promise.resolve(first))).kv.put('k', 'v')).revision).toBe(2);

@@ -122,10 +122,10 @@ beforeAll(async () => {
 });
 afterAll(() => rm(root, { recursive: true, force: true }));
 
-describe.concurrent('a restored cluster, provisional until a majority of its members joins', {
+describe.concurrent('a restored cluster (provisional until a majority of its members has joined)', {
   timeout: 120_000,
 }, () => {
-  it('stops if a majority of the original cluster runs, and needs --confirm-cluster to serve again', async (context) => {
+  it('stops to avoid split brain if a majority of the original cluster is running', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
     await site.restore('a', [site.listed]);
@@ -161,7 +161,7 @@ describe.concurrent('a restored cluster, provisional until a majority of its mem
     await expect.poll(() => metrics(kept.clientUrls[0]), { timeout: 30_000 }).toContain('quorate_cluster_conflict 0');
   });
 
-  it('stops when original members that the restore did not list connect, and its member can rejoin them', async (context) => {
+  it('stops when the original cluster connects, even if the restore did not list the original members', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.runOriginal();
     await site.restore('a', []);
@@ -174,7 +174,7 @@ describe.concurrent('a restored cluster, provisional until a majority of its mem
     expect(await read(await site.add('a', b))).toBe('original');
   });
 
-  it('starts on the last listed of three members if the others are down, and is confirmed when one joins', async (context) => {
+  it('accepts writes with one of three members, and stops being provisional when a second one joins', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     for (const name of ['a', 'c'] as const) await site.restore(name, [site.listed]);
     await write(await site.start('c'), 'provisional');
@@ -184,7 +184,7 @@ describe.concurrent('a restored cluster, provisional until a majority of its mem
     expect(await site.identity('c')).not.toHaveProperty('guard');
   });
 
-  it('is reported as provisional by every member during that time', async (context) => {
+  it('is reported as provisional in the metrics of a member that joins before there is a majority', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.restore('a', [`${site.listed},d=${await url()},e=${await url()}`]);
     const a = await site.start('a');
@@ -222,7 +222,7 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
     },
   );
 
-  it('an empty peer counts toward the majority, so the member serves although a third has the old data', async (context) => {
+  it('the restored member serves if it forms a majority with an empty peer that is waiting to join', async (context) => {
     const site = await machines(context);
     await site.runOriginal();
     await site.restore('a', [site.listed, '--wait-for-majority']);
@@ -234,15 +234,15 @@ describe.concurrent('quorate restore --wait-for-majority', { timeout: 120_000 },
   });
 });
 
-describe.concurrent('members with a missing or inconsistent --initial-cluster', { timeout: 120_000 }, () => {
-  it('form one cluster if each was restored alone and the startup flags list all of them', async (context) => {
+describe.concurrent('split-brain protection', { timeout: 120_000 }, () => {
+  it('separately restored members form a single cluster if --initial-cluster lists all of them at startup', async (context) => {
     const site = await machines(context);
     for (const name of NAMES) await site.restore(name, []);
     const servers = await Promise.all(NAMES.map((name) => site.start(name)));
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
-  it('refuse to start, and keep their data, if the flags list other members than import-etcd recorded', async (context) => {
+  it('a member imported from etcd refuses to start if --initial-cluster differs from the imported members', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     await site.restore('a', [], importEtcd);
     await expect(site.start('a')).rejects.toThrow(
@@ -251,7 +251,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
     expect(await read(await site.start('a', ALONE))).toBe('saved');
   });
 
-  it('start after import-etcd despite an outdated member list if --initial-cluster-state=existing', async (context) => {
+  it('a member imported from etcd tolerates a stale --initial-cluster if --initial-cluster-state=existing', async (context) => {
     const site = await machines(context);
     await site.restore('a', [site.listed], importEtcd);
     const stale = `a=${site.urls.a},x=${await url()},y=${await url()}`;
@@ -259,7 +259,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
     context.expect(await read(a)).toBe('saved');
   });
 
-  it('get a new cluster ID after a disk loss, and stop when a member of their old cluster returns', async (context) => {
+  it('a wiped member that bootstrapped a new cluster stops when a peer from its old cluster connects', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     const first = await site.start('a', ALONE);
     const earlier = await clusterOf(await site.add('b', first));
@@ -271,7 +271,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
     expect(await second.done).toBe('clusterConflict');
   });
 
-  it('do not bootstrap after a lost disk while a member of their restored cluster runs', async (context) => {
+  it('a wiped member without --initial-cluster detects that its restored cluster is still running', async (context) => {
     const site = await machines(context);
     await site.restore('a', []);
     await site.add('b', await site.start('a', ALONE));
@@ -284,7 +284,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
       .toMatch(/the cluster knows this member|prevent two clusters/);
   });
 
-  it('do not bootstrap after a disk loss if their cluster has removed and re-added them', async (context) => {
+  it('a wiped member without --initial-cluster detects the cluster that has removed and re-added it', async (context) => {
     const site = await machines(context);
     const a = await site.start('a', ALONE);
     const b = await site.add('b', a);
@@ -300,7 +300,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
       .toMatch(/the cluster knows this member|prevent two clusters/);
   });
 
-  it('form one cluster if each was restored alone and DNS discovery lists all of them', async (context) => {
+  it('separately restored members form a single cluster if DNS discovery lists all of them', async (context) => {
     const site = await machines(context);
     for (const name of NAMES) await site.restore(name, []);
     const servers = await Promise.all(
@@ -309,7 +309,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
-  it("do not mistake a write for a duplicate when a client's endpoint switches between two clusters", async (context) => {
+  it("a client's write is not dropped as a duplicate after another cluster takes over its endpoint", async (context) => {
     const site = await machines(context);
     const endpoint = await url();
     const flags = { ...ALONE, 'listen-client-urls': endpoint };
@@ -327,7 +327,7 @@ describe.concurrent('members with a missing or inconsistent --initial-cluster', 
     }
   });
 
-  it('keep serving if another cluster adds their address by mistake', async (context) => {
+  it('a member keeps serving if an unrelated cluster adds its peer URL by mistake', async (context) => {
     const site = await machines(context);
     const [a, b] = await Promise.all([site.start('a', ALONE), site.start('b', ALONE)]);
     await changeMembership(b, memberAdd, { peerURLs: [site.urls.a], isLearner: true });

@@ -12,7 +12,7 @@ it.each([
   [['--listen-peer-urls=http://127.0.0.1:2'], {}],
   [[], { ETCD_INITIAL_ADVERTISE_PEER_URLS: 'http://127.0.0.1:2' }],
 ])(
-  "import-etcd keeps etcd's started members as the member list if flags %j or variables %j identify one of them",
+  "import-etcd adopts etcd's member list if the settings identify one of its members (flags: %j, variables: %j)",
   (flags, environment) => {
     const { config } = chooseMembers(source, flags, environment);
     expect(config).toMatchObject({ name: 'b', initialAdvertisePeerUrls: [{ port: 2 }] });

@@ -44,7 +44,7 @@ it.each([
   },
 );
 
-it('the restore command suggested for an etcd data directory works, and the member warns about leftover etcd files', async () => {
+it('the startup error for an etcd data directory suggests a restore command that migrates the data', async () => {
   const source = await start(join(root, 'source'));
   const writer = await connect(source);
   const { revision } = await writer.kv.put('old', 'data');

@@ -20,7 +20,7 @@ it.each([
   ['a stale member of an older release', 'a', 'abc', undefined, false, 'serve'],
   ['a member that has not applied its log yet', 'a', 'b', false, false, 'serve'],
 ])(
-  'the split-brain check after a restore decides whether to serve or stop: %s',
+  'a restored member that finds another cluster stops only if there is a risk of split brain (case: %s)',
   (_, own, listedByB, hasLeader, isConfirmed, kind) => {
     const description = { clusterId: 2n, members: members(listedByB), bootstrapDisks: new Map(), hasLeader };
     const decision = decide({

@@ -6,7 +6,7 @@ import { freePort } from '../../harness/ports.js';
 
 afterEach(() => vi.restoreAllMocks());
 
-it('bootstrap waits a minute for an unreachable non-initial member whose DNS name resolves, but not for an IP address', async () => {
+it('bootstrap waits up to a minute for an unreachable pod whose DNS name resolves, since it may hold cluster data', async () => {
   const port = await freePort();
   const named = new LaterMembers([endpointUrl('localhost', port, 'http')], undefined);
   const { descriptions, reasons } = await named.poll();

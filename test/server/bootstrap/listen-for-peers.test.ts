@@ -24,7 +24,7 @@ function listen(clusterId: bigint, to: bigint, urlLists: readonly string[][]): P
   });
 }
 
-it('the startup check for an existing cluster finds none if no peer connects within several reconnect intervals', async () => {
+it('a starting member assumes that its cluster does not exist yet if no peer connects before a timeout', async () => {
   const startedAt = performance.now();
   expect(await listenForPeers({ ...deps, config })).toBeUndefined();
   expect(performance.now() - startedAt).toBeGreaterThan(600);
@@ -34,15 +34,18 @@ it.each([
   ['has its cluster ID', config.clusterId, OTHER_ID, [peerUrl]],
   ['dials its member ID', OTHER_ID, config.memberId, [peerUrl]],
   ['advertises no URL', config.clusterId, config.memberId, []],
-])('the startup check for an existing cluster reports a connecting peer that %s', async (_, clusterId, to, urls) => {
-  expect(await listen(clusterId, to, [urls, urls])).toEqual(urls);
-});
+])(
+  'a starting member detects its existing cluster when a peer of that cluster connects (case: the peer %s)',
+  async (_, clusterId, to, urls) => {
+    expect(await listen(clusterId, to, [urls, urls])).toEqual(urls);
+  },
+);
 
 it.each([
   ['reports', 'lists', url, [peerUrl]],
   ['ignores', 'does not list', peerUrl, undefined],
 ])(
-  "the startup check for an existing cluster %s a peer with unknown IDs if its cluster %s this member's URL",
+  "a starting member identifies its existing cluster by the member list: it %s a peer that %s the member's URL",
   async (_, __, listed, expected) => {
     const peer = new StartupPeerPort();
     onTestFinished(() => peer.close());
@@ -53,7 +56,7 @@ it.each([
   },
 );
 
-it('the startup check for an existing cluster records a limited number of URLs per connecting peer and in total', async () => {
+it('a starting member limits how many advertised URLs it records from connecting peers, per peer and in total', async () => {
   const urlLists = Array.from({ length: CALLERS_MAX + 1 }, (_, caller) =>
     Array.from({ length: CALLER_URLS_MAX + 1 }, (__, index) => `${peerUrl}/${caller}/${index}`),
   );

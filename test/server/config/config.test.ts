@@ -512,7 +512,7 @@ it('--initial-cluster of a joining member accepts the unnamed entries that etcdc
 });
 
 describe('configuration warnings', () => {
-  it('report client TLS variables (QUORATE_CERT) as unknown, unless QUORATE_ENDPOINTS suggests a client', () => {
+  it('report client-only TLS variables such as QUORATE_CERT, unless QUORATE_ENDPOINTS is also set', () => {
     const files = { QUORATE_CACERT: '/ca', QUORATE_CERT: '/cert', QUORATE_KEY: '/key' };
     expect(loadConfig([], { ...files, QUORATE_ENDPOINTS: 'a:2379' })).toMatchObject({ warnings: [] });
     expect(loadConfig([], files)).toMatchObject({

@@ -91,7 +91,7 @@ it.each([
   [{ dataDir: ':memory:' }, { dataDir: './mine' }],
   [{ ...createConfig({ 'data-dir': ':memory:' }), dataDirectory: './mine' }, {}],
 ])(
-  'startServer rejects a data directory under the wrong option name or argument (%#)',
+  'startServer rejects a misnamed or misplaced data directory option instead of ignoring it (case %#)',
   async (options, dependencies) => {
     expect(await problemsOf(options, dependencies)).toEqual([expect.stringMatching(/^data.+ is unknown/)]);
   },

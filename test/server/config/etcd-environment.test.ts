@@ -83,7 +83,7 @@ describe('a member upgraded from a release that ignored ETCD_* variables', () =>
   const used = memberDirectory('used');
   const settings = (environment: Environment) => withEtcdEnvironment(collectGiven([], environment), 'serve', used);
 
-  it('keeps its default data directory and ignores the variables if they name another directory', () => {
+  it('keeps using its existing data, and ignores ETCD_* variables that select another data directory', () => {
     const file = fileWith('moved.yml', `data-dir: ${empty}`);
     for (const moved of [{ ETCD_DATA_DIR: empty }, { ETCD_CONFIG_FILE: file }]) {
       const { values, problems, warnings } = settings({ ...moved, ETCD_NAME: 'm2' });
@@ -98,13 +98,13 @@ describe('a member upgraded from a release that ignored ETCD_* variables', () =>
     ]);
   });
 
-  it('applies the variables if they name its current data directory, or if QUORATE_DATA_DIR is set', () => {
+  it('applies ETCD_* variables if ETCD_DATA_DIR is its current directory or QUORATE_DATA_DIR is set', () => {
     symlinkSync(used, join(folder, 'link'));
     expect(settings({ ETCD_DATA_DIR: join(folder, 'link'), ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
     expect(settings({ ETCD_DATA_DIR: empty, QUORATE_DATA_DIR: empty, ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
   });
 
-  it("makes quorate restore require --data-dir if ETCD_DATA_DIR is not the member's directory", () => {
+  it('cannot be restored without --data-dir if ETCD_DATA_DIR differs from its actual data directory', () => {
     const { problems } = withEtcdEnvironment(collectGiven([], { ETCD_DATA_DIR: empty }), 'restore', used);
     expect(problems).toEqual([expect.stringContaining(`${used} holds a member. Set --data-dir`)]);
   });
@@ -145,12 +145,12 @@ describe.each([
   ['an existing member', 'serve', memberDirectory('paired')],
   ['a new or imported member', 'serve', empty],
   ['an import', 'restore', empty],
-] as const)('an ETCD_* variable combined with a flag, for %s', (_, purpose, directory) => {
+] as const)('an ETCD_* variable combined with a flag in the configuration of %s', (_, purpose, directory) => {
   it.each([
     ['ETCD_AUTO_COMPACTION_MODE', 'revision', '--auto-compaction-retention=24h', '--auto-compaction-retention=24'],
     ['ETCD_HEARTBEAT_INTERVAL', '300', '--election-timeout=1000', '--election-timeout=1500'],
   ])(
-    '%s=%s is ignored with the conflicting flag %s, and applied with the compatible flag %s',
+    'is ignored only if the two conflict (%s=%s conflicts with %s, but not with %s)',
     (name, value, conflicting, compatible) => {
       const loadWith = (flag: string) => loadConfig([`--data-dir=${directory}`, flag], { [name]: value }, purpose);
       expect(loadWith(conflicting)).toMatchObject({ etcdWarnings: [expect.stringContaining(`${name} is ignored`)] });
@@ -191,7 +191,7 @@ describe('an ETCD_DATA_DIR that another setting overrides', () => {
     expect(() => load({ ETCD_DATA_DIR: memberDirectory('overridden') })).toThrow('holds a member');
   });
 
-  it('only causes a warning if the overridden directory is empty or the member already has data', () => {
+  it('causes a warning, not an error, if it holds no data or the member has its own data', () => {
     expect(load({ ETCD_DATA_DIR: join(folder, 'none') })).toMatchObject(warned);
     expect(load({ ETCD_DATA_DIR: ofEtcd }, `--data-dir=${memberDirectory('imported')}`)).toMatchObject(warned);
     expect(load({ ETCD_DATA_DIR: empty })).toMatchObject({ warnings: [] });

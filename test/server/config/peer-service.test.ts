@@ -61,7 +61,7 @@ describe('a StatefulSet pod that finds its peers through a headless Service (--p
     expect(pod('q-0', { 'bootstrap-size': 1 }).initialCluster).toHaveLength(1);
   });
 
-  it('lists the non-initial pods to probe before a bootstrap only if it is an initial member itself', () => {
+  it('derives the URLs of pods beyond the initial cluster size, to check them for an existing cluster', () => {
     const later = (name: string, more: object = {}) => pod(name, more).laterPeerUrls.map(({ url }) => url);
     expect(later('q-0', { 'bootstrap-size': 7 })).toEqual([
       'http://q-7.quorate-headless:2380',

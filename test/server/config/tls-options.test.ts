@@ -70,7 +70,7 @@ it('conflicting TLS options are rejected at startup', () => {
   expect(problemsOf('--auto-tls', '--data-dir=:memory:')).toEqual(['--auto-tls: needs a data directory on a disk']);
 });
 
-it('allowed certificate names and CRLs cause a warning if no client certificate is required', () => {
+it('certificate name allowlists and CRLs cause a warning that they have no effect without client authentication', () => {
   const own = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile });
   const secure = ['--listen-client-urls=https://127.0.0.1:1', ...own];
   const rule = 'no trusted CA is set, so no certificate is required';

@@ -79,7 +79,7 @@ describe('the flags of quorate dev', () => {
     expect(() => planOf(line)).toThrow(message);
   });
 
-  it('report the environment variables and config file keys that they override', async () => {
+  it('take precedence over environment variables and config file keys, which are reported as ignored', async () => {
     const file = join(await folderWith(), 'config.yml');
     await writeFile(file, 'name: other\nlog-level: info\n');
     const environment = { HOME: '/home', QUORATE_DATA_DIR: '/data', ETCD_CORS: '*', QUORATE_ENDPOINTS: 'a:1' };
@@ -132,7 +132,7 @@ describe('the data directory of quorate dev', () => {
       await expect(claimDataDir(folder, layout)).rejects.toThrow('was created with --members 3 and --port 4000');
   });
 
-  it('allows a single member to change its port, but rejects --members 3', async () => {
+  it('accepts a new --port but rejects --members 3 if it was created for a single member', async () => {
     const folder = await folderWith('m1');
     await claimDataDir(folder, { members: 1, port: 4000 });
     await expect(claimDataDir(folder, { members: 3 })).rejects.toThrow('was created with --members 1');

@@ -119,7 +119,7 @@ describe('JSON gateway request parsing', () => {
     expect(convert).toThrow(why);
   });
 
-  it('cuts a transaction nested 50,000 levels deep to 25 levels, which still exceeds the nesting limit', () => {
+  it('stops converting a transaction nested 50,000 levels deep at level 25, to bound the recursion', () => {
     const depth = 50_000;
     const deep = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
     expect(JSON.stringify(read('/v3/kv/txn', deep)).match(/request_txn/g)?.length).toBe(25);

@@ -117,7 +117,7 @@ describe('incomplete HTTP/2 requests', () => {
     },
   );
 
-  it('an upload of unknown length is stored only if no RST_STREAM follows its END_STREAM', async () => {
+  it('a PUT without Content-Length is discarded if the client resets the stream right after ending it', async () => {
     const session = connectHttp2(member.url);
     const upload = (end: 'close' | 'end'): Promise<readonly string[]> =>
       effectsOf(async () => {

@@ -37,7 +37,7 @@ describe.skipIf(process.platform === 'darwin')('the health probe server on a hos
     await expect(listen(['localhost'], port)).rejects.toThrow('EADDRINUSE');
   });
 
-  it('starts without a port conflict if another listen URL names the second address explicitly', async () => {
+  it('does not bind an address twice if another listen URL also specifies that address', async () => {
     const { server: first, port } = await listen(['localhost']);
     await first.close();
     const { server } = await listen(['localhost', '127.0.0.2'], port);

@@ -136,7 +136,7 @@ describe("etcd's health check names", () => {
     expect((await probe('/livez?exclude=serializable_read'))[0]).toBe(200);
   });
 
-  it('an unknown name in ?exclude is reported, and does not fail the probe', async () => {
+  it('produce a warning, not a failed probe, if ?exclude names a check that does not exist', async () => {
     expect(await probe('/livez?exclude=NOSPACE')).toEqual([
       200,
       '[+]process ok\n[+]disk ok\nwarning: cannot exclude "NOSPACE": no such check\nlivez check passed\n',
@@ -209,7 +209,7 @@ it('closing the health probe server does not wait for open connections', async (
   await expect(probe('/livez')).rejects.toThrow('fetch failed');
 });
 
-it('the health probe server throws ListenError for a port in use, and closing it frees its other ports', async () => {
+it('the health probe server throws ListenError if one of its ports is in use, and close() releases the others', async () => {
   const second = new ProbeServer(() => 0);
   const free = endpointUrl('127.0.0.1', await freePort());
   const both = [free, parseEndpointUrl(url)];

@@ -318,7 +318,7 @@ describe('GET /watch/{key}', () => {
     events.end();
   });
 
-  it('sends a `compacted` event if ?rev is beyond the next revision, but waits for that revision with ?future', async () => {
+  it('reports a future start revision with a `compacted` event, unless ?future requests to wait for it', async () => {
     const watches = ['rev=3', 'rev=3&future', 'rev=2'].map((query) => new Events(`/watch/a?${query}`));
     for (const { response } of watches) await response;
     for (const value of ['1', '2']) await put('/kv/a', value);

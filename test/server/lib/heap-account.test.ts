@@ -55,7 +55,7 @@ describe("HeapAccount (a member's estimate of its heap usage)", () => {
     expect(shareOf(heap)).toBeLessThan(0.1);
   });
 
-  it('runs out of room first for key-value data, then for locks, and last for client sessions', () => {
+  it('gives locks a higher memory limit than key-value data, and client sessions the highest', () => {
     const { heap } = accountWith(800 - 16);
     expect((['data', 'coordination', 'access'] as const).map((use) => roomFor(use, heap) / MIB)).toEqual([20, 40, 50]);
   });
@@ -69,14 +69,14 @@ describe("HeapAccount (a member's estimate of its heap usage)", () => {
     expect(heap.freeBytes).toBe(180 * MIB);
   });
 
-  it('counts memory retained for clients toward the NOSPACE threshold', () => {
+  it('counts memory held on behalf of clients toward the heap limit that raises the NOSPACE alarm', () => {
     const { heap } = accountWith(700 - 16);
     expect([heap.tryRetain(151 * MIB), heap.tryRetain(100 * MIB), shareOf(heap)]).toEqual([false, true, 1]);
     heap.dismiss(100 * MIB);
     expect(heap.retainedBytes).toBe(700 * MIB);
   });
 
-  it('grants a little memory to connections and requests even if stored data exceeds its limit', () => {
+  it('guarantees a minimum of memory to connections and requests even if stored data fills the heap', () => {
     const { heap } = accountWith(860 - 16, 300_000);
     expect([heap.freeBytes < 0, heap.hasRoomForRequest(5 * MIB, 'low')]).toEqual([true, true]);
     const { heap: overfull } = accountWith(910 - 16);

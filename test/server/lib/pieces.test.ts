@@ -6,7 +6,7 @@ const BYTES = 10_000;
 it.each([
   ['equals the size hint', BYTES],
   ['exceeds the size hint', 5],
-])('a buffer that grows byte by byte is reallocated fewer than 20 times if its final size %s', (_, expected) => {
+])('appending byte by byte reallocates a buffer fewer than 20 times (case: the final size %s)', (_, expected) => {
   let memory: Buffer = Buffer.alloc(0);
   let moves = 0;
   for (let filled = 0; filled < BYTES; filled += 1) {

@@ -14,7 +14,7 @@ function nearlyFull() {
 }
 
 describe('RequestMemory (heap reserved for one request)', () => {
-  it('fails differently for a response that can never fit and for one that may fit on a retry', () => {
+  it('throws RESPONSE_TOO_LARGE if a response can never fit, and TOO_MANY_REQUESTS if it may fit later', () => {
     const { heap } = nearlyFull();
     const [first, second] = [new RequestMemory(heap), new RequestMemory(heap)];
     expect(() => first.reserve(61 * MIB)).toThrow(withCode('RESPONSE_TOO_LARGE'));
@@ -49,7 +49,7 @@ describe('RequestMemory (heap reserved for one request)', () => {
     expect(heap.reservedBytes).toBe(0);
   });
 
-  it('can reserve the memory of deleted data only after garbage collection', () => {
+  it('treats the memory of deleted data as available only after garbage collection has freed it', () => {
     const { heap, state } = nearlyFull();
     heap.measured(880 * MIB);
     state.heapBytes = 200 * MIB;
@@ -62,7 +62,7 @@ describe('RequestMemory (heap reserved for one request)', () => {
   });
 });
 
-it('the heap usage estimate counts lazily loaded code exactly once, before, during and after it is loaded', () => {
+it('the heap usage estimate includes a lazily loaded module in advance, and does not count it twice once loaded', () => {
   const { heap } = nearlyFull();
   const onLoaded = heap.expectCode(5 * MIB);
   heap.measured(900 * MIB);

@@ -42,7 +42,7 @@ it('binding a lease to a connection, so that it expires on disconnect, requires 
   }
 });
 
-it('a member limits how many leases are set to expire on disconnect, and stops counting bindings that have ended', async () => {
+it('a member limits how many leases at a time can be set to expire when their client disconnects', async () => {
   const { cluster, member } = await start();
   const first = member.leases.boundLeases(NOBODY, ignore);
   const second = member.leases.boundLeases(NOBODY, ignore);

@@ -251,7 +251,7 @@ describe("authorization from a member's local state", () => {
     expect(await codeOf(follower.auth.authenticate(wrong))).toBe('TIMEOUT');
   });
 
-  it('honors a newly granted role on a follower while a leader exists', async () => {
+  it('lets a user use a newly granted role on a follower immediately', async () => {
     const { leader, follower, root } = await startCluster();
     const bob = await login(follower, 'bob');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'root' }, { caller: root });

@@ -63,7 +63,7 @@ describe('a new cluster with --initial-root-password-file', () => {
     },
   );
 
-  it('rejects clients on a member without a quorum, logs why, and admits them once the quorum is back', async () => {
+  it('rejects clients until a quorum is available to enable authentication', async () => {
     await started();
     cluster.isolate(1n);
     const root = begin(cluster.member(1n));
@@ -77,7 +77,7 @@ describe('a new cluster with --initial-root-password-file', () => {
 });
 
 describe('an existing cluster with --initial-root-password-file', () => {
-  it('keeps its root password, and admits clients without a quorum', async () => {
+  it('keeps its root password if the file contains a different one', async () => {
     const leader = await started();
     await beginAll();
     cluster.isolate(leader.node.id);
@@ -106,7 +106,7 @@ describe('an existing cluster with --initial-root-password-file', () => {
     expect(warnings).toEqual(Array(3).fill(expect.stringContaining('authentication is disabled')));
   });
 
-  it('admits clients without a quorum on a member that has served before', async () => {
+  it('admits clients as soon as a member restarts, without waiting for a quorum to create the root user', async () => {
     const leader = await started();
     await publish(leader);
     cluster.isolate(leader.node.id);

@@ -46,7 +46,7 @@ it('a failed login does not log an unknown user name, which could be a password'
   expect(lines).toEqual([refused({ caller: 'h:1', reason: 'no such user' })]);
 });
 
-it("a transient password hashing error is not cached: an unknown user's next login gets AUTHENTICATION_FAILED", async () => {
+it('a transient password hashing error fails only the current login attempt, and is not cached for the next', async () => {
   let calls = 0;
   const hash = (password: string) =>
     ++calls === 1 ? Promise.reject(new Error('no memory')) : plainSecrets.hash(password);
@@ -88,7 +88,7 @@ describe('concurrent logins with the same password', () => {
     expect(checks).toBe(2);
   });
 
-  it('succeed even if the first one comes from a rate-limited host', async () => {
+  it('fail only for the rate-limited host, even if its login arrives before those of other hosts', async () => {
     for (let guess = 0; guess < 20; guess += 1) await tryLogin(`guess ${guess}`, 'alice', 'guesser:1');
     expect(await loginFrom('right', ['guesser:1', 'h:1', 'h:2'])).toEqual(['TOO_MANY_REQUESTS', 'let in', 'let in']);
   });
