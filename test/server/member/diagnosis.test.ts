@@ -364,7 +364,7 @@ describe('the report of slow requests', () => {
     expect((await reportOf(alone)).slowRequests.map(({ ms }) => ms)).toEqual([500]);
   });
 
-  it('shows client addresses only to root, like key prefixes and user names in other diagnostics', async () => {
+  it('shows client addresses only to the root user', async () => {
     const leader = await start(1);
     const { auth, diagnosis } = leader;
     for (const name of ['root', 'bob']) {

@@ -178,7 +178,7 @@ describe('a server-side lock', () => {
 describe('the lock-delay (a pause before a lost lock passes on)', () => {
   /** Covers both just after a cluster time update and just before the next one. */
   it.each([100, 9_900])(
-    'lasts its full 3 s after a forced release, even if the replicated clock is %i ms behind',
+    'lasts its full duration after a forced release of a lock that was held for %i ms on an idle cluster',
     async (idleMs) => {
       const leader = await startCluster(1);
       await lease(leader, 1n, 600);

@@ -43,7 +43,7 @@ it('a newly started member campaigns within three heartbeat intervals, and retri
   expect((await campaigns({})).length).toBeGreaterThan(1);
 });
 
-it('a newly started member campaigns at short intervals only during its first election timeout', async () => {
+it('a newly started member stops its fast startup campaigns after one election timeout', async () => {
   expect(Math.max(...(await campaigns({})))).toBeLessThan(ELECTION_MS);
 });
 

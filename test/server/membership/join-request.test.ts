@@ -8,7 +8,7 @@ it.each([
   ['https://q-3:2380', [{ change: 'replace', replaces: 3n }]],
   ['https://q-4:2380', [{ change: 'add' }]],
 ])(
-  'a join request reuses an unstarted member with the same URL, replaces it if the scheme differs, or adds one (%s)',
+  'a join request adds a member only if no unstarted member has the same host and port (peer URL %s)',
   async (url, expected) => {
     const unstarted = { id: 3n, name: '', peerUrls: ['http://q-3:2380'], clientUrls: [], isLearner: false };
     const changes: MemberChange[] = [];

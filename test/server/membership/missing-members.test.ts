@@ -70,7 +70,7 @@ it.each<[string, Scale | Error, MemberInfo]>([
   ['it belongs to another Service', scale(3), pod(3, { peerUrls: ['http://q-3.peers.other:2380'] })],
   ['it belongs to another StatefulSet', scale(3), pod(3, { name: 'r-3', peerUrls: ['http://r-3.peers:2380'] })],
 ])(
-  'an unreachable voter is not removed and does not block readiness without proof of a scale-down: %s',
+  'an unreachable voter stays in the cluster unless Kubernetes confirms a scale-down (case: %s)',
   async (_, response, other) => {
     const { clock, state, missing, removed } = setUp([response], [other]);
     await clock.advance(1_000);
@@ -81,13 +81,13 @@ it.each<[string, Scale | Error, MemberInfo]>([
   },
 );
 
-it('a StatefulSet scale-up stops the removal of unreachable members', async () => {
+it('automatic removal of scaled-down members stops when the StatefulSet is scaled back up', async () => {
   const { clock, removed } = setUp([scale(3), scale(3), scale(5)]);
   await clock.advance(60_000);
   expect(removed).toEqual([4n]);
 });
 
-it('a ready follower stays ready and does not query Kubernetes when scaled-down members disconnect', async () => {
+it('a follower that has passed its readiness check stays ready when a scale-down disconnects other members', async () => {
   const { clock, state, node, missing, removed } = setUp([scale(3)]);
   node.leader = 2n;
   state.connected = [2n, 3n, 4n, 5n];
@@ -98,7 +98,7 @@ it('a ready follower stays ready and does not query Kubernetes when scaled-down 
   expect([missing.readiness(true).problem, state.reads, removed]).toEqual([undefined, 0, []]);
 });
 
-it('a follower that is not ready yet removes the members of scaled-down pods if the leader fails to', async () => {
+it('a starting follower removes the members of scaled-down pods itself if the leader has not done so in time', async () => {
   const { clock, node, removed } = setUp([scale(3)]);
   node.leader = 2n;
   await clock.advance(14_000);
@@ -107,7 +107,7 @@ it('a follower that is not ready yet removes the members of scaled-down pods if 
   expect(removed).toEqual([4n, 5n]);
 });
 
-it('a removed member is notified of its removal even if the peer that it dials now has a different member ID', () => {
+it('the peer handshake notifies a removed member of its removal, even if it addresses the peer by an outdated ID', () => {
   const toFormerPeer = hello({ clusterId: 7n, memberId: 4n }, 1n, 'control');
   expect(helloRefusal(toFormerPeer, { clusterId: 7n, memberId: 9n }, (id) => id === 4n)).toContain(REMOVED);
 });

@@ -24,7 +24,7 @@ async function podDns(names: readonly string[]): Promise<DnsSettings> {
 }
 
 it.each(['peers', 'peers.shop', 'peers.shop.svc.cluster.local', 'peers.shop.svc.cluster.local.'])(
-  'the reverse DNS check of a peer accepts a pod of the Kubernetes Service %s, even if it is in other Services too',
+  "the reverse DNS check of a peer accepts a pod in several Kubernetes Services if one is the cluster's (%s)",
   async (service) => {
     const dns = await podDns(['a.first.shop.svc.cluster.local', PEER, 'a.last.shop.svc.cluster.local']);
     expect(await isServicePod(IP, `q-0.${service}`, dns)).toBe(true);

@@ -92,7 +92,7 @@ describe('GrantStats (lock metrics)', () => {
     expect(grants.load().mutex.held).toBe(0);
   });
 
-  it('records only on the leader, whose hold times include the time before it was elected', () => {
+  it('reports the full hold time of a lock that was acquired before this member became leader', () => {
     leads = false;
     apply(acquire('one', { mode: 'shared' }));
     now = 2_000;

@@ -36,7 +36,7 @@ describe('CommitNotifier (sends the commit index to followers)', () => {
     expect([notifier.mayWait, iterations(), clock.pendingTimers]).toEqual([true, 0, 0]);
   });
 
-  it('restarts its delay on each commit, and retries if the scheduled message was not sent', async () => {
+  it('postpones its message whenever another entry commits', async () => {
     const { clock, notifier, commit, iterations } = build();
     commit(5);
     await clock.advance(LIMITS.commitNotifyMs / 2);

@@ -59,7 +59,7 @@ describe('an idle cluster', () => {
   );
 
   it.each(PHASES_MS)(
-    'detects a frozen leader as fast with sleeping tick timers as with running ones (start offset %i ms)',
+    'detects a frozen leader without extra delay, although idle members suspend their tick timers (offset %i ms)',
     async (phaseMs) => {
       const detectionMs = async (isAwake: boolean): Promise<number> => {
         const { cluster, leader, clock } = await idleCluster(phaseMs, { seed: 1 + phaseMs });

@@ -48,7 +48,7 @@ describe('the records of closed client sessions', () => {
     return session;
   }
 
-  it('accumulate up to a limit, which triggers a cluster version upgrade that deletes them on close', async () => {
+  it('are deleted by an automatic cluster version upgrade once their number reaches a limit', async () => {
     const leader = await start(6);
     await cluster.run(leader.sessions.register('open'));
     await connectAndClose(leader, closedSessionsMax - 1);
@@ -72,7 +72,7 @@ describe('the records of closed client sessions', () => {
     expect([levels(), leader.node.machine.sessions.closedCount]).toEqual([[0, 0, 0], 3 * closedSessionsMax]);
   });
 
-  it('accumulate to twice the usual limit before they are deleted if a member is down', async () => {
+  it('are deleted even while a member is down, once their number reaches twice the usual limit', async () => {
     const leader = await start(6);
     cluster.crash(3n);
     await connectAndClose(leader, 2 * closedSessionsMax - 1);
@@ -92,7 +92,7 @@ describe('a write that is exempt from the NOSPACE alarm in newer releases', () =
     await cluster.quiet();
   }
 
-  it('upgrades the cluster version only when an alarm is active, and does so even if a member is down', async () => {
+  it('succeeds during the alarm by upgrading the cluster version on demand, even if a member is down', async () => {
     const leader = await start(6);
     expect([await commitCursor(2n), levels()]).toEqual(['ok', [0, 0, 0]]);
     await raiseAlarm(leader);

@@ -56,7 +56,7 @@ describe('a membership change', () => {
       member.node.propose({ kind: 'changeMember', ...command }, deadline, { applied, failed });
     });
 
-  it("is validated by a new leader against a member list that includes the previous leader's last change", async () => {
+  it('sent to a newly elected leader can remove a learner that the previous leader had only just added', async () => {
     cluster = new NodeCluster(3);
     await cluster.startAll();
     const leader = await cluster.untilLeader();

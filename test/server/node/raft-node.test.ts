@@ -58,7 +58,7 @@ describe('a leader whose disk takes longer than an election timeout', () => {
     await cluster.until(() => cluster.leader()?.node.id !== leader.node.id);
   });
 
-  it('stays leader if the delay was a process pause and the write has completed', async () => {
+  it('stays leader if the write only seemed slow because the process was paused', async () => {
     cluster = new NodeCluster(1);
     const { node, kv } = await cluster.start(1n);
     await cluster.untilLeader();
@@ -71,7 +71,7 @@ describe('a leader whose disk takes longer than an election timeout', () => {
     expect(node.core.term).toBe(term);
   });
 
-  it('stays leader while it writes a large batch that is slow on every member', async () => {
+  it('stays leader if the cause is a large write that is equally slow on the followers', async () => {
     const keys = 20_000;
     let isSlow = false;
     const diskOf = (): MemoryDisk =>

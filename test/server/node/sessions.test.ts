@@ -134,7 +134,7 @@ describe('an exactly-once session write', () => {
     for (const command of everyKind) expect((await write(leader, command, 1)).kind).toBe('put');
   });
 
-  it('can be canceled by a no-op with the same sequence number only if the no-op is applied before the write', async () => {
+  it('is never applied if its cancellation (a no-op with the same sequence number) is applied before it', async () => {
     const leader = await start(3);
     await register(leader);
     expect(await write(leader, VOID, 1)).toEqual({ kind: 'void' });

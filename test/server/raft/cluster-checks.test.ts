@@ -154,11 +154,14 @@ describe('Raft safety checker: logs and state machines', () => {
     { one: [1, 1, 2], other: [1, 1, 2], isFine: true },
     { one: [1, 1, 2], other: [1, 3], isFine: true },
     { one: [1, 2, 3], other: [1, 1, 3], isFine: false },
-  ])('logs with terms $one and $other satisfy Log Matching: $isFine', ({ one, other, isFine }) => {
-    const check = () => checksOn(disk(one), disk(other)).checkLogsMatch([1n, 2n]);
-    if (isFine) expect(check).not.toThrow();
-    else expect(check).toThrow('logs differ below an equal entry');
-  });
+  ])(
+    'accepts two logs only if they satisfy Log Matching (entry terms $one and $other, accepted: $isFine)',
+    ({ one, other, isFine }) => {
+      const check = () => checksOn(disk(one), disk(other)).checkLogsMatch([1n, 2n]);
+      if (isFine) expect(check).not.toThrow();
+      else expect(check).toThrow('logs differ below an equal entry');
+    },
+  );
 });
 
 describe('Raft safety checker: reads', () => {
@@ -170,7 +173,7 @@ describe('Raft safety checker: reads', () => {
     checks.readAnswered(1n, { token: 5, index: 2 });
   });
 
-  test('detects a reused read token', () => {
+  test('detects a member that uses the same ReadIndex request ID twice', () => {
     const checks = checksOn();
     checks.readRequested(1n, 5);
     checks.readRequested(2n, 5);

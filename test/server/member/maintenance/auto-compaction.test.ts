@@ -84,7 +84,7 @@ async function compactions(
 }
 
 it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])(
-  'auto-compaction keeps revisions that a change feed has not read for up to four times the retention (%j)',
+  'auto-compaction waits for a stalled change feed until it lags by four retention periods (retention: %j)',
   async (kept) => {
     const keys = {
       'a/cursor': '{"revision":5,',
@@ -102,7 +102,7 @@ it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])(
   },
 );
 
-it('auto-compaction blocked by a slow change feed polls only its cursor key, and resumes once the feed advances', async () => {
+it("auto-compaction that waits for a slow change feed polls the feed's position instead of rescanning all keys", async () => {
   const keys = { 'feed/f/cursor': '{"revision":100,', other: '' };
   const searches: number[] = [];
   const onVisit = (key: string, minute: number): void => {

@@ -63,7 +63,7 @@ describe('automatic compaction when space runs low', () => {
     expect([leader.node.machine.compactedRevision, space.warnings()]).toEqual([-1, []]);
   });
 
-  it('keeps usage a little below the quota, and runs only on the leader if all quotas are equal', async () => {
+  it('keeps storage usage a little below the quota under continuous overwrites', async () => {
     await start(3);
     const spaces = cluster.running.map((member) => watchSpace(member));
     const used: number[] = [];
@@ -94,7 +94,7 @@ describe('automatic compaction when space runs low', () => {
     expect(leader.node.machine.level).toBe(0);
   });
 
-  it('frees a nearly full disk, and does not discard extra history while the storage engine is slow to free it', async () => {
+  it('does not discard more history than needed while the storage engine is slow to release disk space', async () => {
     await start(1);
     const { node, process: clock } = leader;
     let deadBytes = 0;
@@ -174,7 +174,7 @@ describe('automatic compaction when space runs low', () => {
     expect([await write(1), leader.node.machine.keyCount]).toEqual(['ok', 2]);
   });
 
-  it('does not run at the storage quota if it is configured only for low disk space and low memory', async () => {
+  it('is not triggered by the storage quota if only the disk and memory triggers are enabled', async () => {
     await start(1);
     watchSpace(leader, { quotaBytes: QUOTA, pressure: { resources: ['disk', 'memory'], member: leader.kv } });
     await expect(churn(400)).rejects.toMatchObject({ code: 'NO_SPACE' });

@@ -40,7 +40,7 @@ describe('RevisionTimes (samples that map time to revisions)', () => {
     expect(times.historyMs).toBe(0);
   });
 
-  it('treats a sample with a future timestamp as recent, and ignores one with a future revision', () => {
+  it('does not report a revision as old based on a saved sample whose time or revision lies in the future', () => {
     const clock = new VirtualClock();
     const loaded = [
       { wallTimeMs: clock.wallTime() - 3 * HOUR, revision: 10 },

@@ -104,7 +104,7 @@ it('a follower that exceeds its own quota raises the NOSPACE alarm for the whole
   expect(alarms).toEqual([{ member: small.node.id, type: 'noSpace', isOwn: true }]);
 });
 
-it("a member's NOSPACE alarm clears a minute after the member crashes, and is raised again when it restarts", async () => {
+it('the NOSPACE alarm of a full member clears a minute after that member crashes, and returns when it restarts', async () => {
   const leader = await start(3);
   const [small] = cluster.followers();
   if (small === undefined) throw new Error('no follower');

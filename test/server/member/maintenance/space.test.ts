@@ -22,7 +22,7 @@ function spaceWith(bytes: number, quotaBytes = 0) {
   return { space, machine, runChecks };
 }
 
-it('the free-space check reclaims disk space as keys are deleted in small steps, and passes once enough is free', async () => {
+it('the free-space check fails on a full disk, and passes again once many small deletes have freed enough space', async () => {
   const { space, machine, runChecks } = spaceWith(9_000 * MIB);
   await runChecks();
   expect(space.hasEnough).toBe(false);
@@ -33,7 +33,7 @@ it('the free-space check reclaims disk space as keys are deleted in small steps,
   expect(machine.bytes).toBe(7_800 * MIB);
 });
 
-it('a free-space check that failed on the quota, not on a full disk, passes once usage is well below the quota', async () => {
+it('the free-space check fails above the storage quota, and passes again once usage is well below the quota', async () => {
   const { space, machine, runChecks } = spaceWith(8_500 * MIB, 8_500 * MIB);
   await runChecks();
   expect(space.hasEnough).toBe(false);
@@ -42,7 +42,7 @@ it('a free-space check that failed on the quota, not on a full disk, passes once
   expect(space.hasEnough).toBe(true);
 });
 
-it('the free-space check measures the heap anew, once, if an old measurement keeps showing it as full', async () => {
+it('the free-space check measures the heap again when a stale measurement has long reported it as full', async () => {
   const machine = { bytes: 0, heapBytes: 200 * MIB, deletableKeys: 0, stuckHistory: NO_SIZE };
   const heap = new HeapAccount(1_000 * MIB);
   heap.track(() => machine);

@@ -46,7 +46,7 @@ describe('an up-to-date watcher whose client keeps reading', () => {
     expect(client.keys()).toHaveLength(keys.length + 3);
   });
 
-  it('loses no event to a compaction while 60 watchers of overlapping ranges exceed the memory limit', async () => {
+  it('loses no event to a compaction, even if one delete has more events for 60 watchers than can be buffered', async () => {
     const small = await SmallHeap.start({ revisionBytesMax: 50_000 });
     const keys = Array.from({ length: 60 }, (_, at) => `data/${'/'.repeat(at)}`);
     for (const key of keys) await small.put(key);

@@ -11,7 +11,7 @@ async function loaded(limits?: Parameters<typeof SmallHeap.start>[0]) {
 }
 
 describe("a watcher's catch-up from history", () => {
-  it('loads only the previous values that a watcher receives', async () => {
+  it('reads previous values from disk only for watchers that set prevKv', async () => {
     const { small, keys } = await loaded();
     const from = await small.deleteAll();
     const one = new StallingClient(small).watch('data/0007', { from, prevKv: true });
@@ -59,69 +59,72 @@ describe("a watcher's catch-up from history", () => {
   });
 });
 
-describe.each(['live', 'past'])('a %s revision whose watch events exceed the memory limit', (when) => {
-  async function watched(fragment: boolean, { isReading = true, responseBytesMax = HEAP_BYTES / 2 } = {}) {
-    const { small, keys } = await loaded({ responseBytesMax, streamBytesMax: 100_000 });
-    const client = new StallingClient(small);
-    const from = small.member.node.machine.revision + 1;
-    if (when === 'past') await small.deleteAll();
-    client.watch('data/', { from, prevKv: true, fragment }).watch('other');
-    client.isReading = isReading;
-    if (when === 'live') await small.deleteAll();
-    await small.settle();
-    return { small, keys, client };
-  }
+describe.each(['live', 'past'])(
+  'a single revision with more watch events than fit in the buffer (%s events)',
+  (when) => {
+    async function watched(fragment: boolean, { isReading = true, responseBytesMax = HEAP_BYTES / 2 } = {}) {
+      const { small, keys } = await loaded({ responseBytesMax, streamBytesMax: 100_000 });
+      const client = new StallingClient(small);
+      const from = small.member.node.machine.revision + 1;
+      if (when === 'past') await small.deleteAll();
+      client.watch('data/', { from, prevKv: true, fragment }).watch('other');
+      client.isReading = isReading;
+      if (when === 'live') await small.deleteAll();
+      await small.settle();
+      return { small, keys, client };
+    }
 
-  it('arrives in fragments, with no other response between them', async () => {
-    const { small, keys, client } = await watched(true, { isReading: false });
-    expect(sum(small.loaded)).toBeLessThan(30);
-    client.watch('third');
-    await small.put('other');
-    client.resume();
-    await small.settle();
-    expect(client.outline().slice(2)).toEqual(['fragments 0', 'events 0', 'created 2', 'events 1']);
-    expect(client.keys()).toEqual(keys);
-    const sizes = client.responses.flatMap(({ events }) => events.map(({ prevKv }) => prevKv?.value.length ?? 0));
-    expect(sum(sizes)).toBe(100 * VALUE_BYTES);
-    expect(small.feeder.hub.bufferedBytes).toBe(0);
-  });
+    it('arrives in fragments, with no other response between them', async () => {
+      const { small, keys, client } = await watched(true, { isReading: false });
+      expect(sum(small.loaded)).toBeLessThan(30);
+      client.watch('third');
+      await small.put('other');
+      client.resume();
+      await small.settle();
+      expect(client.outline().slice(2)).toEqual(['fragments 0', 'events 0', 'created 2', 'events 1']);
+      expect(client.keys()).toEqual(keys);
+      const sizes = client.responses.flatMap(({ events }) => events.map(({ prevKv }) => prevKv?.value.length ?? 0));
+      expect(sum(sizes)).toBe(100 * VALUE_BYTES);
+      expect(small.feeder.hub.bufferedBytes).toBe(0);
+    });
 
-  it('arrives in one response if the watcher accepts no fragments', async () => {
-    const { small, keys, client } = await watched(false);
-    expect(client.outline().slice(2)).toEqual(['events 0']);
-    expect(client.keys()).toEqual(keys);
-    expect(small.large.bytes).toBe(0);
-  });
+    it('arrives in one response if the watcher accepts no fragments', async () => {
+      const { small, keys, client } = await watched(false);
+      expect(client.outline().slice(2)).toEqual(['events 0']);
+      expect(client.keys()).toEqual(keys);
+      expect(small.large.bytes).toBe(0);
+    });
 
-  it('cancels only the watcher that accepts no fragments if its response exceeds the maximum size', async () => {
-    const { small, client } = await watched(false, { responseBytesMax: 500_000 });
-    await small.put('data/later');
-    await small.put('other');
-    await small.settle();
-    expect(client.outline().slice(2)).toEqual(['canceled 0', 'events 1']);
-    expect(client.responses[2]?.cancelReason).toMatch(
-      /ResourceExhausted desc = quorate: response is too large: revision 102 has 5\d{5} bytes .* at most 500000/,
-    );
-    expect([small.large.bytes, small.feeder.hub.bufferedBytes]).toEqual([0, 0]);
-  });
+    it('cancels a watcher without the fragment option if the response is too large, but keeps the stream open', async () => {
+      const { small, client } = await watched(false, { responseBytesMax: 500_000 });
+      await small.put('data/later');
+      await small.put('other');
+      await small.settle();
+      expect(client.outline().slice(2)).toEqual(['canceled 0', 'events 1']);
+      expect(client.responses[2]?.cancelReason).toMatch(
+        /ResourceExhausted desc = quorate: response is too large: revision 102 has 5\d{5} bytes .* at most 500000/,
+      );
+      expect([small.large.bytes, small.feeder.hub.bufferedBytes]).toEqual([0, 0]);
+    });
 
-  it('cancels its watcher if the revision is compacted between two fragments', async () => {
-    const { small, client } = await watched(true, { isReading: false });
-    client.watch('third');
-    await small.put('other');
-    await small.cluster.run(small.member.kv.compact(compact(103), false));
-    await small.cluster.clock.advance(7_000);
-    client.resume();
-    await small.settle();
-    expect(client.outline().slice(2)).toEqual(['fragments 0', 'canceled 0', 'created 2', 'events 1']);
-  });
+    it('cancels the watcher if a compaction removes the revision before all its fragments are sent', async () => {
+      const { small, client } = await watched(true, { isReading: false });
+      client.watch('third');
+      await small.put('other');
+      await small.cluster.run(small.member.kv.compact(compact(103), false));
+      await small.cluster.clock.advance(7_000);
+      client.resume();
+      await small.settle();
+      expect(client.outline().slice(2)).toEqual(['fragments 0', 'canceled 0', 'created 2', 'events 1']);
+    });
 
-  it('frees its memory when the stream closes between its fragments', async () => {
-    const { small, client } = await watched(true, { isReading: false });
-    client.watch('third').call.closed();
-    expect([small.feeder.hub.bufferedBytes, small.feeder.hub.isEmpty]).toEqual([0, true]);
-  });
-});
+    it('frees its memory when the stream closes between its fragments', async () => {
+      const { small, client } = await watched(true, { isReading: false });
+      client.watch('third').call.closed();
+      expect([small.feeder.hub.bufferedBytes, small.feeder.hub.isEmpty]).toEqual([0, true]);
+    });
+  },
+);
 
 describe('the memory limit for large unfragmented watch responses', () => {
   /** Returns a member on which a client has left one response unread, and a second client waits for memory. */
@@ -245,7 +248,7 @@ describe('watch stream buffers', () => {
     expect(reading.keys()).toHaveLength(11);
   });
 
-  it('that are full make the server stop reading from a stalled client after 64 watch requests', async () => {
+  it('apply backpressure when full: the server reads at most 64 more requests from a stalled client', async () => {
     const { small } = await stalled();
     const client = new StallingClient(small);
     client.isReading = false;
@@ -267,7 +270,7 @@ describe('watch stream buffers', () => {
     expect(small.feeder.hub.bufferedBytes).toBeLessThan(2 * VALUE_BYTES);
   });
 
-  it('count the memory of previous values that buffered events reference, even without prevKv', async () => {
+  it('count the previous values that buffered events keep in memory, even if no watcher requested prevKv', async () => {
     const small = await SmallHeap.start();
     await small.load(10);
     new StallingClient(small).watch('data/').isReading = false;

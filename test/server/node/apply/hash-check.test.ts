@@ -180,7 +180,7 @@ describe('a state hash mismatch between two members', () => {
   });
 
   it.each([0, 1])(
-    'stops only the diverged member if the third restarts in time to break the tie (writes meanwhile: %i)',
+    'stops only the diverged member once a restarted third member breaks the tie (writes before the restart: %i)',
     async (writes) => {
       const { leader, followers } = await start(3);
       const [wrong, offline] = followers;
@@ -197,7 +197,7 @@ describe('a state hash mismatch between two members', () => {
     },
   );
 
-  it('is decided by the hash of a third member that catches up from a newer snapshot', async () => {
+  it('stops only the diverged member once a third member catches up from a snapshot and breaks the tie', async () => {
     const { leader, followers } = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 2 });
     const [wrong, offline] = followers;
     if (wrong === undefined || offline === undefined) throw new Error('no followers');
@@ -251,7 +251,7 @@ describe('a member upgraded from a release without comparable state hashes', () 
 });
 
 describe('a member that has just joined', () => {
-  it('has its state hash checked only after the leader has hashed all committed entries', () => {
+  it("receives no state hash check until the leader's own hash covers all committed entries", () => {
     const stateHashes = new StateHashes();
     const entries = (count: number) => Array.from({ length: count }, () => ({ writes: 0, revision: 1 }));
     stateHashes.add([], entries(2), 2);

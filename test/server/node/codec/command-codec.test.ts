@@ -50,7 +50,7 @@ describe('log command codec', () => {
     expect(() => decodeCommand(unknownKind)).toThrow(NewerReleaseError);
   });
 
-  it('encodes a cluster version upgrade without a proposal ID, so that the oldest release stops rather than skips it', () => {
+  it('encodes a cluster version upgrade in a form that makes the oldest release stop instead of ignoring it', () => {
     const raise: Command = { kind: 'raiseLevel', level: 3 };
     expect(LogCommand.decode(encodeCommand(ID, raise))).toMatchObject({ version: 1, id: undefined });
     expect(decodeCommand(encodeCommand(ID, raise)).command).toEqual(raise);

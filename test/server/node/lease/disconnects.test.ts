@@ -4,7 +4,7 @@ import { Disconnects } from '../../../../server/node/lease/disconnects.js';
 import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 
 describe('the grace period before the lease of a disconnected client expires', () => {
-  it('advances by only 100 ms during a long period in which the leader has not confirmed its quorum', () => {
+  it('nearly stops counting down while the leader cannot confirm its quorum', () => {
     let now = 0;
     const reads: ReadWaiter[] = [];
     const clock = { ...systemClock, now: () => now };

@@ -237,7 +237,7 @@ describe('lease expiry at the leader', () => {
     expect(fixture.log).toHaveLength(5);
   });
 
-  it('reports TTL 0 to a waiting renewal if a revoke is applied first', async () => {
+  it('returns TTL 0 to a pending renewal if the lease is revoked before its expiry is applied', async () => {
     const fixture = new KeeperFixture();
     fixture.becomeLeader();
     fixture.apply(grant(1n, 5000));
@@ -291,7 +291,7 @@ describe('a lease checkpoint (the remaining TTL, saved in the Raft log)', () => 
   });
 
   it.each(['applied', 'in flight'])(
-    'is reset by another log entry before a renewal completes (checkpoint %s)',
+    'is cleared before a renewal completes, so that a new leader cannot restore the old TTL (checkpoint %s)',
     async (state) => {
       const fixture = new KeeperFixture();
       const keeper = fixture.becomeLeader();
@@ -349,7 +349,7 @@ describe('a lease request queued on a busy leader', () => {
     expect(responses).toEqual([{ ttlMs: 5000, leftMs: 500 }]);
   });
 
-  it('postpones expiry by at most one TTL from its arrival if it is an unconfirmed renewal', async () => {
+  it('keeps the lease alive for at most one more TTL if it is a renewal that no quorum confirms', async () => {
     const { fixture, ends } = await waiting(true, 4500);
     await fixture.clock.advance(4399);
     fixture.step();
@@ -362,12 +362,12 @@ describe('a lease request queued on a busy leader', () => {
   it.each([
     ['arrived after the deadline', true, 5050],
     ['only queries the TTL', false, 4500],
-  ])('does not prevent expiry unless it is a timely renewal: it %s', async (_, renew, requestedAt) => {
+  ])('does not prevent the lease from expiring if the request %s', async (_, renew, requestedAt) => {
     expect((await waiting(renew, requestedAt)).ends()).toBe(1);
   });
 });
 
-describe('a lease that expires when its client disconnects', () => {
+describe('a lease with the option to expire on client disconnect', () => {
   const binding = (sequence: bigint, epoch = `${TERM}.1`): LeaseBinding => ({ graceMs: 500, sequence, epoch });
 
   /** Runs the leader with a quorum for `ms`, and returns whether the lease still exists. */
@@ -392,7 +392,7 @@ describe('a lease that expires when its client disconnects', () => {
     return fixture;
   }
 
-  it('expires one grace period after the disconnect, even if an earlier renewal arrives late', async () => {
+  it('expires on time even if a renewal that was sent before the disconnect arrives after it', async () => {
     const fixture = bound();
     fixture.request(1n, false, binding(3n));
     expect(await survives(fixture, 500)).toBe(true);
@@ -405,7 +405,7 @@ describe('a lease that expires when its client disconnects', () => {
   it.each([
     ['a newer renewal', binding(3n, '')],
     ['a renewal through an older member', undefined],
-  ])('survives a disconnect followed by %s, even if older messages are redelivered', async (_, newer) => {
+  ])('stays alive if %s follows the disconnect, even if the disconnect is reported twice', async (_, newer) => {
     const fixture = bound();
     fixture.request(1n, false, binding(2n));
     await survives(fixture, 400);
@@ -422,7 +422,7 @@ describe('a lease that expires when its client disconnects', () => {
     expect(await survives(fixture, 1_000)).toBe(true);
   });
 
-  it('pauses its grace period while there is no quorum, and its checkpoint records the regular remaining TTL', async () => {
+  it('does not use up its grace period for reconnecting while the leader has no quorum', async () => {
     const fixture = bound();
     fixture.request(1n, false, binding(2n));
     fixture.step();

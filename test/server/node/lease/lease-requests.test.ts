@@ -37,7 +37,7 @@ describe('lease requests forwarded to the leader', () => {
     expect(requests.size).toBe(0);
   });
 
-  it('are retried on the next tick after a rejection or stale response, and at once on a leader change', () => {
+  it('are retried after a rejection, a response that took too long, or a leader change', () => {
     const requests = new LeaseRequests(STALE_MS);
     const results = addRequest(requests);
     expect(numbers(requests, 0)).toEqual([1]);
@@ -58,7 +58,7 @@ describe('lease requests forwarded to the leader', () => {
     [true, 'TIMEOUT'],
     [false, 'NO_LEADER'],
   ])(
-    'fail at their deadline with a code that depends on whether a leader is known (known: %s, code: %s)',
+    'fail at their deadline with TIMEOUT, or with NO_LEADER if there is no leader (leader known: %s, code: %s)',
     (isLeaderKnown, code) => {
       const requests = new LeaseRequests(STALE_MS);
       const [results, later] = [addRequest(requests), addRequest(requests, 8000)];

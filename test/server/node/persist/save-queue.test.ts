@@ -187,7 +187,7 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     expect(saveQueue.writtenPoint.index).toBe(10);
   });
 
-  it("saves a snapshot with the snapshot's index as commit index, and a higher one only with the later entries", async () => {
+  it('never saves a commit index beyond a snapshot before the entries that follow the snapshot', async () => {
     const { saveQueue, store } = build();
     saveQueue.addReady(ready(1, { snapshot: meta(10, 2), hardState: hard(2, 10) }));
     saveQueue.addReady(ready(2, { entries: [entry(11, 2), entry(12, 2)], hardState: hard(2, 12) }));

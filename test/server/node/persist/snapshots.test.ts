@@ -301,7 +301,7 @@ describe('a member that cannot rebuild its state from a snapshot', () => {
     ['after an invariant violation', new InvariantError('records out of order'), 'invariant'],
   ];
   for (const [why, error, cause] of failures) {
-    it(`stops and fails the transfer ${why}`, async () => {
+    it(`shuts down ${why}, and the snapshot transfer fails`, async () => {
       const { leader, laggard } = await withLaggard();
       cluster.onRebuild = () => Promise.reject(error);
       const work = outcomeOf(sendSnapshotTo(leader, laggard));

@@ -61,7 +61,7 @@ class ClusterTimeFixture {
 const PERIOD = CLUSTER_TIME_PERIOD_MS;
 
 describe('ClusterTime (the replicated clock)', () => {
-  it('advances by at most one update interval per Raft proposal, with one proposal in flight', () => {
+  it('does not propose another clock update until the previous update is applied', () => {
     const fixture = new ClusterTimeFixture();
     fixture.tick(1_000, 1_000 + PERIOD - 100);
     expect(fixture.proposed).toEqual([]);
@@ -74,7 +74,7 @@ describe('ClusterTime (the replicated clock)', () => {
     expect(fixture.timeMs).toBe(2 * PERIOD);
   });
 
-  it('does not advance until the first client session is opened', () => {
+  it('writes no clock updates to the Raft log until a client session needs the clock', () => {
     const fixture = new ClusterTimeFixture(0);
     fixture.tick(0, 5 * PERIOD);
     expect(fixture.proposed).toEqual([]);
@@ -111,7 +111,7 @@ describe('ClusterTime (the replicated clock)', () => {
     expect(fixture.proposed).toEqual([{ kind: 'clusterTime', term: 5, ms: PERIOD }]);
   });
 
-  it('advances by only one update interval after Raft has rejected its proposals for several intervals', () => {
+  it('does not jump ahead to make up for the time during which Raft rejected its updates', () => {
     const fixture = new ClusterTimeFixture();
     fixture.takesProposals = false;
     fixture.tick(0, 3 * PERIOD);
@@ -120,7 +120,7 @@ describe('ClusterTime (the replicated clock)', () => {
     expect(fixture.proposed).toEqual([{ kind: 'clusterTime', term: 3, ms: PERIOD }]);
   });
 
-  it('proposes its next update without the usual delay while expired sessions await removal', () => {
+  it('proposes a clock update early if expired sessions remain, so that they are removed sooner', () => {
     const fixture = new ClusterTimeFixture();
     const sessions = { ...fixture.machine.sessions, size: 2, timeMs: 70_000, hasOverdue: true };
     const proposed: Command[] = [];

@@ -49,7 +49,7 @@ describe('membership change validation', () => {
     }
   });
 
-  it('does not promote a learner that has never started, since a member without data could later join with its ID', () => {
+  it('refuses to promote a learner that has never started', () => {
     const request = changes();
     request.machine.apply({ kind: 'changeMember', change: 'add', id: 5n, peerUrls: ['http://m5'] }, 1, 2);
     const promote = { change: 'promote', id: 5n } as const;

@@ -137,7 +137,7 @@ describe('a Raft proposal', () => {
     expect(other.outcomes).toEqual([{ term: TERM + 1 }]);
   });
 
-  it('fails with PROPOSAL_DROPPED once an entry of a later term is applied, even at a different log index', () => {
+  it('that is still pending fails with PROPOSAL_DROPPED once any entry of a later term is applied', () => {
     const { proposals, waiter } = proposed('placed');
     proposals.entryApplied(TERM + 1, undefined, undefined);
     expect(waiter.outcomes).toEqual(['PROPOSAL_DROPPED']);

@@ -141,7 +141,7 @@ describe('batching of Raft proposals', () => {
   });
 });
 
-describe("a member that routes its own clients' proposals", () => {
+describe('a member that receives writes from its clients', () => {
   it('keeps them queued while there is no leader', () => {
     const { router, proposals, sent, add } = build();
     add('a');
@@ -198,7 +198,7 @@ describe("a member that routes its own clients' proposals", () => {
 });
 
 describe('a command that needs a newer cluster version (feature level)', () => {
-  it('waits until the leader knows whether every member supports the level', () => {
+  it('waits until the leader knows whether every member supports that version', () => {
     const { router, raft, levels, add, outcomes } = build();
     raft.lead(5);
     add('new', false, 1);
@@ -214,7 +214,7 @@ describe('a command that needs a newer cluster version (feature level)', () => {
     expect(outcomes).toEqual(['newer: UNIMPLEMENTED']);
   });
 
-  it('is forwarded in its own message, and only to a leader that supports the level', () => {
+  it('is forwarded only to a leader that supports that version', () => {
     const { router, raft, levels, add, outcomes, sent, sentForward } = build();
     raft.follow(5, 7n);
     levels.ofLeader = undefined;

@@ -45,7 +45,7 @@ async function repeatUntilRefused(request: (n: number) => Promise<unknown>): Pro
   throw new Error('no request was refused');
 }
 
-describe('admission of writes by free heap memory', () => {
+describe('memory-based admission control for writes', () => {
   it('rejects those puts of a burst that would not fit on the member with the least memory', async () => {
     const { small } = await start();
     const puts = Array.from({ length: 900 }, (_, n) =>
@@ -91,7 +91,7 @@ describe('admission of writes by free heap memory', () => {
     expect(await cluster.run(codeOf(kv.put(put('k', VALUE))))).toBe('ok');
   });
 
-  it("rejects puts sooner if a follower's memory is in use for its own clients", async () => {
+  it('rejects puts on the leader when a follower has reserved much of its heap for its own clients', async () => {
     const { leader, small } = await start();
     expect(small.tryRetain(0.55 * SMALL)).toBe(true);
     await cluster.clock.advance(2_000);
@@ -145,12 +145,15 @@ describe('admission of writes by free heap memory', () => {
       ['NO_SPACE', 'deletes a missing key', txn([del('out/0'), put('new', 'x')])],
       ['NO_SPACE', 'keeps a value', txn([put('out/1', '', { ignoreValue: true }), put('new', 'x')])],
       ['NO_SPACE', 'deletes in its other branch', txn([put('new', 'x')], [del('out/', 'out0')])],
-    ])('accepts only transactions that free at least what they add: %s for one that %s', async (code, _, command) => {
-      const { kv } = await overfill();
-      expect(await cluster.run(codeOf(kv.txn(command)))).toBe(code);
-    });
+    ])(
+      'requires a transaction to free as much memory as it adds (returns %s if the transaction %s)',
+      async (code, _, command) => {
+        const { kv } = await overfill();
+        expect(await cluster.run(codeOf(kv.txn(command)))).toBe(code);
+      },
+    );
 
-    it('credits the memory of a deleted key to only one of several concurrent transactions', async () => {
+    it('accepts only one of three concurrent transactions that delete the same keys to make room for a put', async () => {
       const { kv } = await overfill();
       const txns = [1, 2, 3].map((n) => codeOf(kv.txn(txn([del('out/', 'out0'), put(`new ${n}`, VALUE)]))));
       expect((await cluster.run(Promise.all(txns))).sort()).toEqual(['NO_SPACE', 'NO_SPACE', 'ok']);
@@ -169,7 +172,7 @@ describe('admission of writes by free heap memory', () => {
     { kind: 'append', key: 'a', value: '', lease: 0n },
     { kind: 'enqueue', key: 'a', value: '', place: '', id: 'a', maxDepth: 1 },
     put('a'),
-  ])('estimates at most a fixed multiple of the encoded size, even for the smallest $kind operations', (op) => {
+  ])('estimates the memory of many tiny $kind operations at less than a fixed multiple of their encoded size', (op) => {
     const command = txn(Array.from({ length: 1_000 }, () => op));
     const { length } = encodeCommand({ member: 1n, boot: 1, seq: 1 }, command);
     expect(growthOf(command, StateMachine.create({ members: [] }))?.bytes).toBeLessThan(length * GROWTH_PER_BYTE_MAX);

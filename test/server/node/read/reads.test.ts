@@ -72,7 +72,7 @@ describe('reads with a minimum revision', () => {
     expect(reads.size).toBe(0);
   });
 
-  it("fail with STOPPED at shutdown, even if another read's callback threw earlier", () => {
+  it("are not left hanging at shutdown after another read's callback has thrown", () => {
     const { reads, add } = build();
     const ready = (): never => expect.unreachable('a bug');
     const bug = { deadline: 10_000, ready, failed: () => undefined };
@@ -107,7 +107,7 @@ describe('the time at which a member was last known to be up to date', () => {
     expect(reads.freshAt).toBe(90);
   });
 
-  it('advances even if apply always lags behind the newest ReadIndex round', () => {
+  it('advances under continuous reads, even if the applied index always trails the newest read index', () => {
     const { reads, add } = build();
     for (let place = 0; place < 10; place += 1) {
       add();
