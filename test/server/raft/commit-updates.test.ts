@@ -12,14 +12,14 @@ function withDeferredCommit(): ScriptedCluster {
 const commits = (scenario: ScriptedCluster): readonly number[] =>
   scenario.cluster.running.map((id) => scenario.status(id).commitIndex);
 
-test('a deferred commit index update is piggybacked on the next append', () => {
+test('the leader piggybacks a new commit index on the next append instead of sending an extra message', () => {
   const scenario = withDeferredCommit();
   expect([commits(scenario), scenario.cluster.raft(1n).hasCommitUpdates]).toEqual([[2, 1, 1], true]);
   scenario.run('quiet propose 1 b\nquiet stabilize');
   expect(commits(scenario)).toEqual([3, 2, 2]);
 });
 
-test('the leader sends a pending commit index in its own message once it stops waiting for an append to carry it', () => {
+test('the leader sends a deferred commit index without a new proposal once piggybacking is turned off', () => {
   const scenario = withDeferredCommit();
   scenario.cluster.deferCommitUpdates = false;
   scenario.run('quiet stabilize');
@@ -32,7 +32,7 @@ test('a heartbeat delivers a new commit index that no append has carried to the 
   expect(commits(scenario)).toEqual([2, 2, 2]);
 });
 
-test('the leader sends a new commit index immediately only to the follower that is waiting for that commit', () => {
+test('the leader sends a new commit index at once to a follower that awaits it, and defers it for the others', () => {
   const scenario = withDeferredCommit();
   scenario.run('quiet propose 1 b');
   scenario.cluster.raft(1n).awaitCommit(2n, 3);
@@ -40,7 +40,7 @@ test('the leader sends a new commit index immediately only to the follower that 
   expect(commits(scenario)).toEqual([3, 3, 2]);
 });
 
-test('the leader notifies a follower that waits for several entries to commit as soon as the earliest one commits', () => {
+test('a follower that awaits several log indexes is sent the commit index as soon as the lowest one commits', () => {
   const scenario = withDeferredCommit();
   scenario.cluster.raft(1n).awaitCommit(2n, 2);
   scenario.cluster.raft(1n).awaitCommit(2n, 9);

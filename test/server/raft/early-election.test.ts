@@ -16,7 +16,7 @@ describe("early election after the leader's process exits", () => {
     expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
-  test('the voter with the second-lowest ID wins two ticks later if the lowest one has an outdated log', () => {
+  test('the next voter in ID order wins if the lowest-ID voter, which campaigns first, has an outdated log', () => {
     const scenario = three('quiet propose 1 a\ndrop to=2\nquiet deliver to=3\ncrash 1\nexited 2 1\nexited 3 1\nrun 2');
     expect(scenario.roles()).toEqual(['preCandidate/1', 'follower/1']);
     scenario.run('run 1');
@@ -32,13 +32,13 @@ describe("early election after the leader's process exits", () => {
     expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
-  test('a voter that does not notice the exit delays the election only until its own election timeout', () => {
+  test('a new leader is elected after the normal election timeout if one of two survivors misses the exit', () => {
     const scenario = three('quiet propose 1 a\ndrop to=3\nquiet deliver to=2\ncrash 1\nexited 2 1');
     scenario.run(`run ${electionTicks + 4}`);
     expect(scenario.roles()).toEqual(['leader/2', 'follower/2']);
   });
 
-  test('a member that reaches no quorum slows down to one pre-vote per election timeout', () => {
+  test('a lone survivor falls back to the normal rate of one pre-vote per election timeout', () => {
     const scenario = three(`crash 1\ncrash 3\nexited 2 1\nrun ${2 * electionTicks}`);
     tick(scenario, 2n, electionTicks);
     expect(scenario.inFlight('voteRequest').filter(({ to }) => to === 3n)).toHaveLength(1);
@@ -56,7 +56,7 @@ describe('a healthy leader', () => {
     expect(scenario.status(1n)).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('accepts proposals again at once if the target of a leadership transfer exits', () => {
+  test("abandons a leadership transfer and accepts proposals as soon as the target's process exits", () => {
     const scenario = three('crash 3\ntransfer 1 3\nexited 1 3\nexited 2 3');
     expect(scenario.cluster.propose(1n, new Uint8Array(1)).ok).toBe(true);
     expect(scenario.status(1n).peers.find(({ id }) => id === 3n)?.recentActive).toBe(false);

@@ -33,9 +33,12 @@ describe('RaftLog.termAt', () => {
     [7, 3],
     [8, undefined],
     [-1, undefined],
-  ])('returns a term only from the last trimmed entry to the last entry (index %i gives %s)', (index, term) => {
-    expect(logOf([2, 3], { start: 5, startTerm: 2 }).termAt(index)).toBe(term);
-  });
+  ])(
+    'knows the terms of stored entries and of the last compacted entry, and no others (index %i gives %s)',
+    (index, term) => {
+      expect(logOf([2, 3], { start: 5, startTerm: 2 }).termAt(index)).toBe(term);
+    },
+  );
 });
 
 describe('RaftLog.isUpToDate', () => {
@@ -84,7 +87,7 @@ describe('RaftLog.findTermAtMost', () => {
     { index: 5, term: 9, found: '3/5' },
     { index: 2, term: 9, found: '3/2' },
   ])(
-    'stops searching backwards at the trimmed part of the log ($found for index $index, term $term)',
+    'treats compacted entries as having the last compacted term ($found for index $index, term $term)',
     ({ index, term, found }) => {
       const id = logOf([4, 4, 4], { start: 5, startTerm: 3 }).findTermAtMost(index, term);
       expect(`${id.term}/${id.index}`).toBe(found);
@@ -272,7 +275,7 @@ describe('RaftLog commit and apply', () => {
     expect(seen).toEqual([1, 2, 3, 4, 5]);
   });
 
-  test('moving the applied index backwards throws, but an index that a restored snapshot covers is ignored', () => {
+  test('lowering the applied index throws, except for a late report of an entry that a snapshot replaced', () => {
     const log = logOf([1, 1, 1], { commit: 3, applied: 2 });
     expect(() => log.appliedTo(1)).toThrow('applied goes back');
     log.restore({ index: 9, term: 2, conf: { voters: [1n], learners: [] } });

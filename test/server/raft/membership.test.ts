@@ -151,7 +151,7 @@ describe('Raft configuration history', () => {
     },
   );
 
-  test('falls back to the last compacted configuration if all remaining entries are truncated', () => {
+  test('keeps the configuration in effect at the compaction point if all later entries are truncated', () => {
     const membership = history();
     membership.trimTo(8);
     membership.truncateAfter(8);

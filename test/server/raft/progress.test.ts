@@ -21,7 +21,7 @@ function shape(progress: Progress): string {
   return `${mode} match=${match} next=${next}${isPaused ? ' paused' : ''} inflight=${inflightCount}/${inflightBytes}`;
 }
 
-describe('follower Progress in probe mode', () => {
+describe("the leader's Progress for a follower in probe mode", () => {
   test('sends one append, and no other until the follower responds', () => {
     const progress = probing(5);
     expect(shape(progress)).toBe('probe match=0 next=5 inflight=0/0');
@@ -69,7 +69,7 @@ describe('follower Progress in probe mode', () => {
     expect(shape(progress)).toBe('replicate match=5 next=6 inflight=0/0');
   });
 
-  test('allows only one more append after a response that does not advance the match index', () => {
+  test('keeps sending one append at a time after a response that does not advance the match index', () => {
     const progress = probing(8);
     progress.acknowledged(7);
     progress.sent(8, 10);
@@ -88,7 +88,7 @@ describe('follower Progress in probe mode', () => {
   });
 });
 
-describe('follower Progress in replicate mode', () => {
+describe("the leader's Progress for a follower in replicate mode", () => {
   test('pipelines appends up to the in-flight message limit', () => {
     const progress = replicating(3);
     progress.sent(4, 10);
@@ -142,7 +142,7 @@ describe('follower Progress in replicate mode', () => {
     expect(shape(progress)).toBe('replicate match=3 next=6 inflight=1/10');
   });
 
-  test.each([0, 2, 3])('ignores a stale rejection of the acknowledged index %i', (rejected) => {
+  test.each([0, 2, 3])('ignores a stale rejection at or below the match index (rejected index %i)', (rejected) => {
     const progress = replicating(3);
     progress.sent(5, 10);
     expect(progress.rejected(rejected, 0)).toBe(false);
@@ -150,7 +150,7 @@ describe('follower Progress in replicate mode', () => {
   });
 });
 
-describe('follower Progress in snapshot mode', () => {
+describe("the leader's Progress for a follower in snapshot mode", () => {
   test('pauses appends and ignores rejections', () => {
     const progress = replicating(3);
     progress.becomeSnapshot();

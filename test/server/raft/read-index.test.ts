@@ -53,7 +53,7 @@ describe('ReadIndex rounds', () => {
     expect(confirmed(rounds)).toEqual(['1/2@11']);
   });
 
-  test('only voters of the current configuration count', () => {
+  test('only responses from current voters count toward the quorum that confirms a read', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     for (const id of [4n, 5n, 6n, 7n]) rounds.answered(id, 1);
@@ -62,7 +62,7 @@ describe('ReadIndex rounds', () => {
     expect(confirmed(rounds, [1n, 2n, 3n])).toEqual(['1/1@10']);
   });
 
-  test('a leader that is not a voter does not count itself', () => {
+  test('a leader that is no longer a voter does not count itself toward the read quorum', () => {
     const rounds = new ReadRounds();
     rounds.start({ from: SELF, token: 1 }, 10);
     rounds.answered(2n, 1);
@@ -87,7 +87,7 @@ describe("ReadIndex requests that wait for a new leader's first commit", () => {
 });
 
 describe("dropping a leader's pending ReadIndex rounds", () => {
-  test("discards all pending reads, and returns the IDs of the leader's own reads", () => {
+  test('discards all pending reads, and returns the IDs of local reads but not of those from followers', () => {
     const rounds = new ReadRounds();
     rounds.hold({ from: SELF, token: 1 });
     rounds.start({ from: SELF, token: 2 }, 10);

@@ -12,7 +12,7 @@ const LOGIN = 7;
 it.each([
   ['whose password change invalidates their own token', true, 'done'],
   ['whose password change is denied', false, 'etcdserver: permission denied'],
-])('the audit log entry of a password change contains the name of a user %s', async (_name, isAllowed, outcome) => {
+])('the audit log records the name of a user %s', async (_name, isAllowed, outcome) => {
   const audited: (LogFields | undefined)[] = [];
   const info = (message: string, fields?: LogFields): void => void (message === 'audit' && audited.push(fields));
   let login = LOGIN;

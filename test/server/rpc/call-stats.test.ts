@@ -65,7 +65,7 @@ it('call metrics exclude Lock calls from the latency histogram', async () => {
   expect(lock.durations.count).toBe(0);
 });
 
-it('call metrics count a lock wait that reaches its deadline as CANCELLED', async () => {
+it('call metrics count a timed-out lock wait as CANCELLED, although the client gets DEADLINE_EXCEEDED', async () => {
   const counts = new CallStats();
   const grants: GrantMember = {
     ...NO_GRANTS,
@@ -128,7 +128,7 @@ it('call metrics count rejected streams and rejected watch creations by error co
   await guarded.close();
 });
 
-it('call metrics count an SDK session stream, its messages, and each request that the stream carries', async () => {
+it("call metrics count both the SDK's multiplexed request stream and each request on it", async () => {
   const exchange = stats.method('/quorate.v1.Session/Exchange', 'bidi_stream');
   const client = new GrpcClient(fixture.client);
   client.open();

@@ -374,7 +374,7 @@ describe('graceful shutdown of the client port', () => {
     expect(other.member.calls).toHaveLength(1);
   });
 
-  it('rejects a request with STOPPED if its body arrives after the shutdown began', async () => {
+  it('rejects a request with UNAVAILABLE if its body arrives after the shutdown began', async () => {
     const other = await openServer();
     const release = createDeferred<void>();
     other.member.hold = release.promise;
@@ -455,7 +455,7 @@ describe('the gRPC server with a misbehaving client', () => {
   });
 });
 
-it('the server responds to 600 concurrent requests during a Raft backlog, even on a frozen test clock', async () => {
+it('throttling a connection with 600 concurrent requests does not hang if the injected clock never advances', async () => {
   const busy = await openServer({ clock: new TestClock(), backlog: () => 1_000 });
   const session = connectHttp2(`http://127.0.0.1:${busy.server.addresses[0]?.port}`);
   await once(session, 'connect');

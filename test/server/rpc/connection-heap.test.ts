@@ -39,7 +39,7 @@ async function get(path: string, times = 1): Promise<Socket> {
   return socket;
 }
 
-it('when connections exhaust the heap budget, the server closes some, but not the oldest or the newest', async () => {
+it('a server that drops connections to stay within its heap limit spares the oldest and the newest ones', async () => {
   for (let count = 0; count < 250; count += 1) await get('/');
   await vi.waitFor(() => expect(clients[150]?.destroyed).toBe(true), WAIT_MS);
   expect([...clients.slice(0, 100), ...clients.slice(-64)].some(({ destroyed }) => destroyed)).toBe(false);
@@ -48,7 +48,7 @@ it('when connections exhaust the heap budget, the server closes some, but not th
   expect(JSON.parse(renewal.body)).toHaveProperty('result');
 });
 
-it('the internal connection that relays non-gRPC HTTP/2 requests counts against the heap budget', async () => {
+it('the memory used to relay a non-gRPC HTTP/2 request to node:http2 counts against the heap limit', async () => {
   const session = tracked(connectHttp2(member.url));
   await once(session, 'remoteSettings');
   const { retainedBytes } = heap;
@@ -57,7 +57,7 @@ it('the internal connection that relays non-gRPC HTTP/2 requests counts against 
 });
 
 it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
-  'calls to %s that send no request fail with TOO_MANY_REQUESTS once they exhaust the heap budget',
+  "a flood of %s calls that send only headers gets TOO_MANY_REQUESTS at the server's heap limit",
   async (path) => {
     const session = tracked(connectHttp2(member.url));
     const codes = new Set<unknown>();
@@ -73,7 +73,7 @@ it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
   },
 );
 
-it('an HTTP connection is closed if its pipelined requests exceed the heap budget', async () => {
+it("an HTTP connection is closed if its pipelined requests would use too much of the server's heap", async () => {
   const [few, many] = [await get('/watch/a', 10), await get('/watch/a', 1_000)];
   await vi.waitFor(() => expect([few.destroyed, many.destroyed]).toEqual([false, true]), WAIT_MS);
 });

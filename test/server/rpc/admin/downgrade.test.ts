@@ -29,7 +29,7 @@ it.each([
   ['0.2', 5],
   ['v0.2.0', 5],
 ])(
-  'Maintenance.Downgrade accepts target release %s only while the data format version is at most %i',
+  'Maintenance.Downgrade rejects a release that cannot read the data format (%s reads up to version %i)',
   async (release, level) => {
     useLevel(level);
     expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);

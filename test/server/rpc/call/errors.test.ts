@@ -112,7 +112,7 @@ const releasedStatuses: Readonly<Record<ErrorCode, readonly [code: number, text:
 const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(releasedStatuses, code);
 
 describe('the mapping of errors to gRPC statuses', () => {
-  it('covers exactly the known error codes', () => {
+  it('has an entry for every released error code, and for no other code', () => {
     expect(Object.keys(wireErrors).sort()).toEqual(Object.keys(releasedStatuses).sort());
   });
 
@@ -139,14 +139,11 @@ describe('the mapping of errors to gRPC statuses', () => {
     ['LEASE_EXISTS', 'lease -1', 'lease ffffffffffffffff'],
     ['TOO_MANY_GRANTS', '1000 on lease 26 already', '1000 on lease 000000000000001a already'],
     ['INVALID_GRANT', 'a name "lease 26"', 'a name "lease 26"'],
-  ])(
-    'prints lease IDs in hex in the detail of error %s, like etcdctl, but leaves quoted names unchanged',
-    (code, detail, expected) => {
-      const error = new QuorateError(code, detail);
-      expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(expected);
-      expect(toSessionFailure(error, true).detail).toBe(expected);
-    },
-  );
+  ])('formats lease IDs in hex, like etcdctl, except inside quoted names (error %s)', (code, detail, expected) => {
+    const error = new QuorateError(code, detail);
+    expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(expected);
+    expect(toSessionFailure(error, true).detail).toBe(expected);
+  });
 
   it('percent-encodes the trailer that carries the error detail', () => {
     const wire = wireStatusOf(new QuorateError('EMPTY_KEY', 'line\nbreak \u00ff % "'));
@@ -154,7 +151,7 @@ describe('the mapping of errors to gRPC statuses', () => {
   });
 });
 
-describe('the gRPC status of an unexpected exception in a handler', () => {
+describe("the conversion of a handler's exception to a gRPC status", () => {
   it('an InvariantError (an internal bug) is rethrown instead of being sent to the client', () => {
     const broken = new InvariantError('applied <= commit', { applied: 2, commit: 1 });
     expect(() => wireStatusOf(broken)).toThrow(broken);

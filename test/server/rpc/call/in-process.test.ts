@@ -40,7 +40,7 @@ class Setup {
   }
 }
 
-describe('an in-process unary call', () => {
+describe('a unary call over the in-process gRPC transport', () => {
   it('completes exactly once, and asynchronously', async () => {
     const setup = new Setup();
     setup.unary('/a/Unary', { hasleader: 'true' });

@@ -19,7 +19,7 @@ async function waited(open: (ms: number) => number, backlog: (ms: number) => num
 const many = (): number => MANY;
 const fewAfter = (end: number) => (ms: number) => (ms < end ? MANY : 64);
 
-it('during a Raft backlog, ReadThrottle stops reading a connection until it has at most 64 open calls', async () => {
+it('while Raft is overloaded, reading from a connection pauses until its open calls drop to 64', async () => {
   expect(await waited(fewAfter(40), many)).toBe(40);
   expect(await waited(fewAfter(0), many)).toBe(0);
 });
@@ -36,7 +36,7 @@ it('ReadThrottle resumes reading a throttled connection within 250 ms even if th
   expect(await waited(many, many)).toBe(250);
 });
 
-it('ReadThrottle by default measures real event loop idle time to resume a throttled connection early', async () => {
+it('a throttled connection is read again before the 250 ms timeout once the real event loop has idled 10 ms', async () => {
   let polls = 0;
   // Each poll leaves the event loop idle for up to 5 ms and advances the clock by 1 ms, so the timeout takes 250 polls.
   const setTimer: Clock['setTimer'] = (callback) => {

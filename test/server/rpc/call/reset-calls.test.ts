@@ -75,7 +75,7 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
     });
 
     it.each(['application/grpc', 'text/plain'])(
-      'causes no uncaught exception on a connection that the server is rejecting (content type %s)',
+      'does not crash a server that is rejecting the connection (content type %s)',
       async (type) => {
         const server = createServer((socket) => {
           socket.once('data', (bytes) => {

@@ -41,7 +41,7 @@ describe('StreamGuard (ends streams that a member cannot serve)', () => {
     expect(endCodes).toEqual(['NOT_ON_LEARNER']);
   });
 
-  it('does not end an unsubscribed stream on leader loss or shutdown', async () => {
+  it('does not end a stream on leader loss or shutdown once the stream is removed from the guard', async () => {
     const { member, longCalls, endCodes, subscribe } = start();
     subscribe(needsLeader)();
     member.setReady(false);

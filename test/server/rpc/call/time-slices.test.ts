@@ -2,7 +2,7 @@ import { setImmediate as round } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { nextSlice } from '../../../../server/rpc/call/time-slices.js';
 
-it('the time-slice scheduler resumes one waiting task per event loop iteration, in FIFO order', async () => {
+it('long-running tasks that yield to the event loop resume one per iteration, in FIFO order', async () => {
   const taken: string[] = [];
   const work = async (name: string): Promise<void> => {
     for (let slice = 1; slice <= 2; slice += 1) {

@@ -56,7 +56,7 @@ function call(request: Buffer): Promise<Buffer> {
 }
 
 describe('memory accounting of a unary call', () => {
-  it('counts the request until the response is sent', async () => {
+  it("counts the request's bytes against the memory limit until the response is sent", async () => {
     const pending = createDeferred<Buffer>();
     handler = () => pending.promise;
     const key = Buffer.concat([Buffer.from([0x0a, 0x64]), Buffer.alloc(100, 0x6b)]);
@@ -67,7 +67,7 @@ describe('memory accounting of a unary call', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('counts a response of 16 KiB or more until its stream closes', async () => {
+  it('counts a response of 16 KiB or more against the memory limit until its stream closes', async () => {
     const held: number[] = [];
     const hold = limiter.hold.bind(limiter);
     limiter.hold = (bytes) => {

@@ -66,7 +66,7 @@ describe('Coordination.Acquire', () => {
     expect((await queueOf()).waiting).toEqual([]);
   });
 
-  it('keeps a timed-out caller in the queue until it calls Release', async () => {
+  it("keeps a caller in the lock's wait queue after its gRPC deadline expires, until it calls Release", async () => {
     await acquireLock('a', 1n);
     expect(await refusalOf(call(acquire, acquireRequest('b', 2n), 300))).toMatchObject({ code: 4 });
     await untilWaiting(1);
@@ -82,7 +82,7 @@ describe('Coordination.Acquire', () => {
     expect(await second).toMatchObject({ code: 5, text: expect.stringContaining('quorate: no such grant') });
   });
 
-  it('gives a caller as many semaphore slots as its weight, and rejects a conflicting capacity', async () => {
+  it('gives a caller the requested number of semaphore permits, and rejects a caller with a different total', async () => {
     const shared = { mode: GrantMode.SHARED, capacity: 3 };
     expect(await acquireLock('a', 1n, { ...shared, weight: 2 })).toMatchObject({ slots: [0, 1] });
     expect(await acquireLock('b', 2n, shared)).toMatchObject({ slots: [2] });
@@ -137,7 +137,7 @@ describe('Coordination.Acquire', () => {
 });
 
 describe('a lock holder in the Coordination service', () => {
-  it('can publish a value with Proclaim until it hands the lock to a chosen waiter', async () => {
+  it("can update the lock's value with Proclaim, but not after handing the lock to a waiter", async () => {
     const { token } = await acquireLock('a', 1n, { value: Buffer.from('one') });
     const others = [acquireLock('b', 2n), untilWaiting(1).then(() => acquireLock('c', 3n))] as const;
     await untilWaiting(2);
@@ -257,8 +257,8 @@ describe('Coordination.Observe', () => {
   });
 });
 
-describe('lock requests on an SDK session stream', () => {
-  it('an acquire returns at once and is idempotent, and a separate request waits for the lock', async () => {
+describe("lock requests on the SDK's multiplexed request stream", () => {
+  it('acquiring a held lock returns a queue position at once, and a second request waits for the lock', async () => {
     const session = new GrpcClient(client);
     session.open();
     await session.until(({ welcome }) => welcome !== undefined);
@@ -296,24 +296,21 @@ describe('lock requests on an SDK session stream', () => {
   it.each([
     { role: 'holder', attempt: 'a', untilLost: true },
     { role: 'waiter', attempt: 'b', untilLost: false },
-  ])(
-    'shutdown ends the stream of a lock $role without waiting for its long poll to time out',
-    async ({ attempt, untilLost }) => {
-      const session = new GrpcClient(client);
-      session.open();
-      await session.until(({ welcome }) => welcome !== undefined);
-      const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
-      session.send([
-        request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
-        request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),
-        request(3, { $case: 'grantAwait', value }),
-      ]);
-      await session.until(({ replies }) => replies.length === 2);
-      // A shutdown that waits for the long poll sends a third reply when the poll times out.
-      await member.server.stop(3_600_000);
-      await session.until(({ isEnded }) => isEnded);
-      expect(session.received.replies).toHaveLength(2);
-      expect(session.received.goodbye?.failure?.code).toBe('STOPPED');
-    },
-  );
+  ])('server shutdown does not wait for the pending long poll of a lock $role', async ({ attempt, untilLost }) => {
+    const session = new GrpcClient(client);
+    session.open();
+    await session.until(({ welcome }) => welcome !== undefined);
+    const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
+    session.send([
+      request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
+      request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),
+      request(3, { $case: 'grantAwait', value }),
+    ]);
+    await session.until(({ replies }) => replies.length === 2);
+    // A shutdown that waits for the long poll sends a third reply when the poll times out.
+    await member.server.stop(3_600_000);
+    await session.until(({ isEnded }) => isEnded);
+    expect(session.received.replies).toHaveLength(2);
+    expect(session.received.goodbye?.failure?.code).toBe('STOPPED');
+  });
 });

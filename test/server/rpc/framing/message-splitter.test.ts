@@ -29,7 +29,7 @@ function inChunksOf(size: number, bytes: Buffer): readonly Buffer[] {
   return Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) => bytes.subarray(at * size, (at + 1) * size));
 }
 
-describe('MessageSplitter', () => {
+describe('MessageSplitter (the parser of length-prefixed gRPC messages)', () => {
   it.each([1, 2, 5, 7, 16_384, wire.length])('reassembles gRPC messages from chunks of %i bytes', (size) => {
     expect(Buffer.concat(messages).equals(Buffer.concat(split(inChunksOf(size, wire))))).toBe(true);
     expect(split(inChunksOf(size, wire)).map(({ length }) => length)).toEqual(messages.map(({ length }) => length));

@@ -2,7 +2,7 @@ import { Metadata } from '@grpc/grpc-js';
 import { expect, it } from 'vitest';
 import { callInfoOf } from '../../../../server/rpc/grpc-js/calls.js';
 
-it('a grpc-js call keeps its client address after it has ended', () => {
+it('the client address of a grpc-js call stays available after grpc-js reports the peer as unknown', () => {
   let peer = '10.0.0.7:50000';
   const { address } = callInfoOf({
     metadata: new Metadata(),

@@ -189,7 +189,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     await expect.poll(() => caller.ends).toEqual(['100% wrong']);
   });
 
-  it("closes the server's stream on close(), without calling its own end callback", async () => {
+  it("close() ends the stream on the server, and does not invoke the client's end callback", async () => {
     let closed = 0;
     const caller = await connected((stream) => ({
       ...silent,

@@ -44,7 +44,7 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
   ['gzip gRPC', 1_400, (id) => [requestFrame(id, KEEP_ALIVE, GZIP), renewal(id, GZIP)]],
   ['/watch', 1_400, (id) => [requestFrame(id, 'GET /watch/other', {}, flag.endStream)]],
 ])(
-  '%s: canceling %i streams after their first response does not trigger the rapid reset protection',
+  'the rapid reset protection lets a client cancel streams that already got a response (%s, %i streams)',
   async (_, count, call) => {
     const client = RawClient.connect(member.port);
     client.send(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));
@@ -62,7 +62,7 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
   },
 );
 
-it('too many resets of unanswered calls close the connection, with one warning per host', async () => {
+it('a rapid reset attack closes the connection, and the server logs only one warning per client host', async () => {
   for (const _ of [1, 2]) {
     const client = RawClient.connect(member.port);
     client.send(...streamIds(1, RESET_BURST_MAX + 1).flatMap((id) => [requestFrame(id, KEEP_ALIVE, GRPC), cancel(id)]));

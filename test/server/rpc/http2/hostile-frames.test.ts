@@ -93,7 +93,7 @@ describe('the HTTP/2 server', () => {
   it.each<[what: string, sent: readonly Buffer[]]>([
     ['a GOAWAY from the client', [frame('goAway', 0, Buffer.alloc(8))]],
     ['2,000 empty DATA frames', [open, ...Array(2_000).fill(frame('data', 1))]],
-  ])('sends neither GOAWAY nor RST_STREAM after receiving %s', async (_, sent) => {
+  ])('tolerates %s without sending GOAWAY or RST_STREAM', async (_, sent) => {
     const client = RawClient.connect(served.port);
     client.send(...sent);
     await client.settled();

@@ -43,7 +43,7 @@ function stallProcess(ms: number, timer: number, before = (): void => undefined)
 
 const isPing = ({ type, flags }: Frame): boolean => type === frameType.ping && flags === 0;
 
-it('the HTTP/2 server pings an idle client before disconnecting it, even after the server process stalled', async () => {
+it('after its own process stalls for an hour, the HTTP/2 server pings an idle client instead of dropping it', async () => {
   await stallProcess(3_600_000, keepaliveMs.interval);
   expect(await client.waitForFrame(isPing)).toBeDefined();
 });

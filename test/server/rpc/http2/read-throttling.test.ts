@@ -75,7 +75,7 @@ it('the server stops reading a connection with many open calls until the backlog
   await server.close();
 });
 
-it('a single large upload is not throttled during a Raft backlog', async () => {
+it('a connection with one large upload is not throttled while many Raft proposals are pending', async () => {
   const accept: ConnectionOptions['accept'] = (stream) => ({
     data: () => undefined,
     ended: () => stream.respond(okHeaders, true),
@@ -94,7 +94,7 @@ it('a single large upload is not throttled during a Raft backlog', async () => {
 it.each([
   ['are long-lived streams', 0],
   ['are not waiting for Raft', flag.endStream],
-])('the server keeps reading a connection during a Raft backlog if its many open calls %s', async (_, flags) => {
+])('an overloaded Raft queue does not throttle a connection whose many open calls %s', async (_, flags) => {
   const server = await serve(() => IDLE_READER, {
     throttle: new ReadThrottle(systemClock, () => 1_000),
     streamsMax: 2 * MANY,

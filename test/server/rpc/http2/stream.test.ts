@@ -96,7 +96,7 @@ describe('reading from an Http2Stream', () => {
     expect(begun.map((text) => text.replace(' begins', '')).join('')).toBe(`a${long}c`);
   });
 
-  it('reports the close to a reader that is attached after a reset', () => {
+  it('calls the closed callback of a reader that attaches after the stream was reset', () => {
     const stream = new Http2Stream(1, new RecordingTransport(), WINDOW);
     stream.reset(0);
     let closes = 0;

@@ -220,7 +220,7 @@ describe('KV request decoding', () => {
   ];
 
   it.each(compares)(
-    'decodes a Compare, and compares with zero if the value field does not match the target (case %#)',
+    'decodes a Txn Compare, whose operand defaults to zero if the field for its target is unset (case %#)',
     async (fields, expected) => {
       await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
       expect(fixture.member.calls).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
@@ -512,7 +512,7 @@ describe('KV response encoding', () => {
     });
   });
 
-  it('converts a Put response, with and without a previous value', async () => {
+  it('includes prevKv in a Put response only if the store returned a previous value', async () => {
     expect(await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }))).toEqual({
       header: wireHeader,
       prevKv: undefined,
@@ -619,7 +619,7 @@ describe('KV response encoding', () => {
     fixture.member.onRange = { header, kvs: [], more: false, count: 0 };
   });
 
-  it('reports OUTCOME_UNKNOWN if the response of an applied write is oversized', async () => {
+  it('reports OUTCOME_UNKNOWN, not a definite failure, if a write was applied but its response is too large', async () => {
     const kvs = Array.from({ length: 128 }, () => ({ ...kv, value: 'x'.repeat(1024 * 1024) }));
     fixture.member.onTxn = txnReply(kvs);
     fixture.member.onDeleteRange = { header, deleted: 128, prevKvs: kvs };

@@ -16,7 +16,7 @@ const request = fc.record({
 });
 const wireOf = (put: PutRequest): Buffer => Buffer.from(PutRequest.encode(put).finish());
 
-test('the fast PutRequest decoder reads every valid request', () => {
+test('the hand-written PutRequest decoder decodes every valid request', () => {
   fc.assert(
     fc.property(request, (put) => {
       expect(readPut(wireOf(put))).toEqual(put);
@@ -24,7 +24,7 @@ test('the fast PutRequest decoder reads every valid request', () => {
   );
 });
 
-test('the fast PutRequest decoder matches the generated decoder on corrupt input, or falls back to it', () => {
+test('on corrupt input, the hand-written PutRequest decoder either gives up or agrees with the generated one', () => {
   let count = 0;
   fc.assert(
     fc.property(damaged(request.map(wireOf)), (wire) => {

@@ -61,7 +61,7 @@ describe('concurrent RangeStream calls whose data is ready at the same time', ()
     expect(new Set(encodedIn).size).toBe(STREAMS);
   });
 
-  it('encode only the chunks that fit the memory limit, and release the memory', async () => {
+  it('fail with RESOURCE_EXHAUSTED, before encoding, if their chunk would exceed the shared memory limit', async () => {
     const limiter = new RequestLimiter();
     const taken = bytesHeldMax - 2.5 * VALUE.length;
     limiter.reserve(taken);

@@ -99,7 +99,7 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s gRPC serve
     });
   });
 
-  it('keeps reading at its initial revision, in chunks of the same size, while keys are overwritten', async () => {
+  it('does not return writes that were made after the stream started', async () => {
     const revision = BigInt(member.node.machine.revision);
     const stream = open(member, encoded(under('large')));
     await stream.next();
@@ -111,7 +111,7 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s gRPC serve
     expect(chunks.at(-1)).toMatchObject({ header: { revision }, count: BigInt(LARGE_KEYS) });
   });
 
-  it('does not delay a compaction for a paused client, whose stream then fails with COMPACTED', async () => {
+  it('fails with COMPACTED if its revision is compacted while the client is not reading', async () => {
     const stream = open(member, encoded(under('large')));
     await stream.next();
     const { header } = await member.kv.put(put('other', 'v'));

@@ -37,7 +37,7 @@ const CASES: readonly (readonly [string, boolean, (ends: Ends) => unknown])[] = 
 describe.each(['builtin', 'grpc-js'] as const)(
   'disconnect detection for lease keepalive streams on the %s server',
   (grpcServer) => {
-    it('prompts the client to resend its leases after a leader change, and treats an SDK cancel as no disconnect', async () => {
+    it('does not count it as a disconnect when the SDK cancels its stream after a leader change', async () => {
       const fixture = await TestServer.open({ grpcServer });
       const connection = new GrpcTransport().connect(`127.0.0.1:${fixture.server.addresses[0]?.port}`);
       onTestFinished(async () => {

@@ -51,7 +51,7 @@ describe('unary Lease RPCs', () => {
     expect(fixture.leases.calls).toEqual([['grant', { id: request.ID, ttl: request.TTL }]]);
   });
 
-  it('LeaseRevoke, LeaseTimeToLive and LeaseLeases convert their requests and responses', async () => {
+  it('LeaseRevoke, LeaseTimeToLive and LeaseLeases reach the lease store and return its results as protobuf', async () => {
     expect(await fixture.call(LeaseDefinition, leaseRevoke, { ID: -3n })).toEqual({ header: wireHeader });
     expect(await fixture.call(LeaseDefinition, leaseTimeToLive, { ID: 4n, keys: true })).toEqual({
       header: wireHeader,
@@ -172,7 +172,7 @@ describe('a LeaseKeepAlive stream', () => {
     expect(renewals.responses.map(([id]) => id)).toEqual(Array.from({ length: count }, (_, id) => BigInt(id)));
   });
 
-  it('with hasleader=true cannot open without a leader, and ends after a grace period if the leader is lost', async () => {
+  it('with hasleader=true fails with "no leader" once the leader has been lost for a grace period', async () => {
     const noLeader = { code: 14, details: 'etcdserver: no leader' };
     const renewals = new KeepAliveClient({ hasleader: 'true' });
     const other = new KeepAliveClient();

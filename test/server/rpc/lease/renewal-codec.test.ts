@@ -13,7 +13,7 @@ const int64 = fc.oneof(
 );
 const ids = { clusterId: 2n ** 64n - 1n, memberId: 7n };
 
-it('the fast keepalive decoder reads the lease ID despite unknown or repeated fields', () => {
+it('the hand-written LeaseKeepAlive decoder reads the lease ID despite unknown or repeated fields', () => {
   fc.assert(
     fc.property(int64, (ID) => {
       const bytes = encodeMessage(LeaseKeepAliveRequest, { ID });
@@ -25,7 +25,7 @@ it('the fast keepalive decoder reads the lease ID despite unknown or repeated fi
   );
 });
 
-it('the fast keepalive decoder matches the generated decoder on arbitrary bytes', () => {
+it('the hand-written LeaseKeepAlive decoder matches the generated protobuf decoder on arbitrary bytes', () => {
   const outcome = (decode: () => bigint): unknown => {
     try {
       return decode();
@@ -45,7 +45,7 @@ it('the fast keepalive decoder matches the generated decoder on arbitrary bytes'
   );
 });
 
-it('the fast keepalive encoder matches the generated encoder as the response header changes', () => {
+it('the hand-written LeaseKeepAlive encoder matches the generated one across changes of revision and term', () => {
   const header: fc.Arbitrary<Header> = fc.record({
     clusterId: fc.constant(ids.clusterId),
     memberId: fc.constant(ids.memberId),

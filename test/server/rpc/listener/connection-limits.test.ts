@@ -8,10 +8,13 @@ test.each([
   ['4096', 3_072, 256],
   ['65536', 16_384, 256],
   ['unlimited', 16_384, 256],
-])('a file descriptor limit of %s allows %i client and %i peer connections', (descriptors, connections, inner) => {
-  const limits = `Max processes             96355                96355                processes
+])(
+  'connection limits follow the file descriptor limit (%s descriptors: %i client, %i peer connections)',
+  (descriptors, connections, inner) => {
+    const limits = `Max processes             96355                96355                processes
 Max open files            ${descriptors.padEnd(20)} ${descriptors.padEnd(20)} files
 `;
-  expect(connectionsMax(limits)).toBe(connections);
-  expect(peerConnectionsMax(limits)).toBe(inner);
-});
+    expect(connectionsMax(limits)).toBe(connections);
+    expect(peerConnectionsMax(limits)).toBe(inner);
+  },
+);

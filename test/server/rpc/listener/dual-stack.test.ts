@@ -11,7 +11,7 @@ import { freePort } from '../../../harness/ports.js';
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 
-it('a listener on 0.0.0.0 reports IPv4 clients without ::ffff:, and shares one connection limit with IPv6', async () => {
+it('a dual-stack listener counts IPv4 and IPv6 clients against the same connection limit', async () => {
   const callers: unknown[] = [];
   const listeners = new Listeners({
     clock: systemClock,
