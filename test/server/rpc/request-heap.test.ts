@@ -144,7 +144,7 @@ describe('list requests on a member with a small heap', () => {
     expect(await lists()).toMatchObject([{ keys: { length: 5_000 } }, { leases: { length: 400 } }]);
   });
 
-  it('do not overestimate, and so reject, a value whose bytes look like many protobuf fields', async () => {
+  it('succeed for a value that only looks like a protobuf message too large to decode', async () => {
     await fill(1, '\n\0'.repeat(50_000));
     expect([(await member.http('/kv/k0')).status, (await member.http('/kv/?list')).status]).toEqual([200, 200]);
   });
@@ -185,7 +185,7 @@ describe('the heap budget for SDK session streams', () => {
     expect(received.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
   });
 
-  it('releases the memory of a batch even though one of its requests is still long-polling a lock', async () => {
+  it('releases the memory of a request batch while one of its requests is still blocked on a lock', async () => {
     const name = Buffer.from('n');
     await member.leases.grant({ id: 1n, ttl: 600n });
     const acquire = GrantAcquireRequest.fromPartial({ attempt: 'a', lease: 1n, names: [name] });

@@ -45,7 +45,7 @@ describe('member shutdown', () => {
   it.each([
     ['a lock', lock],
     ['an election', campaign],
-  ])('fails a call that waits for %s, and deletes the key that queued the caller', async (_, enter) => {
+  ])('fails a call that is waiting for %s, and removes the caller from the wait queue', async (_, enter) => {
     await enter(1n);
     const waiter = refusalOf(enter(2n));
     await expect.poll(keys).toEqual(['n/1', 'n/2']);

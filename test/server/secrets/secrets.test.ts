@@ -37,7 +37,7 @@ it('an auth token signature verifies only with the signing key and the unchanged
   expect(nodeSecrets.isSigned(key, 'text', signature.slice(1))).toBe(false);
 });
 
-it('an auth token in use does not expire early when the replicated clock advances in coarse steps', () => {
+it('an auth token in use stays valid even if its TTL is shorter than one tick of the replicated clock', () => {
   const auth = new AuthTable();
   auth.apply({ kind: 'addUser', name: 'alice', password: 'hash' });
   const alice = auth.user('alice');

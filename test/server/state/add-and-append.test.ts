@@ -152,7 +152,7 @@ describe('the Txn extensions (atomic add, sequential append, key count compare)'
     expect(store.apply(txn([op])).outcome).toMatchObject({ code: 'NO_SPACE' });
   });
 
-  it('share a Raft log entry only among Txns that consist of one add, and never with plain puts', () => {
+  it('are batched into one Raft log entry only if each Txn consists of a single atomic add', () => {
     const commands = [txn([add('n', 1)]), txn([add('n', 1)]), put('k'), put('k'), all, all];
     const batched = commands.map((command) => ({
       data: Buffer.alloc(1),

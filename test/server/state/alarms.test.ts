@@ -52,7 +52,7 @@ describe('a NOSPACE alarm', () => {
     expect(outcome).toMatchObject({ detail: 'member 1 has no space: delete keys and compact' });
   });
 
-  it('that rejected a write also fails its deduplicated retry, even after the alarm is cleared', () => {
+  it('causes a NO_SPACE error that the session caches, so a retry fails even after the alarm is cleared', () => {
     const machine = machineWith(FULL);
     const write = (sequence: number, command: Command): string =>
       codeOf(machine.apply(command, 0, 0, { session: 1, sequence, settled: 0 }));
@@ -81,7 +81,7 @@ describe('alarms', () => {
   const listed = (machine: StateMachine): string[] =>
     machine.alarms.all().map(({ member, type, isOwn }) => `${member} ${type}${isOwn ? ' own' : ''}`);
 
-  it('appear in the result of a raise or clear command, unless the alarm to clear was not active', () => {
+  it('are returned by the command that raises or clears them, but clearing an inactive alarm returns none', () => {
     const machine = machineWith(FULL);
     const outcomeOf = (command: Command): unknown => machine.apply(command).outcome;
     const answer = (...alarms: readonly Alarm[]): unknown => ({ ok: true, result: { kind: 'changeAlarm', alarms } });

@@ -130,7 +130,7 @@ describe('lease expiry and checkpoint commands', () => {
     expect(deletedKeys(applied)).toEqual(['c@5.0 leaseExpired', 'a@6.0 leaseExpired', 'b@6.1 leaseExpired']);
   });
 
-  it('postpone further leases at the limit of deleted keys per command, but expire at least one lease', () => {
+  it('leave the remaining leases to the next command once an expiry has deleted too many keys', () => {
     const machine = machineWith(1n, 2n, 3n);
     for (let i = 0; i <= EXPIRE_KEYS_TARGET; i += 1) machine.apply(put(`k${i}`, '', { lease: 1n }), TERM);
     machine.apply(put('z', '', { lease: 2n }), TERM);
@@ -147,7 +147,7 @@ describe('lease expiry and checkpoint commands', () => {
     [0, 0],
     [-5, 0],
   ])(
-    'store a remaining TTL only if it is within the 5000 ms TTL, or else 0 (%i ms is stored as %i)',
+    "checkpoint a remaining time outside the lease's 5000 ms TTL as 0 (%i ms is stored as %i)",
     (remainingMs, noted) => {
       const machine = machineWith(1n);
       machine.apply(checkpoint(TERM, { id: 1n, remainingMs: 3000 }), TERM);

@@ -40,7 +40,7 @@ const write: fc.Arbitrary<Command> = fc.oneof(
 );
 
 it.each(Object.entries(commands))(
-  'collecting the keys to delete in advance does not change the result, events or writes of any %s',
+  'scanning the keys to delete before apply (an optimization) does not change the outcome of a random %s',
   (_, arbitrary) => {
     const runs = fc.record({
       before: fc.array(write, { minLength: 10, maxLength: 40 }),
@@ -72,7 +72,7 @@ it.each(Object.entries(commands))(
   },
 );
 
-it('a Txn whose keys to delete were collected in advance also deletes keys that it has just put in the range', () => {
+it('a range delete in a Txn removes keys that the Txn has just put, even if the range was scanned before apply', () => {
   const machine = StateMachine.create({ members: [] });
   for (const one of 'bdfh') machine.apply(put(one));
   const command = txn([del('f', '\0'), put('c'), put('h'), put('a'), txn([del('b', '\0')])]);
@@ -84,7 +84,7 @@ it('a Txn whose keys to delete were collected in advance also deletes keys that 
   expect(events.map(({ revision }) => revision.sub)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
 });
 
-it('collecting the keys of a large delete in advance runs in bounded steps and does not change the state', () => {
+it('the state machine scans the keys of a large delete in bounded steps before apply, without changing the state', () => {
   const machine = StateMachine.create({ members: [] });
   for (let number = 0; number < 10; number += 1) machine.apply(put(`k${number}`, 'v'));
   const { revision, liveBytes } = machine;

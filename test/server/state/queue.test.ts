@@ -55,7 +55,7 @@ describe('the job queue operations enqueue and claim', () => {
     expect(outcome).toMatchObject({ result: { results: [{ applied: false, value: 1 }] } });
   });
 
-  it("keep a consumer's next job active if a Txn repeats the previous job's acknowledgment or the claim", () => {
+  it("do not complete a consumer's next job when a Txn acknowledges the previous job twice", () => {
     const store = storeWith(enqueue('1'), enqueue('2'), enqueue('3'), claim('a'));
     store.apply(txn([ack(store, 'a'), ack(store, 'a'), claim('a')]));
     expect(contents(store)).toEqual(['active/a/0000=2', 'depth=2', 'ready/#=3']);
@@ -89,12 +89,12 @@ describe('the job queue operations enqueue and claim', () => {
     expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1', 'idle/!=a/0000', 'ready/!=xxxxxxxxxx', 'ready/#=2']);
   });
 
-  it("fail with DUPLICATE_KEY if a new job's generated key belongs to a job copied from another cluster", () => {
+  it('fail with DUPLICATE_KEY if the key generated for a new job already exists', () => {
     const store = storeWith(put('q/ready/0000000000000003-000001', 'copied'));
     expect(store.apply(txn([enqueue('new')])).outcome).toMatchObject({ ok: false, code: 'DUPLICATE_KEY' });
   });
 
-  it('deliver jobs in order among thousands of deleted keys, and find a job put back among those keys', () => {
+  it('keep delivering jobs in order after completed jobs have left thousands of tombstones', () => {
     const random = seededRandom(1);
     const store = storeWith(claim('a'), enqueue('0'));
     const tokenOf = () => store.range(range('q/active/a/0000'), 1).kvs[0];

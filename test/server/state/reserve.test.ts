@@ -29,7 +29,7 @@ function acceptedBytes(store: MachineOnDisk, reserve: ReserveUse, keyOf: (n: num
 }
 
 describe('the space reserved for writes during a NOSPACE alarm', () => {
-  it('lets user data fill only half, lets bookkeeping records fill the rest, and is freed by deletes', () => {
+  it('gives at most half to application data, so that coordination metadata can still be written', () => {
     const store = fullStore();
     expect(acceptedBytes(store, 'data', (n) => `data ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
     expect(acceptedBytes(store, 'records', (n) => `record ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
@@ -37,14 +37,14 @@ describe('the space reserved for writes during a NOSPACE alarm', () => {
     expect(acceptedBytes(store, 'records', (n) => `later ${n}`)).toBe(4 * VALUE.length);
   });
 
-  it('limits the bytes written by overwriting one key, until a compaction resets the count', () => {
+  it('can be used up by overwriting a single key, and is available again after a compaction', () => {
     const store = fullStore();
     expect(acceptedBytes(store, 'data', () => 'job')).toBe(RESERVE_WRITTEN_BYTES / 2);
     store.apply(compact(store.machine.revision));
     expect(acceptedBytes(store, 'data', () => 'job')).toBe(RESERVE_WRITTEN_BYTES / 2);
   });
 
-  it('is not used without an alarm, and is reset for the next alarm', () => {
+  it('is fully available for a new alarm after the previous alarm was cleared', () => {
     const store = fullStore();
     acceptedBytes(store, 'records', (n) => `first ${n}`);
     store.apply(alarm('clear'));
@@ -57,7 +57,7 @@ describe('the space reserved for writes during a NOSPACE alarm', () => {
     ['is cleared', alarm('clear')],
     ['is raised again by an operator', alarm('raise', 1n, false)],
     ['is removed with its member', { kind: 'changeMember', change: 'remove', id: 1n, peerUrls: [] }],
-  ])('is not replenished when one of two active alarms %s', (_, command) => {
+  ])("stays exhausted while one member's alarm is active, even if another member's alarm %s", (_, command) => {
     const store = fullStore();
     acceptedBytes(store, 'records', (n) => `first ${n}`);
     store.apply(alarm('raise', 2n));

@@ -55,7 +55,7 @@ describe('a client session (which deduplicates retried writes)', () => {
     ['a TTL above the maximum', '', SESSION_TTL_MS_MAX + 1, 'INVALID_SESSION'],
     ['TTL 0', '', 0, 'INVALID_SESSION'],
     ['a fractional TTL', '', 0.5, 'INVALID_SESSION'],
-  ])('has its name and TTL validated: opening it with %s returns $3', (_, name, ttlMs, code) => {
+  ])('can be opened only with a valid name and TTL (%s: $3)', (_, name, ttlMs, code) => {
     expect(summary(new MachineOnDisk().apply(sessionOpen(name, ttlMs)))).toMatch(new RegExp(`^${code}`));
   });
 
@@ -68,7 +68,7 @@ describe('a client session (which deduplicates retried writes)', () => {
     expect(disk.apply(sessionOpen(''), TERM).outcome).toMatchObject({ result: { id: SESSIONS_MAX + 1 } });
   });
 
-  it('rejects a non-write command and consumes its sequence number', () => {
+  it('rejects an internal Raft command that is submitted as a write, and accepts the next write', () => {
     const disk = withSession();
     const kinds = [
       clusterTime(TERM, 5),
@@ -85,7 +85,7 @@ describe('a client session (which deduplicates retried writes)', () => {
     expect(summary(write(disk, put('a'), kinds.length + 1))).toBe('ok');
   });
 
-  it('must accompany a no-op write, which otherwise fails with UNKNOWN_COMMAND', () => {
+  it('is required for a no-op write: without a session, the no-op fails with UNKNOWN_COMMAND', () => {
     expect(summary(new MachineOnDisk().apply(VOID))).toBe('UNKNOWN_COMMAND a void write of no session');
   });
 
@@ -100,7 +100,7 @@ describe('a client session (which deduplicates retried writes)', () => {
     expect(summary(write(disk, revoke(7n), 3))).toMatch(/^LEASE_NOT_FOUND/);
   });
 
-  it('accepts a gap in sequence numbers only if the client has marked the skipped numbers as finished', () => {
+  it('lets a client skip sequence numbers only if the client has acknowledged the skipped numbers', () => {
     const disk = withSession();
     write(disk, put('a'), 1);
     expect(summary(write(disk, put('b'), 9, { settled: 8 }))).toBe('ok');
@@ -255,7 +255,7 @@ describe('the Raft command that advances the clock for session expiry', () => {
 });
 
 describe('the retry of an already applied Txn', () => {
-  it('fails with REPLY_TOO_OLD if it has a Range between two writes and compaction has reached its revision', () => {
+  it('fails with REPLY_TOO_OLD if compaction has discarded the state that the Txn read between two writes', () => {
     const disk = withSession();
     const between = txn([put('a', '1'), range('a'), put('b', '2')]);
     write(disk, between, 1);
@@ -265,7 +265,7 @@ describe('the retry of an already applied Txn', () => {
     expect(summary(write(disk, between, 1))).toBe('REPLY_TOO_OLD it reads revision 2, compacted up to 2');
   });
 
-  it('fails with REPLY_TOO_OLD only once compaction has passed its revision, if the Txn is read-only', () => {
+  it('fails with REPLY_TOO_OLD if the revision that a read-only Txn read has been compacted away', () => {
     const disk = withSession();
     disk.apply(put('a', '1'));
     write(disk, txn([range('a'), txn([range('a')])]), 1);

@@ -48,7 +48,7 @@ describe('StateMachine Put', () => {
     expect(real.range(range('a')).kvs).toEqual([kv('a', '3', 5, 5, 1)]);
   });
 
-  it('creates a new revision with ignoreValue or ignoreLease', () => {
+  it('keeps the old value with ignoreValue, and increments the revision with ignoreValue or ignoreLease', () => {
     const real = machineAfter(put('a', '1'), put('a', '', { ignoreValue: true }));
     expect(real.range(range('a')).kvs).toEqual([kv('a', '1', 2, 3, 2)]);
     real.apply(put('a', '2', { ignoreLease: true }));
@@ -62,7 +62,7 @@ describe('StateMachine Put', () => {
     ['with ignoreValue on a deleted key', put('gone', '', { ignoreValue: true }), 'KEY_NOT_FOUND'],
     ['with an unknown lease', put('a', '', { lease: 7n }), 'LEASE_NOT_FOUND'],
     ['with both a missing key and an unknown lease', put('b', '', { ignoreValue: true, lease: 7n }), 'LEASE_NOT_FOUND'],
-  ])('fails %s and changes nothing', (_, command, code) => {
+  ])('rejects an invalid request and changes nothing: a put %s', (_, command, code) => {
     const real = machineAfter(put('a', '1'), put('gone'), del('gone'));
     const applied = real.apply(command);
     expect(codeOf(applied)).toBe(code);
@@ -214,7 +214,7 @@ describe('StateMachine Txn', () => {
     expect(codeOf(real.apply(command))).toBe('ok');
   });
 
-  it('accepts a Range at revision -1 only before the first compaction', () => {
+  it('treats a Range at revision -1 as valid in a never-compacted store, and as COMPACTED after a compaction', () => {
     const real = machineAfter(put('a'));
     expect(codeOf(real.apply(txn([range('a', '', { revision: -1 })])))).toBe('ok');
     expect(codeOf(real.apply(txn([range('a', '', { revision: -2 })])))).toBe('COMPACTED');
@@ -257,7 +257,7 @@ describe('StateMachine Compact', () => {
     [[2], 1, 'COMPACTED'],
     [[2], 3, 'ok'],
   ])(
-    'validates the revision: returns $2 for revision $1 in a store at revision 3, earlier compactions $0',
+    'rejects compacted and future revisions ($2 for revision $1 of 3, earlier compactions: $0)',
     (earlier, revision, code) => {
       const real = machineAfter(put('a'), put('a'), ...earlier.map(compact));
       const applied = real.apply(compact(revision));

@@ -163,7 +163,7 @@ describe('verification of the stored state', () => {
     );
   });
 
-  test('reports a compacted-away revision as missing if the record of the compaction is lost', async () => {
+  test('reports compacted revisions as missing if the record that stores the compacted revision is lost', async () => {
     const failure = await startupErrorAfter(remove(stateKey(1, compactedSubkey)), remove(revision(2)));
     expect(failure.message).toContain('revision 2 is missing');
   });

@@ -87,7 +87,7 @@ describe("a new MemberStore (a member's on-disk Raft log and state)", () => {
     expect(machine.grants.clock).toEqual({ lastPlace: first, lastToken: first, changes: first });
   });
 
-  test('starts a boot counter that increases on every restart, even after a crash', async () => {
+  test('counts how often it has been opened, across crashes and clean restarts', async () => {
     await crash();
     expect(loaded.boot).toBe(2);
     await store.close();
@@ -362,7 +362,7 @@ describe('compacting the Raft log on disk', () => {
     expect(failure.message).toContain('a trim beyond the durable state');
   });
 
-  test('may go up to an applied index that was saved without fsync, once a later write has been fsynced', async () => {
+  test('may delete entries whose applied state became durable only through the fsync of a later write', async () => {
     await store.save({ state: stateUpTo(5, 8, 1) }, NO_SYNC);
     await store.save({ hardState: hard(1, 8) }, SYNC);
     await store.save({ trimTo: meta(8, 1) }, SYNC);

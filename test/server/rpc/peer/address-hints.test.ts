@@ -138,7 +138,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       await connected(one);
     });
 
-    it('a member replaces an open connection only when the peer has restarted', async () => {
+    it('a member keeps its open connection when the peer dials back, unless the peer has restarted', async () => {
       const port = await freePort();
       record = OTHER_IP;
       const oldAddress = await proxy(port);
@@ -200,7 +200,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       expect([copy.logged.includes('peer connected'), original.refusals]).toEqual([false, []]);
     });
 
-    it("a member started from copied data at the original's address rejects the original's peer", async () => {
+    it("the connection is rejected if that IP now runs a member with a copy of the peer's data directory", async () => {
       const { port, first, second, listen } = await stoppedPair();
       const copy = await start(2n, { listen, hints: await load(second) });
       await start(1n, { ...dialing(port), hints: await load(first) });
@@ -208,7 +208,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
     });
 
     it.each([0n, 1n])(
-      'an unrelated cluster with the same IDs at that IP rejects the connection (removed member: %s)',
+      'another cluster at that IP rejects the connection despite equal cluster and member IDs (removed ID: %s)',
       async (removed) => {
         const { port, first, listen } = await stoppedPair();
         const stranger = await start(2n, { listen });
@@ -233,7 +233,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
     });
 
     it.each(['DNS', 'a copied data directory'])(
-      'a member in another Kubernetes namespace rejects a connection made through %s',
+      'a member rejects a peer from another Kubernetes namespace that found its address through %s',
       async (way) => {
         const { port, first, second, listen } = await stoppedPair();
         if (way === 'DNS') record = '127.0.0.1';
@@ -292,7 +292,7 @@ it('sourceIpOf extracts the IP from an IPv4, IPv4-mapped or IPv6 socket address'
   expect(addresses.map(sourceIpOf)).toEqual(['10.0.0.1', '10.0.0.1', 'fd00::1', undefined, undefined]);
 });
 
-it('a peer handshake uses protocol version 2, which older releases reject, only when dialing a cached peer IP', () => {
+it('a peer handshake requires protocol version 2 only if it names the data directory that the peer must have', () => {
   const versionOf = (toDirectoryId?: bigint) =>
     hello({ clusterId: 7n, memberId: 1n }, 2n, 'snapshot', toDirectoryId).protocolVersion;
   expect([versionOf(), versionOf(5n)]).toEqual([1, 2]);
@@ -308,7 +308,7 @@ it('the cache file of peer IPs keeps addresses across restarts, and its corrupt 
   await expect.poll(() => saved(folder)).toBe('a 10.0.0.1 1\ne fd00::5 5\n');
 });
 
-it('a member that loads a 0.2.0 peer IP cache keeps only IPs that DNS confirms, and not its old directory ID', async () => {
+it('a member that loads peer IPs cached by release 0.2.0 keeps only the IPs that DNS confirms', async () => {
   const folder = await dataDir();
   await writeFile(join(folder, 'peer-addresses'), 'self f\na 10.0.0.1 1\nb 10.0.0.2 2\n');
   const addresses = await load(folder, ['10.0.0.2']);

@@ -69,7 +69,7 @@ it('ExitDetector does not probe whether a peer has exited while a stream in eith
   expect(seen.probes).toHaveLength(1);
 });
 
-it("ExitDetector probes for a peer's exit despite a half-open stream that a newer stream has replaced", async () => {
+it('ExitDetector checks whether a peer has exited even if an obsolete stream from it remains open', async () => {
   const { detector, seen, control } = await connected();
   const newer = {};
   detector.incomingUsed('bulk', newer);

@@ -67,7 +67,7 @@ describe('peer encoding of forwarded proposals', () => {
     refused: fc.array(refused),
   });
 
-  it('round-trips, and puts proposals that need a newer release into a frame type of their own', () => {
+  it('round-trips, and uses a separate frame type for proposals that older releases cannot apply', () => {
     fc.assert(
       fc.property(fc.oneof(forward, result), (sent) => {
         const [frame = Buffer.alloc(0)] = encodeFrames([sent]);
@@ -96,7 +96,7 @@ describe('peer encoding of the messages that compare state hashes', () => {
     );
   });
 
-  it('ignores a check with an unknown purpose or hash format', () => {
+  it('drops a received message whose type or hash format is unknown', () => {
     for (const value of [
       { purpose: StateCheckPurpose.ASK, index: 1n, sum: undefined },
       { purpose: 9 as StateCheckPurpose, index: 1n, sum: { origin: 0n, sum: 1 } },

@@ -213,7 +213,7 @@ describe('GrpcPeerTransport', () => {
     expect(one.logged.join()).not.toContain('peer refused');
   });
 
-  it('stops dialing an unknown peer that reconnects without a URL, but accepts its messages', async () => {
+  it("stops dialing a non-member's old URL once that peer reconnects without advertising a URL", async () => {
     const [one] = await pair([7n, 7n]);
     const peers = new Map([[1n, [one.url]]]);
     const unusedUrl = `http://127.0.0.1:${await freePort()}`;
@@ -289,14 +289,14 @@ describe('GrpcPeerTransport', () => {
     expect(ahead).toBeLessThan(40_000_000);
   });
 
-  it('sends a snapshot to the connected address, even if the peer URL has changed', async () => {
+  it('sends a snapshot to the address of the open peer connection, even if the peer URL has since changed', async () => {
     const [one] = await pair([7n, 7n]);
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     one.transport.update(new Map([[2n, [`http://127.0.0.1:${await freePort()}`]]]), new Set());
     expect(await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined })).toBe(9);
   });
 
-  it("merges concurrent fetches of a peer's diagnostic report, and drops the oldest events of a large one", async () => {
+  it("sends a single request for concurrent fetches of a peer's diagnostic report", async () => {
     const [one, two] = await pair([7n, 7n]);
     const events = Array.from({ length: 400 }, (_, at) =>
       ClusterEvent.fromPartial({ number: BigInt(at + 1), text: 'x'.repeat(2_000) }),
@@ -312,7 +312,7 @@ describe('GrpcPeerTransport', () => {
     expect([report?.events.length, report?.events.at(-1)?.number]).toEqual([200, 400n]);
   });
 
-  it('times out the fetch of a diagnostic report, and sends no report to a non-member', async () => {
+  it("fails to fetch a peer's diagnostic report if the peer hangs or the requester is not a member", async () => {
     const [one, two] = await pair([7n, 7n]);
     two.transport.reports.provide(() => new Promise(() => undefined));
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);

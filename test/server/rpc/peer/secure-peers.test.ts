@@ -167,14 +167,17 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
 it.each<[name: string, served: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
   ['a plaintext port with TLS', 'http', 'https', 'the other side speaks plain text, not TLS', 'use http://'],
   ['a TLS port in plaintext', 'https', 'http', 'use https://', 'use https://'],
-])('both peers log a TLS/plaintext mismatch when one dials %s', async (_, served, dialled, atCaller, atCallee) => {
-  const options = { ...TRUSTED(), ...withCertificate(good) };
-  const called = await member(2n, options, served);
-  const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);
-  const calling = await member(1n, options, 'http', url);
-  await expect.poll(() => calling.logged.join('\n')).toContain(atCaller);
-  await expect.poll(() => called.logged.join('\n')).toContain(atCallee);
-});
+])(
+  'both peers log the protocol mismatch when only one of them uses TLS: dialing %s',
+  async (_, served, dialled, atCaller, atCallee) => {
+    const options = { ...TRUSTED(), ...withCertificate(good) };
+    const called = await member(2n, options, served);
+    const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);
+    const calling = await member(1n, options, 'http', url);
+    await expect.poll(() => calling.logged.join('\n')).toContain(atCaller);
+    await expect.poll(() => called.logged.join('\n')).toContain(atCallee);
+  },
+);
 
 it('peers with valid certificates connect and transfer a snapshot over TLS', async () => {
   const options = { ...TRUSTED(), ...withCertificate(good), 'peer-cert-allowed-hostname': 'localhost' };

@@ -305,7 +305,7 @@ describe('requests on an SDK session stream', () => {
     ]);
   });
 
-  it('are replaced by a no-op, to avoid a sequence gap, if a member of an older release cannot apply them', async () => {
+  it('fail with UNIMPLEMENTED, without leaving a sequence gap, if a member is too old to apply them', async () => {
     const client = await opened();
     client.send([request(1, { $case: 'compact', value: CompactionRequest.fromPartial({ revision: 4n }) }, 1)]);
     sessions.writes[0]?.answer.reject(new QuorateError('UNIMPLEMENTED', 'member 3 runs an older release'));
@@ -383,7 +383,7 @@ describe('a rejected request on an SDK session', () => {
     expect(client.received.failureOf(1)).toBe(`${code} NOT_APPLIED`);
   });
 
-  it('fails on retry with SEQUENCE_SETTLED, because a no-op has already used its sequence number', async () => {
+  it('is not applied if the client resends it with the same sequence number', async () => {
     const client = await opened();
     client.send([request(1, putting('k'), 1)]);
     sessions.writes[0]?.answer.resolve({ kind: 'void' });
@@ -391,7 +391,7 @@ describe('a rejected request on an SDK session', () => {
     expect(client.received.failureOf(1)).toBe('SEQUENCE_SETTLED NOT_APPLIED');
   });
 
-  it('gets the cached reply instead of the validation error if its sequence number was already applied', async () => {
+  it("gets the earlier write's cached reply if it reuses the sequence number of an applied write", async () => {
     const client = await opened();
     client.send([request(1, putting(''), 1), request(2, putting(''), 2)]);
     sessions.writes[0]?.answer.resolve({ kind: 'put', answer: { header, prevKv: undefined } });
@@ -511,7 +511,7 @@ describe('flow control on an SDK session stream', () => {
     expect(client.isPaused).toBe(true);
   });
 
-  it('releases memory exactly once if an invalid request ends the stream during a batch of replies', async () => {
+  it('frees all reserved memory exactly once if an invalid request ends the stream while replies are pending', async () => {
     const client = await opened();
     for (let number = 1; number <= requestsInFlightMax; number += 1) client.send([request(number, reading('k'))]);
     client.send([request(1, reading('k'))]);
@@ -621,7 +621,7 @@ describe('replies on an SDK session stream', () => {
     expect(client.received.times).toEqual([start, start + 5_000]);
   });
 
-  it('become RESPONSE_TOO_LARGE errors if oversized, which for a write report that it was applied', async () => {
+  it('are replaced by a RESPONSE_TOO_LARGE error if they exceed the size limit', async () => {
     const client = await opened();
     const value = 'x'.repeat(1024 * 1024);
     const huge = Array.from({ length: 130 }, () => ({ ...kv(0), value }));

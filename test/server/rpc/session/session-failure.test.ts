@@ -12,7 +12,7 @@ function codesOf(outcome: Outcome): string[] {
 }
 
 describe('the error reply to a request on an SDK session', () => {
-  it('marks a write as maybe applied only for OUTCOME_UNKNOWN, as applied only if its reply is too large or old', () => {
+  it('reports whether a failed write was applied, which is unknown only for the code OUTCOME_UNKNOWN', () => {
     expect(codesOf(Outcome.UNKNOWN)).toEqual(['OUTCOME_UNKNOWN']);
     expect(codesOf(Outcome.APPLIED)).toEqual(['REPLY_TOO_LARGE', 'REPLY_TOO_OLD', 'RESPONSE_TOO_LARGE']);
     expect(codesOf(Outcome.UNSPECIFIED)).toEqual([]);

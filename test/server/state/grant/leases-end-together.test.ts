@@ -18,7 +18,7 @@ it("a lock skips a waiter whose lease expires in the same log entry as the holde
   expect(state.grants.size).toBe(1);
 });
 
-it("if the leases of a lock's holder and a waiter expire together, only the holder's handover delay applies", () => {
+it("a waiter whose lease expires together with the lock holder's does not delay the handover to the next waiter", () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n, 3n]) state.apply(grant(lease), TERM);
   state.apply(acquire('holder', 1n, { lockDelayMs: 1000 }), TERM);

@@ -6,7 +6,7 @@ import { acquire } from '../grant-commands.js';
 
 const TERM = 3;
 
-it('the delay before a lost lock is handed over is not shortened by a clock update proposed before the loss', () => {
+it('a stale update of the replicated clock does not shorten the delay before a lost lock goes to the next waiter', () => {
   const state = StateMachine.create({ members: [] });
   for (const lease of [1n, 2n]) state.apply(grant(lease), TERM);
   state.apply(acquire('lost', 1n, { lockDelayMs: 4000 }), TERM);

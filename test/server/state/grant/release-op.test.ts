@@ -51,7 +51,7 @@ describe('the Txn operation that releases a lock', () => {
     expect(holders(machine)).toEqual([['a', 1]]);
   });
 
-  it('does not shorten the delay before a lost lock is handed to the next waiter', () => {
+  it('fails with FENCED if the lock was already force-released, and does not hand the lock over early', () => {
     const machine = contended({ kind: 'grantForce', name: 'n', token: 1 });
     expect(machine.apply(txn([releaseOp('a')])).outcome).toMatchObject({ code: 'FENCED' });
     expect(machine.grants.find('b')?.token).toBe(0);
@@ -71,21 +71,24 @@ describe('the Txn operation that releases a lock', () => {
   it.each([
     ['n0', false],
     ['o0', true],
-  ])('needs write permission for every lock acquired together (permitted range ends at %s)', (rangeEnd, ok) => {
-    const changes: readonly AuthChange[] = [
-      { kind: 'addUser', name: 'root', password: '' },
-      { kind: 'grantRole', user: 'root', role: 'root' },
-      { kind: 'addUser', name: 'u', password: '' },
-      { kind: 'addRole', name: 'r' },
-      { kind: 'grantPermission', role: 'r', permission: { key: 'n/', rangeEnd, right: 'write' } },
-      { kind: 'grantRole', user: 'u', role: 'r' },
-      { kind: 'enable', tokenKey: 'key' },
-    ];
-    for (const command of [release('a'), txn([releaseOp('a')])]) {
-      const machine = contended(...changes.map((change): Command => ({ kind: 'changeAuth', change })));
-      expect(machine.apply(command, 0, 0, undefined, machine.auth.user('u')?.login).outcome.ok).toBe(ok);
-    }
-  });
+  ])(
+    "requires write permission on all locks that were acquired as a group (the permission's range end: %s)",
+    (rangeEnd, ok) => {
+      const changes: readonly AuthChange[] = [
+        { kind: 'addUser', name: 'root', password: '' },
+        { kind: 'grantRole', user: 'root', role: 'root' },
+        { kind: 'addUser', name: 'u', password: '' },
+        { kind: 'addRole', name: 'r' },
+        { kind: 'grantPermission', role: 'r', permission: { key: 'n/', rangeEnd, right: 'write' } },
+        { kind: 'grantRole', user: 'u', role: 'r' },
+        { kind: 'enable', tokenKey: 'key' },
+      ];
+      for (const command of [release('a'), txn([releaseOp('a')])]) {
+        const machine = contended(...changes.map((change): Command => ({ kind: 'changeAuth', change })));
+        expect(machine.apply(command, 0, 0, undefined, machine.auth.user('u')?.login).outcome.ok).toBe(ok);
+      }
+    },
+  );
 
   it('round-trips through the Raft log encoding, and requires data format version 6', () => {
     const command = txn([], [txn([releaseOp('a', '\xff')])]);

@@ -74,7 +74,7 @@ describe('a range with 21 live keys among 20,000 deleted ones', () => {
     expect(count(machine, range(...OUTBOX, { revision: 3 }))).toBe(2);
   });
 
-  it('counts only the live keys towards the number of keys that a delete could remove', () => {
+  it('counts as 21 keys in the estimate of the largest possible delete', () => {
     expect(usedOutbox().deletableKeys).toBe(21);
   });
 });

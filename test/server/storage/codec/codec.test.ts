@@ -128,7 +128,7 @@ describe('storage keys', () => {
     );
   });
 
-  test('of one copy of the state form a contiguous range that starts with the applied index record', () => {
+  test('of different on-disk copies of the state machine fall into separate key ranges', () => {
     const subkeys = [
       keys.appliedSubkey,
       keys.compactedSubkey,

@@ -37,7 +37,7 @@ describe.each(ENGINES)('startup on %s with a randomly corrupted file', (engine) 
   });
 
   test.each(['killed', 'stopped'])(
-    'fails with an error or loses no data, if the member was previously %s',
+    'either fails with an error or starts without data loss (the member had been %s)',
     async (end) => {
       const whole = await startOn(await copyOf(join(folder, end), folder), engine);
       expect(whole.lastIndex).toBeGreaterThan(360);

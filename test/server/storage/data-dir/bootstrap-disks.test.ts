@@ -17,13 +17,13 @@ const madeAt = (...times: readonly number[]): BootstrapDisks =>
 const NOW = Date.UTC(2026, 11, 24);
 
 describe('the initial revision and fencing token of a new cluster', () => {
-  it("derives from the newest data directory's creation time, and is 1 if any time is unknown", () => {
+  it("is computed from the latest creation time of the members' data directories, or is 1 if one is unknown", () => {
     expect(firstNumberOf(madeAt(NOW, NOW - 5, 0))).toBe(firstNumberOf(madeAt(NOW)));
     expect(firstNumberOf(bootstrapDisks(datedDisk('d', NOW), '0123456789abcdef'))).toBe(1);
     expect(firstNumberOf(bootstrapDisks())).toBe(1);
   });
 
-  it('grows with the creation time faster than an earlier cluster can issue tokens, so no token repeats', () => {
+  it('is higher than any token that a busy cluster created one second earlier has issued', () => {
     const grantsInSecond = 10_000;
     const after = firstNumberOf(madeAt(NOW + 1_000)) - firstNumberOf(madeAt(NOW));
     expect(after).toBeGreaterThan(grantsInSecond * TOKENS_PER_GRANT_MAX);
@@ -50,25 +50,25 @@ describe('the initial revision and fencing token of a new cluster', () => {
   });
 });
 
-describe("a new cluster's time-based initial revision, with the option for small revisions", () => {
+describe("a new cluster's time-based initial revision with --small-revisions (at most 14 digits)", () => {
   const small = (ms: number): string => datedDisk('d', ms, true);
 
   it.each([0, NOW, Date.UTC(2060, 0), 8.64e15])(
-    'has at most 14 digits for any creation time (%i), and does not affect fencing tokens',
+    'is small enough that Lua clients do not round it (creation time %i)',
     (ms) => {
       expect(String(firstRevisionOf(bootstrapDisks(small(ms))))).toMatch(/^[1-9]\d{0,13}$/);
       expect(firstNumberOf(bootstrapDisks(small(ms)))).toBe(firstNumberOf(madeAt(ms)));
     },
   );
 
-  it('grows by 100,000 per second of creation time', () => {
+  it('is 100,000 higher for a cluster that is created one second later', () => {
     expect(firstRevisionOf(bootstrapDisks(small(NOW + 1_000))) - firstRevisionOf(bootstrapDisks(small(NOW)))).toBe(
       100_000,
     );
   });
 
   it.each([datedDisk('d', NOW), 'undated'])(
-    'ignores the option if one member was initialized by an older release (disk ID %s)',
+    'is as large as without the flag if an older release initialized one member (disk ID %s)',
     (other) => {
       const disks = bootstrapDisks(small(NOW + 1), other);
       expect(firstRevisionOf(disks)).toBe(firstNumberOf(disks));
@@ -76,7 +76,7 @@ describe("a new cluster's time-based initial revision, with the option for small
   );
 });
 
-it('identity.json stores data directory IDs with timestamps in a field that older releases do not read', async () => {
+it("identity.json hides the initial members' disk IDs from older releases if all the IDs contain a timestamp", async () => {
   const file = new MemoryIdentityFile();
   const identity = { clusterId: 1n, memberId: 0n, engine: 'memory', phase: 'founding', isAlone: false } as const;
   for (const disks of [madeAt(NOW, NOW), bootstrapDisks('d1', datedDisk('d2', NOW))]) {

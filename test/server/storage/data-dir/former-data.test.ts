@@ -11,7 +11,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(folder, { recursive: true, force: true }));
 
-it('a symlinked data directory is renamed to data.removed and later deleted at its target, and the symlink stays', async () => {
+it("moving a symlinked data directory aside renames the symlink's target and keeps the symlink", async () => {
   const volume = join(folder, 'volume');
   const link = join(folder, 'link');
   await mkdir(join(volume, 'data'), { recursive: true });
