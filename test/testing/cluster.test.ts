@@ -19,7 +19,7 @@ const events = (cluster: TestCluster) => cluster.timeline.map((line) => line.rep
 const realDelay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('requests to an in-memory test cluster', () => {
-  it('reject unknown options on a client with strictOptions', async () => {
+  it('fail on a misspelled option name if the client has strictOptions enabled', async () => {
     const client = await (await start({ members: 1 })).connect('a', { strictOptions: true });
     await expect(client.kv.get('k', { timeOut: 1 } as object)).rejects.toThrow('has no option "timeOut"');
   });
@@ -129,7 +129,7 @@ describe('a client of an in-memory test cluster', () => {
     expect((await b.kv.get('k'))?.text()).toBe('v');
   });
 
-  it('can wait for a lock inside the callback in which another client holds it', async () => {
+  it('that is paused inside mutex.run() loses the lock to another client, and run() rejects', async () => {
     const cluster = await start();
     const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
     const overtaken = a.mutex('m').run(async () => {

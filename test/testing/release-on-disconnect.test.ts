@@ -102,7 +102,7 @@ it.each(Object.entries(FAULTS))(
   },
 );
 
-it('a releaseOnDisconnect lock is marked at risk (`jeopardy`) when its connection breaks, and is lost unless renewed', async () => {
+it('a releaseOnDisconnect lock is marked at risk on a disconnect, and is lost if the cluster stays unreachable', async () => {
   const { cluster, holder } = await start({ members: 1 });
   const lock = await holder.mutex('a').acquire({ releaseOnDisconnect: { grace: 5_000 } });
   await cluster.leader.crash();
@@ -122,7 +122,7 @@ it('the releaseOnDisconnect option is rejected if it is malformed, or used with 
   await expect(holder.mutex('a').acquire({ lease, ...ON })).rejects.toThrow('pass it to client.lease.grant');
 });
 
-it('aborting a pending lease.grant with releaseOnDisconnect revokes the lease that it has already created', async () => {
+it('aborting lease.grant({ releaseOnDisconnect }) just after the server created the lease revokes the lease', async () => {
   const { cluster, holder } = await start();
   const aborter = new AbortController();
   let id: LeaseId | undefined;
@@ -139,7 +139,7 @@ it('aborting a pending lease.grant with releaseOnDisconnect revokes the lease th
 });
 
 it.each(['election', 'rwLock', 'registry'] as const)(
-  'client.%s() throws if it is passed releaseOnDisconnect, which is not one of its options',
+  'client.%s() rejects the unsupported option releaseOnDisconnect',
   async (method) => {
     const { holder } = await start();
     expect(() => Reflect.apply(holder[method], holder, ['a', ON])).toThrow('has no option "releaseOnDisconnect"');

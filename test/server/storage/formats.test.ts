@@ -86,7 +86,7 @@ describe('a storage format migration', () => {
     expect(runs).toEqual(['third']);
   });
 
-  test('makes data that older releases refuse', async () => {
+  test('raises the format version, so that older releases refuse to open the data', async () => {
     await storeAt(1);
     await (await open({ migrations: [third] })).close();
     expect((await failureOf(open())).message).toMatch(/has format 3, this release reads up to format 2/);

@@ -19,7 +19,7 @@ function reply(sequence: number): StateWrite {
   return { kind: 'putReply', reply: { session: 3, sequence, settled: 0, contactMs: 5, revision: sequence, outcome } };
 }
 
-it('a large write encodes to the same records in chunks as in one pass, even if cached replies span two chunks', async () => {
+it('encoding a large write in chunks produces the same database records as encoding it in one pass', async () => {
   const clock = { lastPlace: 1, lastToken: 1, changes: 1 };
   const writes = [
     ...LARGE,
@@ -29,7 +29,7 @@ it('a large write encodes to the same records in chunks as in one pass, even if 
   expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
 });
 
-it('a large deletion encodes to the same bytes as single tombstones, but keeps no Buffer for most of them', () => {
+it('the memory-saving encoding of a large deletion produces the same bytes as encoding each tombstone separately', () => {
   const tombstones = Array.from({ length: MANY }, (_, sub): StateWrite => {
     const kv = tombstone(`k${sub}`, 2);
     return { kind: 'putRevision', revision: { main: 2, sub }, tombstone: true, kv, cause: 'delete' };

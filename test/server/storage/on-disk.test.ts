@@ -224,7 +224,7 @@ describe.each(ENGINES)('%s on a real disk', (name) => {
     await expectCode(createEngine(name, path).open(), 'CORRUPTION');
   });
 
-  test('recovers an unsynced batch from a lost WAL block if a later batch was synced', async () => {
+  test('recovers an unsynced batch whose WAL block is lost from its copy in the next synced write', async () => {
     const path = join(folder, 'torn');
     const engine = await openEngineIn(path, name);
     // Longer than a block, so that the unsynced batch begins in the first one and its repetition does not.

@@ -50,7 +50,7 @@ test('openMemberStore rejects the directory of another cluster or member, and re
   expect(member.message).toContain(MEMBER.toString(16));
 });
 
-test('a restarted initial member keeps its stored ID over the configured one, even if it never published its name', async () => {
+test('a member that restarts right after bootstrap keeps its stored member ID, even if another ID is configured', async () => {
   const options = { engine: new MemoryEngine(), identityFile: new MemoryIdentityFile(), name: 'me' };
   const named = { id: MEMBER, name: 'a.test:2', peerUrls: ['http://a.test:2'], clientUrls: [] };
   const bootstrap = { conf: CONF, members: [named] };
@@ -72,7 +72,7 @@ test('openMemberStore rejects the directory of another engine before opening it'
   await engine.close();
 });
 
-test('openMemberStore rejects an empty database that has an identity file', async () => {
+test('openMemberStore rejects an empty database if identity.json shows that the directory was already initialized', async () => {
   await change(async (engine) => {
     const iterator = engine.iterate(everyKey);
     const pairs = await iterator.next(100);
@@ -85,7 +85,7 @@ test('openMemberStore rejects an empty database that has an identity file', asyn
   expect(await refusal()).toMatchObject({ code: 'ENGINE_EMPTIED' });
 });
 
-test('openMemberStore rejects a database without an identity file', async () => {
+test('openMemberStore rejects an existing database whose identity.json (cluster and member ID) is missing', async () => {
   expect(await refusal({ identityFile: new MemoryIdentityFile() })).toMatchObject({ code: 'IDENTITY_MISSING' });
 });
 

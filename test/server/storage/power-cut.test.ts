@@ -216,7 +216,7 @@ describe('a power failure at every crash point of the first startup', () => {
     expect(at).toBe(8);
   });
 
-  test('leaves a directory that another member ID can use only if the first ID was not yet stored', async () => {
+  test('leaves a directory that rejects other members exactly if the original member ID was already stored', async () => {
     const taken: string[] = [];
     for (let at = 0; at <= 8; at += 1) {
       const cut = new PowerCut(at);

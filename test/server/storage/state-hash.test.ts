@@ -194,7 +194,7 @@ describe('the incremental state hash (which detects diverged members)', () => {
     );
   });
 
-  it("is tagged with a unique ID of its starting point on a member that joined after the cluster's creation", async () => {
+  it('starts from a unique baseline ID on a member that joins an existing cluster', async () => {
     const origins = new Set<number>();
     for (const memberId of [MEMBER, 2n]) {
       const disk = new MemoryDisk({});
@@ -238,7 +238,7 @@ describe("a member's history of state hashes by log index", () => {
     [{ writes: 1, revision: 1 }],
   ];
 
-  it("matches another member's history at every retained index after adopting that member's hash at one index", () => {
+  it('can be aligned with the hash of another member at one index, and then matches at the other indexes too', () => {
     const old = new StateHashes();
     for (const [index, term] of [5, 2 ** 32 - 1, 7, 9].entries()) old.add(...entry(term), index + 1);
     const young = new StateHashes();

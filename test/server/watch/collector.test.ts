@@ -25,7 +25,7 @@ function collect(collector: Collector, ...selections: readonly string[]) {
   return { watchers, keys: watchers.map(({ collected }) => collected?.events.map(({ kv }) => kv.key).join('')) };
 }
 
-describe('collecting new events into a list for each watcher', () => {
+describe('collecting watch events into per-watcher lists for delivery', () => {
   it('shares one list among watchers of the same events, even beyond the memory limit', () => {
     const { watchers, keys } = collect(new Collector(BYTES_MAX), 'abcdefgh', 'abcdefgh');
     expect(keys).toEqual(['abcdefgh', 'abcdefgh']);
@@ -36,14 +36,14 @@ describe('collecting new events into a list for each watcher', () => {
     expect(collect(new Collector(BYTES_MAX), 'abc', 'bcd').keys).toEqual(['abc', 'bcd']);
   });
 
-  it('lets only one list keep growing beyond the memory limit, and skips the watchers of other growing lists', () => {
+  it('lets only one list keep growing once the memory limit is reached', () => {
     const collector = new Collector(BYTES_MAX);
     const { watchers, keys } = collect(collector, 'abcdefgh', 'bcdefgh', 'ab', 'h');
     expect(keys).toEqual([undefined, 'bcdefgh', 'ab', 'h']);
     expect(watchers.map((watcher) => collector.isSkipped(watcher))).toEqual([true, false, false, false]);
   });
 
-  it('resets its memory count and its set of skipped watchers for each batch of events', () => {
+  it('starts each batch of events with the full memory budget, even if the previous batch exceeded it', () => {
     const collector = new Collector(BYTES_MAX);
     const { watchers } = collect(collector, 'abcdefgh', 'bcdefgh');
     expect(collect(collector, 'abc', 'bcd').keys).toEqual(['abc', 'bcd']);

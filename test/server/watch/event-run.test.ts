@@ -21,7 +21,7 @@ it('appending the same watch events to an immutable event list returns the same 
   expect([first.count, without.count, first.last]).toEqual([3, 2, c]);
 });
 
-it('EventRun.withAll concatenates two event lists and caches the result', () => {
+it('concatenating two lists of watch events keeps their order and caches the result', () => {
   const start = new EventRun(event(1)).with(event(2));
   const later = new EventRun(event(3)).with(event(4));
   expect(revisions(start.withAll(later))).toBe('1,2,3,4');

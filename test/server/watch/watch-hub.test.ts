@@ -117,7 +117,7 @@ describe('queued watch responses', () => {
 });
 
 describe('a watch from a future revision', () => {
-  it('gets no events or progress before that revision, and misses no event if a Raft snapshot jumps past it', () => {
+  it('is silent until that revision, then receives every event, even those that arrived in a Raft snapshot', () => {
     const fixture = new HubFixture();
     const stream = fixture.open();
     stream.create(spec('a', { startRevision: 4, progressNotify: true }));
@@ -167,7 +167,7 @@ describe('a watch from a past revision', () => {
     expect(outputs.find(({ kind }) => kind === 'canceled')).toMatchObject({ compactRevision: 4 });
   });
 
-  it('does not starve watchers that are less far behind', () => {
+  it('catches up on a short backlog without waiting for another watcher with a long backlog', () => {
     const fixture = new HubFixture({ recentRevisionsMax: 1 });
     for (let count = 0; count < 100; count += 1) fixture.apply(put('a', 'x'));
     const [far, near] = [fixture.open(), fixture.open()];

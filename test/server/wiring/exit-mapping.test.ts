@@ -50,7 +50,7 @@ test.each([
   });
 });
 
-test('a startup error without a known exit reason is returned unchanged', () => {
+test('the mapping of startup errors to exit reasons passes an unrecognized error through unchanged', () => {
   const error = new InvariantError('a bug');
   expect(startFailure(error)).toBe(error);
 });

@@ -18,7 +18,7 @@ it('the virtual event loop drains all microtasks between two steps', async () =>
   expect(seen.slice(0, 5)).toEqual(['step 1', 'end of 1', 'step 2', 'end of 2', 'step 3']);
 });
 
-it('the virtual event loop runs no further event until a member has encoded all chunks of a large response', async () => {
+it('the virtual-time event loop waits for work that is split into chunks before it runs the next event', async () => {
   let [steps, isEncoded] = [0, false];
   await drive(() => {
     steps += 1;

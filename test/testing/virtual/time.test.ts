@@ -5,7 +5,7 @@ function drain(time: VirtualTime): void {
   for (let event = time.take(); event !== undefined; event = time.take()) event();
 }
 
-describe('VirtualTime', () => {
+describe('VirtualTime (the event queue of the simulator)', () => {
   it('runs events in time order, and simultaneous events in FIFO order', () => {
     const time = new VirtualTime();
     const ran: string[] = [];

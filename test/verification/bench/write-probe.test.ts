@@ -5,7 +5,7 @@ it.each([
   ['hang', () => new Promise<void>(() => undefined)],
   ['fail', () => Promise.reject(new Error('no leader'))],
 ])(
-  "the benchmark's write probe measures an outage that begins some time after the injected fault, when writes %s",
+  'the benchmark measures how long writes %s after a fault, even if the outage starts with a delay',
   async (_, duringOutage) => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());

@@ -78,7 +78,7 @@ describe('KvSpec (the reference store of the history checker)', () => {
     expect([10, 11, 12, 13, 14].map((at) => spec.writtenAt(at))).toEqual([[], ['b'], ['a'], ['a', 'b'], []]);
   });
 
-  it('gives the next write revision n + 1 after moveTo(n)', () => {
+  it('can jump to a given revision, so that the next write gets the revision after it', () => {
     const spec = new KvSpec();
     spec.moveTo(5);
     spec.apply({ kind: 'put', key: 'a', value: '' });

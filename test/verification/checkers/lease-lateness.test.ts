@@ -94,7 +94,7 @@ it('the lease expiry checker counts the TTL of a new lease from when the leader 
   ]);
 });
 
-it('the lease expiry checker uses the TTL checkpoint of an earlier leader, unless it was cleared', () => {
+it('the lease expiry checker expects a new leader to use the checkpointed remaining TTL, if the lease still has one', () => {
   const life = { ...SHORT, checkpoints: [note(500, 9, 1)] };
   expect(violationsOf({ life, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([
     expect.stringContaining('was due at 1500 ms'),
@@ -104,7 +104,7 @@ it('the lease expiry checker uses the TTL checkpoint of an earlier leader, unles
   expect(violationsOf({ life: again, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toHaveLength(1);
 });
 
-it('the lease expiry checker allows a TTL plus an election timeout after a keepalive', () => {
+it('the lease expiry checker extends the deadline of a lease when the leader receives a keepalive for it', () => {
   const keepAliveReceived = (member: string, lease: string) => (lateness: LeaseLateness) =>
     lateness.keepAliveReceived(member, lease, 2000);
   const untilMs = SINCE_MS + CHECKPOINT_MS + LATE_MS;
@@ -116,7 +116,7 @@ it('the lease expiry checker allows a TTL plus an election timeout after a keepa
   expect(violationsOf({ life: SHORT, untilMs, also: keepAliveReceived('1', '8') })).toHaveLength(1);
 });
 
-it('the lease expiry checker expects no expiry while a keepalive is pending, unless the member restarted', () => {
+it('the lease expiry checker does not report a lease as overdue while the leader is handling a keepalive for it', () => {
   const untilMs = SINCE_MS + CHECKPOINT_MS + 5000;
   const opened = (lateness: LeaseLateness): void => lateness.opened('1', '7');
   expect(violationsOf({ life: SHORT, untilMs, also: opened })).toEqual([]);
@@ -132,7 +132,7 @@ it('the lease expiry checker expects no expiry while a keepalive is pending, unl
   expect(violationsOf({ life: SHORT, untilMs, also: startsAnew })).toHaveLength(1);
 });
 
-it('the lease expiry checker restarts the TTL when a keepalive clears a checkpoint', () => {
+it('the lease expiry checker expects the full TTL again after a keepalive clears the checkpointed remaining TTL', () => {
   const life = { ...SHORT, checkpoints: [note(500, 9, 1), note(0, 31, 2)] };
   expect(violationsOf({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
   expect(violationsOf({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS })).toEqual([
@@ -140,7 +140,7 @@ it('the lease expiry checker restarts the TTL when a keepalive clears a checkpoi
   ]);
 });
 
-it('the lease expiry checker measures how late an expiry is from when a paused leader resumes', () => {
+it('the lease expiry checker gives a paused leader time to expire an overdue lease after it resumes', () => {
   const resumed = (lateness: LeaseLateness): void => lateness.resumed(2, 4500);
   expect(violationsOf({ life: SHORT, untilMs: 4500 + LATE_MS - 200, also: resumed })).toEqual([]);
   expect(violationsOf({ life: SHORT, untilMs: 4500 + LATE_MS, also: resumed })).toHaveLength(1);

@@ -132,7 +132,7 @@ describe('the reference model of leases, given a duplicate write', () => {
     log.spec.take({ index: 9, term: TERM, atMs: 900, command, applied, takesEffect: false });
   const told: Applied = { outcome: { ok: true, result: { kind: 'leaseRevoke' } }, revision: 1, events: [], writes: [] };
 
-  it('accepts a cached response that has no effect', () => {
+  it('reports no violation if the server returns the cached response and changes no state', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'));
     expect(again(log, revoke(7n), told)).toEqual([]);
     expect(again(log, grant(8n, 5000), told)).toEqual([]);
@@ -141,7 +141,7 @@ describe('the reference model of leases, given a duplicate write', () => {
     expect(log.take(revoke(7n))).toEqual([]);
   });
 
-  it('reports a violation if the duplicate deletes a key', () => {
+  it('reports a violation if the duplicate takes effect and deletes a key', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'));
     const { events } = log.machine.apply(revoke(7n), TERM, 9);
     expect(again(log, revoke(7n), { ...told, events })).toEqual(['entry 2/9, leaseRevoke: it did 3.0 delete a']);

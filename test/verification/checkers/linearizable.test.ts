@@ -713,7 +713,7 @@ describe('the linearizability checker', () => {
     expect(checkLinearizability([put, atOnce, touching])).toHaveLength(1);
   });
 
-  it("explains a deleted key by another client's put of unknown outcome, but not by the deleter's own later put", () => {
+  it('accepts that a delete saw a concurrent put of another client, but not a later put of its own client', () => {
     const [deletion, ...puts] = parseDiagram('[del 1] [put a?\n        [put b?') as readonly [
       Operation,
       ...Operation[],

@@ -47,7 +47,7 @@ describe('the checker of lock delays (the wait after a holder loses its lease)',
     ['shared after exclusive', 11_900, 'n', 'exclusive', 'shared', ['lock-delay']],
     ['exclusive after shared', 11_900, 'n', 'shared', 'exclusive', ['lock-delay']],
   ] as const)(
-    'reports an acquisition only if it is within the delay and conflicts with the lost lock: %s',
+    'reports only conflicting acquisitions during the delay (acquisition: %s)',
     (_, atMs, name, before, after, expected) => {
       const delays = lost({ mode: before });
       const granted = entry('b', { names: [name], token: 2, mode: after });
@@ -56,7 +56,7 @@ describe('the checker of lock delays (the wait after a holder loses its lease)',
     },
   );
 
-  it('reports a leader that is late in advancing the replicated clock or in ending the delay', () => {
+  it('reports a leader that takes too long to end a delay', () => {
     const delays = lost();
     const isLate = (provenMs: number): boolean => delays.proven(proven(provenMs)).length > 0;
     expect([isLate(10_999), isLate(11_000)]).toEqual([false, true]);

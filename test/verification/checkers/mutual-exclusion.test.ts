@@ -17,7 +17,7 @@ describe('the mutual exclusion checker', () => {
     expect(checkCycles([cycle(1, 2), cycle(3, 4)], 2)).toEqual({ lost: 0, overlaps: [], tokens: [], overdue: 0 });
   });
 
-  it('counts lost updates', () => {
+  it('reports a lost update if a lock-protected counter is lower than the number of increments', () => {
     expect(checkCycles([cycle(1, 2), cycle(3, 4)], 1).lost).toBe(1);
   });
 

@@ -102,7 +102,7 @@ describeVariants('the final state of a member', [
   },
 ]);
 
-describe('the list of revisions that a recorded history attributes to no known write', () => {
+describe("the history checker's list of revisions whose writer is unknown", () => {
   test.each([
     ['is empty if every call got a response', 'put a=x -> 2', []],
     ['includes a revision skipped by the acknowledged writes', 'put a=x -> ?\nput b=y -> ?\nput c=z -> 3', [2]],

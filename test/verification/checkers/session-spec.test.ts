@@ -86,7 +86,7 @@ describe('the reference model of client sessions', () => {
   });
 
   it.each([5, 6])(
-    'deletes a closed session only once the cluster version (feature level) is 6 (initially %d)',
+    'expects closed sessions to be deleted early only from cluster version 6 on (starting at version %d)',
     (level) => {
       const log = logWithSession();
       log.take({ kind: 'raiseLevel', level });

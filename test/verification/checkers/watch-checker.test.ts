@@ -165,13 +165,13 @@ describe('the watch checker detects', () => {
     ).toContain('resumable');
   });
 
-  it('a progress notification before a future start revision', () => {
+  it('a progress notification sent before the store has reached the start revision of the watch', () => {
     expect(found([created, progress(4), batch(a6)], { spec: { ...everything, startRevision: 6 } })).toEqual([
       'bookmarkable',
     ]);
   });
 
-  it('a missing delete event at the compacted revision', () => {
+  it('that a watch starting exactly at the compacted revision missed the delete event of that revision', () => {
     const deletes = { ...everything, noPut: true, startRevision: 5 };
     expect(found([{ kind: 'created', revision: 4 }], { spec: deletes }, 5)).toEqual(['reliable']);
     expect(

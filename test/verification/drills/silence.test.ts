@@ -6,6 +6,6 @@ it.each([
   ['before the first write', [170, 180], 70],
   ['after the last write', [110, 120], 80],
   ['if there are no writes', [], 100],
-])('longestSilence finds the longest gap without a write %s', (_, writes, longest) => {
+])('the downtime measurement of failure drills finds the longest period without a write %s', (_, writes, longest) => {
   expect(longestSilence(writes, 100, 200)).toBe(longest);
 });

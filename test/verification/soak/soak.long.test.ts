@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { soak } from './soak.js';
 import { failuresOf } from './verdict.js';
 
-it('an application gets no error while it writes MVCC history of twice the heap size and members and workers restart', async () => {
+it('in a soak test with restarts, an application gets no error while the MVCC history grows to twice the heap size', async () => {
   const progress = ({ counts }: { counts: Readonly<Record<string, number>> }): number =>
     (counts['orders'] ?? 0) / 4_500;
   const result = await soak({ heapMib: 96, items: 48, restarts: 3, progress });

@@ -112,7 +112,7 @@ describe.each(calls)('a pending storage engine call (%s)', (call, start) => {
     expect(binding.calls).toEqual(['open', call, `${call} ended`, ...iterator, 'close']);
   });
 
-  test("rejects with the binding's EngineError unchanged, and a waiting close() then completes", async () => {
+  test('rejects with the EngineError of the native binding, and does not block close() after failing', async () => {
     const cause = new EngineError('CORRUPTION', 'a bad block');
     const work = failureOf(start());
     await flushMicrotasks();

@@ -69,7 +69,7 @@ describe('group commit in the disk write queue', () => {
     await Promise.all(later);
   });
 
-  test('in bulk load mode, a batch that requests no fsync is written once and without fsync', async () => {
+  test('skips fsync during a bulk load, unless a batch requests it', async () => {
     const { queue, written } = instantQueue(true);
     for (const [name, bytes] of [
       ['a', 1],
@@ -109,7 +109,7 @@ describe('a batch that is queued for the disk without requesting fsync', () => {
     expect(written).toEqual(['a', 'a b synced', 'c', 'c d synced']);
   });
 
-  test('is no longer copied into later writes once it has been fsynced', async () => {
+  test('is repeated in the next write for crash safety, but not in the writes after that fsync', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue(batch('a'), 1, false);
     await queue.enqueue(batch('b'), 1, true);
@@ -117,7 +117,7 @@ describe('a batch that is queued for the disk without requesting fsync', () => {
     expect(written).toEqual(['a', 'a b synced', 'c synced']);
   });
 
-  test('is made durable by an empty batch that requests fsync, which is otherwise a no-op', async () => {
+  test('becomes durable when a later batch requests fsync, even an empty one', async () => {
     const { queue, written } = instantQueue();
     await queue.enqueue([], 0, true);
     await queue.enqueue(batch('a'), 1, false);

@@ -33,7 +33,7 @@ function keysOf(machine: StateMachine): readonly string[] {
 }
 
 it.each(['lease', 'authUsers', 'authRoles'])(
-  'restore rejects a backup with too many records in the bucket %s',
+  'restore fails with TOO_LARGE if the bbolt bucket %s of the backup has over 4 million records',
   async (name) => {
     const backup = await backupOf({ key: [put(2, 'a')] });
     const page = Array.from({ length: 1_000 }, () => ({ key: Buffer.alloc(8), value: Buffer.alloc(0) }));
@@ -79,7 +79,7 @@ it('restore resets a lease to its full TTL, because it may have been renewed aft
   expect(machine.leases.get(5n)).toMatchObject({ ttlMs: 3_600_000, remainingMs: 0 });
 });
 
-it('restore never reuses fencing tokens or session IDs, even with a small revision bump', async () => {
+it('a restored cluster never reuses fencing tokens or session IDs, even with a small --bump-revision', async () => {
   const backup = await backupOf({
     key: [put(2, 'a')],
     quorate: [

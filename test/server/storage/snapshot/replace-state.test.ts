@@ -120,7 +120,7 @@ describe("replacing a diverged state with the leader's snapshot", () => {
     expect(await again()).toEqual(found);
   });
 
-  test('rejects a snapshot older than the log start, and accepts a later one', async () => {
+  test('fails if the snapshot would leave a gap before the local Raft log, and succeeds with a newer snapshot', async () => {
     const { loaded, store } = await diverged(voted(3, 45), entries(1, 45, 3), 45, 42);
     const old = await leader();
     await receive(store, old);

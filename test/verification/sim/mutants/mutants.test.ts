@@ -59,7 +59,7 @@ describe('the mutants (deliberate bugs for mutation testing)', () => {
   });
 });
 
-describe('the search for a simulator seed that catches a mutant', () => {
+describe('the search for a simulator seed that catches a mutant (a deliberate bug)', () => {
   const mutant = mutantOf('a', LEASES);
   const search = { all: [], known: {}, from: 1, seeds: 8 };
 
@@ -72,7 +72,7 @@ describe('the search for a simulator seed that catches a mutant', () => {
     expect([...plansFor(mutant, { all, known, from: 1, seeds: 0 })].map(({ seed }) => seed)).toEqual([5]);
   });
 
-  it('runs only simulations that use the mutated feature, mostly without other features', () => {
+  it('runs only simulations whose workload exercises the mutated feature', () => {
     const plans = [...plansFor(mutant, search)];
     expect(plans.filter(({ leaseClients }) => leaseClients > 0)).toHaveLength(8);
     expect(plans.filter((plan) => plan.watchClients + plan.sessionClients === 0).length).toBeGreaterThanOrEqual(6);
@@ -122,7 +122,7 @@ describe('the mutation testing report', () => {
   });
 });
 
-describe('the command line of sim:mutants', () => {
+describe('the command line of the mutation testing tool (sim:mutants)', () => {
   const all = [mutantOf('vote early'), mutantOf('read early'), mutantOf('read late')];
   const parse = (...args: string[]): MutantsOptions => {
     const options = parseMutantsOptions(args, all);

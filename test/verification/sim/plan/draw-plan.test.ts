@@ -27,7 +27,7 @@ describe('random simulator configurations', () => {
     expect(spread(({ faults }) => Object.keys(faults).length).max).toBeGreaterThanOrEqual(15);
   });
 
-  it('mix members of two software releases in a quarter of the seeds from 1,000,000 on', () => {
+  it('mix two software releases only in a reserved seed range (1 million and up), in about a quarter of its seeds', () => {
     const later = Array.from({ length: 400 }, (_, place) => drawPlan(1_000_000 + place));
     const mixed = later.filter(({ faults }) => faults.releaseChange !== undefined);
     expect(mixed.length).toBeGreaterThan(70);
@@ -35,7 +35,7 @@ describe('random simulator configurations', () => {
     expect(plans.every(({ faults }) => faults.releaseChange === undefined)).toBe(true);
   });
 
-  it('have cron clients in a third of the seeds from 1,000,000,000 on, and in none before', () => {
+  it('include cron clients only in a reserved seed range (1 billion and up), in about a third of its seeds', () => {
     const last = Array.from({ length: 400 }, (_, place) => drawPlan(1_000_000_000 + place));
     const some = last.filter(({ cronClients }) => cronClients > 0);
     expect(some.length).toBeGreaterThan(100);
@@ -43,7 +43,7 @@ describe('random simulator configurations', () => {
     expect([...plans, drawPlan(999_999_999)].every(({ cronClients }) => cronClients === 0)).toBe(true);
   });
 
-  it('have disk loss in half of the seeds from 2,000,000,000 on that do not mix software releases', () => {
+  it('include disk loss only in a reserved seed range (2 billion and up), and never in mixed-release clusters', () => {
     const last = Array.from({ length: 400 }, (_, place) => drawPlan(2_000_000_000 + place));
     const some = last.filter(({ faults }) => faults.diskLoss !== undefined);
     expect(some.length).toBeGreaterThan(100);
@@ -52,7 +52,7 @@ describe('random simulator configurations', () => {
     expect([...plans, drawPlan(1_999_999_999)].every(({ faults }) => faults.diskLoss === undefined)).toBe(true);
   });
 
-  it('have disk loss and only key-value clients from seed 4,250,000,000 on', () => {
+  it('reserve the seeds from 4.25 billion up for testing disk loss with only key-value clients', () => {
     const last = Array.from({ length: 100 }, (_, place) => drawPlan(4_250_000_000 + place));
     const others = last.map(({ watchClients, leaseClients, grantClients, sessionClients, sdkGrantClients, users }) =>
       Math.max(watchClients, leaseClients, grantClients, sessionClients, sdkGrantClients, users),

@@ -87,7 +87,7 @@ describe('simulator runs in worker processes', () => {
   });
 });
 
-describe('the JavaScript bundle of a simulator worker process', () => {
+describe('the JavaScript bundle of a simulator worker (patched for mutation testing)', () => {
   const entry = new URL('fake-worker.ts', import.meta.url);
   const editOf = (file: string) =>
     new Map([[fileURLToPath(new URL(file, import.meta.url)), (text: string) => text.replace('hash-of-', 'edited-')]]);

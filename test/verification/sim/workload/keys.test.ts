@@ -45,7 +45,7 @@ describe("the keys of the simulator's linearizability workload", () => {
     expect(new Set(all.flatMap((clients) => [...clients])).size).toBe(8);
   });
 
-  it('are each retired for a new key after a fixed number of calls, and calls on retired keys do not count', () => {
+  it('are replaced by new keys after a fixed number of calls, which keeps the history of each key short', () => {
     const keys = keysFor(1, 20);
     const first = keys.register(0, random);
     const sameSlot = (): string | undefined => {

@@ -18,7 +18,7 @@ function shown(revision: number, ...modRevisions: readonly number[]): Operation 
   return answered(revision, { kind: 'range', kvs, more: false, count: kvs.length });
 }
 
-describe("the simulator's tracker of revisions with no known writer", () => {
+describe("the simulator's tracker of which call wrote each revision", () => {
   it('returns each revision that no response accounts for, up to the highest observed revision', () => {
     const gaps = new RevisionGaps();
     gaps.learn(answered(2, { kind: 'put' }));
@@ -32,7 +32,7 @@ describe("the simulator's tracker of revisions with no known writer", () => {
     expect(gaps.next()).toBeUndefined();
   });
 
-  it('does not attribute a revision to a call that wrote nothing', () => {
+  it('does not treat a compaction or a no-op delete as the writer of the revision in its response header', () => {
     const gaps = new RevisionGaps();
     gaps.learn(answered(2, { kind: 'deleteRange', deleted: 0 }));
     gaps.learn(answered(2, { kind: 'compact' }));

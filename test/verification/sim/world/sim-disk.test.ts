@@ -192,7 +192,7 @@ describe('a process that exits on the simulated disk', () => {
     expect(await values(made, 'a')).toBe('a');
   });
 
-  it('holds the disk lock until its exit, so a second open fails with LOCKED', async () => {
+  it('holds the database lock while it is still running, so another process fails to open it with LOCKED', async () => {
     const made = await fixture();
     const second = simEngine(made.disk, newProcess(made.time)).open();
     await runFor(

@@ -16,7 +16,7 @@ import { pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, SYNC } from '../../member-kit.js';
 import { needsLinux } from '../../../../harness/requirements.js';
 
-test('readFailure treats EIO as corruption, but not EACCES', () => {
+test('a failed read of a database file is reported as corruption for EIO, but not for EACCES', () => {
   const failure = (code: string): Error => Object.assign(new Error(code), { code });
   const expected = { code: 'CORRUPTION', message: '/data/1.log is damaged: the disk cannot read it (EIO)' };
   expect(readFailure('/data/1.log', failure('EIO'))).toMatchObject(expected);
@@ -291,7 +291,7 @@ describe.each(ENGINES)('the database files of %s', (name) => {
     [0, 1_024],
     [-512, 512],
   ])(
-    'an unsynced last WAL record is dropped if bytes %i to %i around a block boundary are zeroed',
+    'the database opens without its unsynced last WAL record if that is torn (zeros at %i to %i from a block boundary)',
     async (from, to) => {
       let synced: Buffer = Buffer.alloc(0);
       await withEngine(async (engine) => {

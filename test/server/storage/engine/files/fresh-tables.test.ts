@@ -46,7 +46,7 @@ function textOf(bytes: Buffer): string {
   return bytes.toString('latin1');
 }
 
-describe.each(ENGINES)('parsing the SSTables of a just-opened %s in JavaScript', (name) => {
+describe.each(ENGINES)('the JavaScript SSTable reader for a just-opened %s database', (name) => {
   let location: string;
   let engine: Engine;
 

@@ -101,7 +101,7 @@ function changed(file: Buffer, change: (copy: Buffer) => void): Buffer {
 describe.each([
   ['within a block', 300],
   ['over several blocks', 70_000],
-])('verification of a WAL whose last write lies %s', (_, bytes) => {
+])('verification of a WAL (position of its last write: %s)', (_, bytes) => {
   const log = logOf(writes(1, 5, bytes));
   const lastAt = logOf(writes(1, 4, bytes)).length;
   const step = Math.ceil((log.length - lastAt) / 50);
@@ -207,13 +207,13 @@ describe.each([300, 70_000])('WAL verification after a failed write of %i bytes'
     }
   });
 
-  test('reports corruption in the records before the failed write', async () => {
+  test('still reports a bit flip in an earlier, synced record as corruption', async () => {
     const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(log.length - 9) ^ 1, log.length - 9))];
     expect(await follow({ files, synced: 40, last: 40 })).toContain('1.log is damaged');
   });
 });
 
-test("WAL verification uses the manifest's sequence number for an empty WAL", async () => {
+test('WAL verification accepts an empty WAL only if the MANIFEST shows that the SSTables hold every synced write', async () => {
   expect(await follow({ files: [Buffer.alloc(0)], before: 40, synced: 40 })).toBe(40);
   expect(await follow({ files: [Buffer.alloc(0)], before: 40, synced: 41 })).toContain('at the end of 1.log');
 });
