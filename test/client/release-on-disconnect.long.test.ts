@@ -101,7 +101,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
     },
   );
 
-  it('is counted in a metric when killed, and treats its lock as lost if its one-member cluster dies', () =>
+  it('is counted in the disconnected-leases metric if killed, and loses its lock if the only member dies', () =>
     withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
       const endpoints = endpointsOf(cluster);
       const survivor = await startHolder(endpoints, 'a', { leaseRenewer: 'worker' });

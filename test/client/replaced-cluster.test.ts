@@ -78,7 +78,7 @@ describe('a client whose cluster is replaced by an empty one', () => {
     channel('quorate:history').unsubscribe(listen);
   });
 
-  it('restarts a watch at the current revision if it is ahead of the cluster, unless allowFuture', async () => {
+  it('restarts a watch on a future revision at the current revision, unless the watch sets allowFuture', async () => {
     const client = await connected();
     const waiting = client
       .watch('k', { from: revision(4), allowFuture: true })

@@ -20,7 +20,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-it("acquiring a contended lock raises the client's last seen revision to cover the old holder's writes", async () => {
+it("acquiring a lock advances the client's revision, so reads see the previous holder's writes", async () => {
   const held = await first.mutex('m').acquire();
   const waiting = second.mutex('m').acquire();
   // Writes are applied in call order, so the acquire request is queued once these have completed.
@@ -56,7 +56,7 @@ it("a watch event raises the client's last seen revision to the revision of the 
   }
 });
 
-it("election.observe raises the client's last seen revision to cover the leader's earlier writes", async () => {
+it("observing an election leader advances the client's revision, so reads see that leader's earlier writes", async () => {
   await first.election('e').lead(async (term) => {
     const { revision } = await first.kv.put('address', 'here');
     await term.proclaim(String(revision));

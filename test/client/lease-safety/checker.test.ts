@@ -40,7 +40,7 @@ describe('the lease safety checker', () => {
     });
   });
 
-  it('flags a use between the earliest possible expiry and a late renewal', () => {
+  it('flags the use of a lease that may have expired, even if a renewal succeeds afterward', () => {
     const { results } = checkOne({ passes: [3_010, 3_500] }, { renewedAt: [3_400] });
     expect(results.client.uncoveredMs).toBe(10);
   });

@@ -20,14 +20,14 @@ it.each<[string, 0 | 1, modRevision: number, revision: number, broken: readonly 
   ['an older state of the key', 1, 6, 8, ['backwards']],
   ['a key that is newer than the header revision', 1, 10, 9, ['torn']],
 ])(
-  'the session consistency checker reports the violated guarantees, if any, of a read that returns %s',
+  'the session consistency checker flags only stale or inconsistent reads: a read that returns %s',
   (_, key, modRevision, revision, broken) => {
     const seen = state();
     expect(seen.read(seen.floor(key), modRevision, revision)).toEqual(broken);
   },
 );
 
-it('the session consistency checker compares a read with the state seen when the read was sent', () => {
+it('the session consistency checker lets a read miss a value that was first seen after the read was sent', () => {
   const seen = state();
   const early = seen.floor(1);
   seen.read(seen.floor(1), 9, 9);

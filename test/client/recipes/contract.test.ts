@@ -67,13 +67,13 @@ async function expectReported(option: string, use: (client: Client) => unknown):
   expect(strict.error).toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringContaining(`"${option}"`) });
 }
 
-describe('the table of recipes', () => {
-  it('has a row for every recipe method of Client', () => {
+describe('the shared contract tests of the SDK recipes (mutex, queue, cron and others)', () => {
+  it('cover every Client method that creates a recipe', () => {
     const recipes = Object.getOwnPropertyNames(Client.prototype).filter((name) => !NOT_RECIPES.includes(name));
     expect(new Set(Object.keys(table))).toEqual(new Set(recipes));
   });
 
-  it('has the same calls as the documented table of timeouts', () => {
+  it('cover exactly the calls whose default timeouts are documented', () => {
     expect(new Set(calls.map(([, name]) => name))).toEqual(new Set(documentedDefaults.keys()));
   });
 });
@@ -132,7 +132,7 @@ describe.each(calls)('client.%s: %s', (_, name, prepare) => {
   });
 });
 
-describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
+describe.each(column('run'))('client.%s, which runs a callback under a lock,', (recipe, run) => {
   /** Starts the recipe, and waits until its callback runs. */
   async function start(callback: (owner: Owner) => Promise<void>, options: StopOptions = {}) {
     const stopping = new AbortController();
@@ -158,7 +158,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     return takeovers;
   }
 
-  it('gets both signals when ownership is lost, and the call does not report notApplied', async () => {
+  it("aborts the callback's `signal` and `stopSignal` when the lock is lost", async () => {
     const { call, owner, stop } = await start(({ signal }) => aborted(signal));
     cluster.isolate(client);
     await cluster.advance(11_000);
@@ -170,7 +170,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(call.error?.outcome).not.toBe('notApplied');
   });
 
-  it('cannot make the call report notApplied by throwing an error with that outcome', async () => {
+  it("never reports the outcome notApplied once the callback has run, even if the callback's error does", async () => {
     const { call, stop } = await start(() => Promise.reject(new QuorateError('KEY_NOT_FOUND')));
     await cluster.advance(200);
     stop();
@@ -179,7 +179,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(call.error?.outcome).not.toBe('notApplied');
   });
 
-  it('gets stopSignal when stopped, keeps ownership for stopTimeout, and gets signal before a takeover', async () => {
+  it('lets a callback that is signaled to stop keep the lock for stopTimeout, and then aborts it', async () => {
     const { owner, stop } = await start(never, { stopTimeout: 2_000 });
     const takeovers = await startStandby(owner);
     expect(owner.stopSignal.aborted).toBe(false);
@@ -192,14 +192,14 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(() => owner.assertHeld()).toThrow('GRANT_LOST');
   });
 
-  it('never starts with a negative stopTimeout', async () => {
+  it('rejects a negative stopTimeout with INVALID_ARGUMENT', async () => {
     await expect(within(1_000, run(client, never, { stopTimeout: -1 }))).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       outcome: 'notApplied',
     });
   });
 
-  it('gets signal before a takeover when client.close times out', async () => {
+  it('aborts a callback that outlasts client.close before another client gets the lock', async () => {
     const { owner } = await start(never);
     const takeovers = await startStandby(owner);
     await within(1_500, client.close({ timeout: 1_000 }));
@@ -207,7 +207,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(takeovers).toEqual([true]);
   });
 
-  it('can use keys, locks, mirrors, latches and new watches while client.close waits for it', async () => {
+  it('lets the callback keep using the client while client.close waits for it', async () => {
     const mirror = await client.mirror('m/', { value: numberSchema });
     const seen: unknown[] = [];
     await start(async (owner) => {
@@ -225,7 +225,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(client.stats()).toMatchObject({ watches: 0, leases: 0 });
   });
 
-  it.each(['first', 'second'])('is not waited for when it makes the %s call of client.close', async (turn) => {
+  it.each(['first', 'second'])('does not deadlock if the callback is the %s to call client.close', async (turn) => {
     const events: string[] = [];
     void client.mutex('other').run(async ({ stopSignal }) => {
       await aborted(stopSignal).then(() => sleep(500));
@@ -242,7 +242,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(client.stats().leases).toBe(0);
   });
 
-  it('has an aborted stopSignal when its own client.close call resolves', async () => {
+  it('signals the callback to stop even if the callback itself called client.close', async () => {
     const seen: boolean[] = [];
     await start(({ stopSignal }) =>
       sleep(100).then(async () => {
@@ -254,7 +254,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
     expect(seen).toEqual([true]);
   });
 
-  it('can write with a fence only while it has ownership', async () => {
+  it('accepts a fenced write while the lock is held, and rejects one afterward', async () => {
     const { owner, stop } = await start(never, { stopTimeout: 0 });
     const write = (value: string): Promise<void> =>
       client.transact((tx) => {
@@ -270,7 +270,7 @@ describe.each(column('run'))('the callback of client.%s', (recipe, run) => {
 });
 
 describe.each(column('subscriptions').flatMap(([, own]) => Object.entries(own)))('%s', (_, prepare) => {
-  it('fails with TOO_MANY_WAITING beyond its limit', async () => {
+  it('fails with TOO_MANY_WAITING when it has more subscribers than the client allows', async () => {
     const subscribe = await prepare(client);
     const flood = async () => Promise.all(Array.from({ length: SUBSCRIBERS_MAX + 1 }, subscribe));
     // Only the client enforces these limits, so the member need not process the flood.
@@ -283,7 +283,7 @@ describe.each(column('subscriptions').flatMap(([, own]) => Object.entries(own)))
 });
 
 describe.each(column('writeDate'))('client.%s', (_, writeDate) => {
-  it('rejects a value that its schema could not read back under strictOptions, and stores nothing', async () => {
+  it('refuses to store a value that would fail its schema when read back, if strictOptions is set', async () => {
     await expect(writeDate(await cluster.connect('strict', { strictOptions: true }))).rejects.toMatchObject({
       code: 'INVALID_VALUE',
     });

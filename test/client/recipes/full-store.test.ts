@@ -61,7 +61,7 @@ describe('during a NOSPACE alarm', () => {
     expect((await client.kv.get('done'))?.text()).toBe('5');
   });
 
-  it('a dead-lettered job can be retried and deleted, but kv.add on a counter is rejected', async () => {
+  it('a dead-lettered job can be retried and deleted, although ordinary counter updates are rejected', async () => {
     const { cluster, client, queue } = await withBacklog(1);
     void queue.process(() => Promise.reject(new Error('always')), { attempts: 1 });
     await cluster.advance(1_000);
@@ -102,7 +102,7 @@ describe('during a NOSPACE alarm', () => {
     expect(taken).toHaveLength(4);
   });
 
-  it('a service can register and drain, even after queue jobs use up their allowance above the quota', async () => {
+  it('a service can register and drain, even after queue consumers have written all the data they may', async () => {
     const { cluster, client, queue } = await withBacklog(30);
     const effect = 'x'.repeat(100_000);
     void queue.process((job) =>

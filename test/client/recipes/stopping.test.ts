@@ -27,7 +27,7 @@ const stopThen =
   };
 
 describe('client.latch', () => {
-  it('accepts a name that has its own toString method, with a warning', async () => {
+  it('converts an object passed as its name with toString(), and logs a warning', async () => {
     await other.latch({ toString: () => 'id' } as never, ['a']).countDown('a');
     await client.latch('id', ['a']).wait();
     expect(cluster.timeline.join()).toContain('must be a string');
@@ -41,7 +41,7 @@ describe('mutex.run', () => {
     expect(thrown.outcome).toBe('unknown');
   });
 
-  it('keeps the lock after its signal has aborted if it has no stopTimeout', async () => {
+  it('by default keeps the lock until the callback returns, even if the caller aborts', async () => {
     const running = client.mutex('m').run(
       stopThen(() => sleep(60_000)),
       { signal: stopping.signal },
@@ -49,7 +49,7 @@ describe('mutex.run', () => {
     await expect(cluster.advanceUntil(running)).resolves.toBeUndefined();
   });
 
-  it('blocks the next holder for lockDelay after stopTimeout, and never caches that lock', async () => {
+  it('keeps the lock unavailable for lockDelay after taking it from a callback that did not stop in time', async () => {
     const mutex = client.mutex('m', { keepFor: 60_000 });
     await mutex.run(noop, { lockDelay: 3_000 });
     const running = mutex.run(
@@ -63,7 +63,7 @@ describe('mutex.run', () => {
     expect(await mutex.tryAcquire({ lockDelay: 3_000 })).toBeNull();
   });
 
-  it('changes only the outcome of a QuorateError that the callback throws', async () => {
+  it('rethrows the callback\'s QuorateError with outcome "unknown", since the callback may have written data', async () => {
     const thrown = new QuorateError('FENCED', { detail: 'stale', attempts: 2, cause: new Error('why') });
     const error = await client
       .mutex('m')
@@ -74,8 +74,8 @@ describe('mutex.run', () => {
   });
 });
 
-describe('grant.release', () => {
-  it('applies its own timeout while an earlier release is pending', async () => {
+describe('releasing a lock', () => {
+  it('a second time honors the timeout of the second call while the first call is still pending', async () => {
     const grant = await client.mutex('m').acquire();
     cluster.isolate(client);
     void grant.release();
@@ -87,7 +87,7 @@ describe('grant.release', () => {
 });
 
 describe('election.lead', () => {
-  it('keeps a stopped term beyond stopTimeout without forceResign', async () => {
+  it('by default stays leader until the callback returns, even if aborted and past its stopTimeout', async () => {
     const leading = client.election('e').lead(
       stopThen(() => sleep(10_000)),
       { signal: stopping.signal, stopTimeout: 100 },
@@ -106,7 +106,7 @@ describe('queue.process', () => {
     expect(await queue(other).stats()).toEqual({ ready: 0, delayed: 0, active: 0, dead: 0, consumers: 0 });
   });
 
-  it('acknowledges the other jobs before client.close resolves inside a job', async () => {
+  it('finishes and acknowledges the other running jobs when one job calls client.close', async () => {
     for (const value of [100, 500]) await queue(client).add(value);
     const closeAndFreeze = async ({ value }: Job<number>): Promise<void> => {
       await sleep(value);
@@ -121,7 +121,7 @@ describe('queue.process', () => {
     expect(await queue(other).stats()).toMatchObject({ ready: 0, active: 1 });
   });
 
-  it('requeues a job whose inner lock callback gives up because the client closes', async () => {
+  it('requeues a job instead of dead-lettering it if client.close interrupts a mutex.run inside the job', async () => {
     await queue(client).add(1);
     const giveUp = () =>
       client.mutex('m').run(({ stopSignal }) => sleep(1_000).then(() => stopSignal.throwIfAborted()));
@@ -131,7 +131,7 @@ describe('queue.process', () => {
     expect(await queue(other).stats()).toMatchObject({ ready: 1, dead: 0 });
   });
 
-  it('requeues a job that throws the reason of its stopSignal, without counting the attempt', async () => {
+  it('requeues a job that aborts because its consumer is stopping, without counting a failed attempt', async () => {
     await queue(client).add(1);
     const giveUp = async ({ stopSignal }: Job<number>): Promise<void> => {
       stopping.abort();
@@ -143,8 +143,8 @@ describe('queue.process', () => {
   });
 });
 
-describe('feed.consume', () => {
-  it('resolves 30 s after a stop if its function never returns', async () => {
+describe('consuming a change feed', () => {
+  it('ends 30 s after the caller aborts, even if the callback never returns', async () => {
     const startedAt = cluster.now;
     await cluster.advanceUntil(
       client.feed('f', { prefix: 'p/' }).consume(stopThen(never), { signal: stopping.signal }),
@@ -153,8 +153,8 @@ describe('feed.consume', () => {
   });
 });
 
-describe('schedule.close', () => {
-  it('does not wait for a stuck job that has a stopTimeout and has already lost its lock', async () => {
+describe('closing a cron schedule', () => {
+  it('does not hang on a stuck job that has already lost its lock, if stopTimeout is set', async () => {
     const schedule = await client.cron('c', { rule: '*/10 * * * * *', timezone: 'UTC', stopTimeout: 500 }, never);
     await cluster.advance(11_000);
     cluster.isolate(client);
@@ -163,7 +163,7 @@ describe('schedule.close', () => {
     await expect(cluster.advanceUntil(schedule.close(), { timeLimit: 20_000 })).resolves.toBeUndefined();
   });
 
-  it('resolves after stopTimeout and records the unfinished run as failed', async () => {
+  it('stops waiting for a stuck job after stopTimeout, and records its run as failed', async () => {
     const schedule = await client.cron('c', { rule: '*/10 * * * * *', timezone: 'UTC', stopTimeout: 500 }, never);
     await cluster.advance(11_000);
     await cluster.advanceUntil(schedule.close(), { timeLimit: 1_000 });
@@ -174,7 +174,7 @@ describe('schedule.close', () => {
 });
 
 describe('client.close', () => {
-  it('inside a cron job lets an overlapping run record its result', async () => {
+  it('called from one cron run lets a concurrent run of the job finish and record its result', async () => {
     let runs = 0;
     const job = () => ((runs += 1) === 1 ? sleep(2_500) : client.close());
     await client.cron('c', { rule: '* * * * * *', timezone: 'UTC', overlap: 'allow' }, job);
@@ -200,7 +200,7 @@ describe('client.close', () => {
     ['keyspace.watch', () => client.keyspace('k', { value: numberSchema }).watch()],
     ['counter.watch', () => client.counter('k').watch()],
     ['registry.watch', () => client.registry('k').watch()],
-  ])('ends a %s loop inside a lock callback at once', async (_, watch) => {
+  ])('ends a for-await loop over %s at once, so that a lock callback running the loop can return', async (_, watch) => {
     const running = client.mutex('m').run(async (grant) => {
       for await (const _item of watch());
       return grant.state;

@@ -147,7 +147,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       });
     });
 
-    it('gets its own error recorded when several runs end at the same time', async () => {
+    it('has its error recorded on the run that threw it, even if several runs end at the same time', async () => {
       const client = await newClient();
       const ended = createDeferred<void>();
       const job = newJob(async ({ token }) => {
@@ -163,7 +163,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       }
     });
 
-    it('is distinguished from a node-cron event listener that throws, which does not fail the run', async () => {
+    it('is not confused with an error in an event listener, after which the run counts as succeeded', async () => {
       const client = await newClient();
       const job = newJob();
       const { task } = await job.on(client);
@@ -220,7 +220,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
     });
   });
 
-  describe('the returned node-cron options', () => {
+  describe('the task options that it returns for node-cron', () => {
     it('can be combined with other node-cron options', async () => {
       const job = newJob();
       const { task } = await job.on(await newClient(), { task: { maxExecutions: 2 } });
@@ -228,7 +228,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       expect(job.starts).toHaveLength(2);
     });
 
-    it('start no run after close(), even if node-cron has already requested permission for it', async () => {
+    it('cancel a run that is about to start when their close() is called', async () => {
       const client = await newClient();
       const { name } = newJob();
       const cluster = await clusterCron(client, { name, timezone: 'UTC' });
@@ -238,7 +238,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       expect(await client.schedules.history(name)).toEqual([]);
     });
 
-    it('reserve the schedule name in the client until they are closed', async () => {
+    it('prevent a second schedule with the same name on the client until their close() is called', async () => {
       const client = await newClient();
       const options = { name: newJob().name, timezone: 'UTC' };
       const cluster = await clusterCron(client, options);
@@ -277,7 +277,7 @@ describe.concurrent('clusterCron (cluster-wide node-cron tasks)', () => {
       expect(logs(job.name)[0]).toContain('must be a function');
     });
 
-    it('make a manual task.execute() fail if the job requests its cluster-assigned run', async () => {
+    it('throw if a job started manually by task.execute() requests the details of its scheduled run', async () => {
       const job = newJob();
       const { task } = await job.on(await newClient());
       await expect(task.execute()).rejects.toThrow('is not a run that the cluster assigned');

@@ -78,7 +78,7 @@ describe.each(['clusterCron', 'client.cron'] as const)('one cron job run schedul
     }
   });
 
-  it('costs fewer than 20 transactions when many instances compete to replace the instance that ran it last', async () => {
+  it('costs fewer than 20 transactions when many instances compete for it in a failover', async () => {
     const group = new InstanceGroup(await startCluster({ members: 3 }));
     await group.start(product, MANY);
     await group.nextSlot();

@@ -16,7 +16,7 @@ it.each<[CronOptions['missed'] & {}, string[]]>([
   [{ all: 5 }, ['00:00:20', '00:00:40']],
   ['skip', []],
 ])(
-  'after a cron rule change, only missed ticks that match both rules can be caught up (policy %j)',
+  'cron does not catch up a missed tick unless it matches both the old and the changed rule (missed: %j)',
   async (missed, expected) => {
     const { client } = await all.start('a', { rule: '*/20 * * * * *' });
     await all.until(15);

@@ -138,7 +138,7 @@ describe('triggering a cron job manually', () => {
     expect(all.starts).toMatchObject([{ by: 'b', slot: timeOf(at) }]);
   });
 
-  it('keeps the pending run when an instance starts with another rule', async () => {
+  it('while no instance is up runs the job on the next instance, even if the cron rule has changed', async () => {
     const { schedule } = await all.start('a', yearly);
     await all.until(5);
     await all.cluster.advanceUntil(schedule.close());
@@ -283,7 +283,7 @@ describe('a cron run that outlasts the next ticks', () => {
     expect(all.slots).toEqual(['00:00:10', '00:00:20', '00:00:30']);
   });
 
-  it('does not block the next tick if its instance was killed', async () => {
+  it('stops blocking later ticks once its instance is killed', async () => {
     const instances = await startThree(every20s, long);
     await all.until(39);
     all.cluster.kill(runner(instances).name);

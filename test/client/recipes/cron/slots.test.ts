@@ -121,7 +121,7 @@ describe('cron run times when daylight saving time ends', () => {
     expectRealTime(day, timezone, hours);
   });
 
-  it('a rule for the hours 1-23 runs once in the repeated hour', () => {
+  it('an hourly rule limited to the hours 1-23 does not run twice in the repeated hour', () => {
     expect(dueOn('2026-10-25', 'Europe/Berlin', '0 1-23 * * *')).toHaveLength(23);
   });
 

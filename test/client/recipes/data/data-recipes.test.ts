@@ -93,7 +93,7 @@ describe('client.once (runs a callback once per key across clients)', () => {
     expect(await client.once('k', () => 3)).toBe(3);
   });
 
-  it("returns the next caller's result to a caller that lost its lock during its callback", async () => {
+  it('discards the result of a caller that lost its lock, and returns the result of its successor', async () => {
     const { cluster, client, other } = await startWithClients();
     const slow = client.once(
       'k',

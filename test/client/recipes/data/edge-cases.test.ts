@@ -44,7 +44,7 @@ describe('client.once (runs a callback once per key across clients)', () => {
     expect(await strict.once('b', () => undefined)).toBeUndefined();
   });
 
-  it('rejects with outcome "unknown" if the callback completes one write and fails on the next', async () => {
+  it('does not report a failed call as "not applied" when its callback has already written a key', async () => {
     const run = async (): Promise<void> => {
       await client.kv.put('k', 'text');
       await client.kv.add('k', 1);
@@ -53,8 +53,8 @@ describe('client.once (runs a callback once per key across clients)', () => {
   });
 });
 
-describe('the check that a written value can be read back', () => {
-  it('does not let a codec that decodes in place change the stored bytes', async () => {
+describe("the SDK's check that a value passes its schema after encoding and decoding", () => {
+  it('does not corrupt the stored bytes if the decoder modifies its input buffer', async () => {
     const codec = {
       encode: (value: unknown) => Buffer.from(String(value)).reverse(),
       decode: (bytes: Uint8Array) => Buffer.from(bytes.reverse()).toString(),
@@ -63,7 +63,7 @@ describe('the check that a written value can be read back', () => {
     expect(Buffer.from((await client.kv.get('k/a'))?.value ?? []).toString()).toBe('cba');
   });
 
-  it('rejects an unreadable job if the same queue object also processes jobs', async () => {
+  it('makes queue.add reject a job that the consumer on the same queue object could not read', async () => {
     const queue = client.queue('q', { value: z.date() });
     queue.process(() => undefined).catch(() => undefined);
     await expect(queue.add(new Date())).rejects.toMatchObject({ code: 'INVALID_VALUE' });

@@ -73,7 +73,7 @@ describe('client.mirror (a live local copy of a key prefix)', () => {
     expect(client.stats().watches).toBe(0);
   });
 
-  it("logs a listener's error, and stops updating but stays readable beyond its size limit", async () => {
+  it('stops updating but stays readable when it exceeds its size limit', async () => {
     const { cluster } = await startWithClients();
     const logged: string[] = [];
     const log = (message: string): void => void logged.push(message);
@@ -122,7 +122,7 @@ describe('client.config (a live, validated value of one key)', () => {
     expect(await open(other)).toMatchObject({ value: 2, error: { code: 'INVALID_VALUE' } });
   });
 
-  it('prefers its own value to an older stored fallback if the key is invalid after a reconnect', async () => {
+  it('falls back to the newest valid value it has seen if the key became invalid during a disconnection', async () => {
     const { cluster, client, other } = await startWithClients();
     const { revision } = await other.kv.put('c', '1');
     await other.kv.put('c', '2');

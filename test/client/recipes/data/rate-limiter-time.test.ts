@@ -36,7 +36,7 @@ describe('RateLimiter.take', () => {
     expect(await take(300)).toEqual({ ok: true, retryAfter: 0 });
   });
 
-  it('refuses if permits arrive after their time window and the next window is past the timeout', async () => {
+  it("returns ok: false if the server's permits arrive expired and the timeout leaves no time to retry", async () => {
     const { take } = createLimiter(10 * HOUR - 180);
     expect(await take(150)).toEqual({ ok: false, retryAfter: 80 });
   });

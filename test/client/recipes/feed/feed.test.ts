@@ -77,7 +77,7 @@ describe('a change feed (a watch with a stored cursor)', () => {
   );
 
   it.each(['GRANT_LOST', 'LEASE_LOST', 'LEASE_NOT_FOUND'] as const)(
-    'rejects instead of restarting if the callback throws %s for an unrelated lock or lease',
+    "fails instead of restarting if its callback throws %s about a lock or lease other than the feed's",
     async (code) => {
       const { client, consume, seenIn } = await openFeed();
       const thrown = new QuorateError(code);
@@ -94,7 +94,7 @@ describe('a change feed (a watch with a stored cursor)', () => {
     { method: 'load', code: 'GRANT_LOST', calls: 4 },
     { method: 'load', code: 'LEASE_NOT_FOUND', calls: 1 },
   ] as const)(
-    'gives up after $calls calls if $method() of its destination always throws $code',
+    'stops retrying after $calls attempts if the $method() method of its sink always throws $code',
     async ({ method, code, calls }) => {
       const { cluster, client, consume, seenIn } = await openFeed();
       const first = consume(client);
@@ -114,7 +114,7 @@ describe('a change feed (a watch with a stored cursor)', () => {
     },
   );
 
-  it('keeps restarting while its destination reports a lost lock, if each restart makes progress', async () => {
+  it('does not give up after repeated lost-lock errors as long as it delivers events between them', async () => {
     const { cluster, client, write } = await openFeed();
     const stored = { cursor: 0, seen: [] as string[], attempts: 0 };
     const sink: FeedSink = {
@@ -139,7 +139,7 @@ describe('a change feed (a watch with a stored cursor)', () => {
     expect(await seenIn(5_000)).toEqual(['put d/a', 'resync', 'd/a', 'synced']);
   });
 
-  it('rejects the late commit of a replaced consumer, and lets that consumer take over again later', async () => {
+  it('rejects the commit of a disconnected consumer after another consumer has taken over', async () => {
     const { cluster, client, other, consume, seenIn, write, sleep } = await openFeed();
     let late: unknown;
     consume(client, async (batch) => {
@@ -166,7 +166,7 @@ describe('a change feed (a watch with a stored cursor)', () => {
     expect(await seenIn(30_000)).toEqual(['put outbox', 'del outbox']);
   });
 
-  it('exposes its cursor revision to auto-compaction, even if the client uses a key namespace', async () => {
+  it('lets auto-compaction find the revision that it still needs, even if the client uses a key namespace', async () => {
     const { cluster, client, consume, seenIn, write } = await openFeed();
     consume(client);
     await seenIn(100);
@@ -186,7 +186,7 @@ describe('a change feed (a watch with a stored cursor)', () => {
     expect(await seenIn(100)).toEqual(['put d/feed/2/cursor']);
   });
 
-  it('restarts with a snapshot if the cursor is deleted, and rejects a change of prefix if it exists', async () => {
+  it('restarts with a snapshot if its cursor is deleted, and refuses to reuse a cursor for another prefix', async () => {
     const { cluster, client, other, consume, seenIn } = await openFeed();
     const first = consume(client);
     await seenIn(100);

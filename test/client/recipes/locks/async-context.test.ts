@@ -3,7 +3,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { expect, it } from 'vitest';
 import { startCluster } from '../../fixture.js';
 
-it('async work started inside mutex.run can acquire that mutex only after the callback returns', async () => {
+it('async work started inside mutex.run counts as a reentrant caller only until the callback returns', async () => {
   const cluster = await startCluster();
   const client = await cluster.connect('client');
   const takeAgain = (): Promise<string> =>

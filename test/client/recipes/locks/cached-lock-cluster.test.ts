@@ -12,7 +12,7 @@ async function started(seed: number) {
 }
 
 it.each([true, false])(
-  'a timed-out write under a cached lock is not applied during the next acquisition (write awaited: %s)',
+  'a timed-out write under a client-cached lock never lands in the next critical section (awaited: %s)',
   async (isAwaited) => {
     const { cluster, client, pause } = await started(3);
     const mutex = client.mutex('m', { keepFor: 60_000 });
@@ -47,7 +47,7 @@ it.each([true, false])(
   },
 );
 
-it('a client that holds or caches a lock does not reconnect when idle, or stall in a leader transfer', async () => {
+it('a client with locks keeps its idle connection, and its writes do not stall in a Raft leader transfer', async () => {
   const { cluster, client } = await started(5);
   const held = await cluster.run(client.mutex('held').acquire());
   await cluster.run(client.mutex('kept', { keepFor: 600_000 }).run(() => undefined));

@@ -66,7 +66,7 @@ describe('a mutex with keepFor (the client caches the lock after release)', () =
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
   });
 
-  it('holds the lock while it is in use, and then hands it to a waiter', async () => {
+  it('hands the lock to a waiting client only after the application has released it', async () => {
     await (await mutex.acquire()).release();
     const lock = await mutex.acquire();
     const waiting = two.mutex(name).acquire();
@@ -92,7 +92,7 @@ describe('a mutex with keepFor (the client caches the lock after release)', () =
     expect((await brief.tryAcquire())?.state).toBe('held');
   });
 
-  it('rejects a reentrant acquire, and bypasses the cache when the options differ', async () => {
+  it('rejects a reentrant acquire, and does not reuse the cached lock for an acquire with another ttl', async () => {
     await (await mutex.acquire()).release();
     const lock = await mutex.acquire();
     expect(await codeOf(mutex.acquire())).toBe('GRANT_OWNED');
@@ -122,7 +122,7 @@ describe('a mutex with keepFor (the client caches the lock after release)', () =
     await (await mutex.acquire()).release();
   });
 
-  it('rejects a write with the token of an earlier cached acquisition', async () => {
+  it('rejects a write with the previous fencing token after the cached lock is reacquired', async () => {
     const first = await mutex.acquire();
     await one.txn().require(first).then(put(name, '1')).commit();
     await first.release();

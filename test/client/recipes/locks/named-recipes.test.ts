@@ -134,7 +134,7 @@ describe('a mutex', () => {
     expect((await mutex.tryAcquire())?.state).toBe('held');
   });
 
-  it('accepts a new acquire() while the server still queues an earlier one that failed in the client', async () => {
+  it('can be acquired after a wait failed with LEASE_LOST, even if the server still queues that waiter', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
     const client = await connect(server, { clock, timeout: 60_000 });
@@ -152,7 +152,7 @@ describe('a mutex', () => {
     await client.close();
   });
 
-  it('detects a reentrant acquire even if its previous lock was released after the lease expired', async () => {
+  it('still detects a reentrant acquire after an earlier acquisition outlived its lease', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
     const client = await connect(server, { clock, timeout: 60_000 });
@@ -468,7 +468,7 @@ describe('an election', () => {
     await expect.poll(() => codeOf(election.lead(nothing))).toBe('ok');
   });
 
-  it('treats the term as not held during resign({ to }), and as held if the successor is unknown', async () => {
+  it('suspends the leadership during a handover, and restores it if the named successor does not exist', async () => {
     await one.election(fresh()).lead(async (term) => {
       const resigning = codeOf(term.resign({ to: 'nobody' }));
       expect(() => term.assertHeld()).toThrow(expect.objectContaining({ code: 'GRANT_LOST' }));

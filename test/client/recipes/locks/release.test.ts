@@ -107,7 +107,7 @@ describe('releasing a lock', () => {
     expect(getEventListeners(signal, 'abort')).toHaveLength(0);
   });
 
-  it('within 100 ms of acquiring it saves the request that would monitor it for loss', async () => {
+  it('within 100 ms of acquiring it means that the client never starts to watch for its loss', async () => {
     const setup = new Setup(true);
     const grant = setup.grant();
     await setup.clock.advance(99);

@@ -64,7 +64,7 @@ it('a read-write lock shares reads, and rejects a nested acquire instead of dead
   await expect(a.rwLock('x').run('shared' as never, () => 1)).rejects.toThrow("'read' or 'write', not shared");
 });
 
-it('a lock holder is shown by its metadata, or else by its client name, even a very long one', async () => {
+it('the event timeline of a test cluster names a lock holder by its metadata, or else by its client name', async () => {
   await a.mutex('x').acquire();
   await b.mutex('y').acquire({ metadata: 'import 7' });
   await (await cluster.connect('n'.repeat(5_000))).mutex('z').acquire();
@@ -111,7 +111,7 @@ describe('a cron schedule', () => {
     expect(await states()).toEqual(['succeeded']);
   });
 
-  it('with replace: true replaces one of the same name, and client.close waits for the old job', async () => {
+  it('replaces a schedule of the same name if `replace` is set, and lets the old job finish', async () => {
     const runs: string[] = [];
     await a.cron('job', every10s, () => sleep(3_000).then(() => runs.push('old')));
     await cluster.advance(11_000);
@@ -128,7 +128,7 @@ describe('a cron schedule', () => {
   it.each([
     { newerRun: 'has ended', jobMs: 1 },
     { newerRun: 'is running', jobMs: 1_900 },
-  ])('records a run as missed if a network delay holds it up until a later run $newerRun', async ({ jobMs }) => {
+  ])('records a run as missed if its start is delayed until the run of the next tick $newerRun', async ({ jobMs }) => {
     const every2s = { ...every10s, rule: '*/2 * * * * *' };
     await a.cron('job', every2s, () => undefined);
     await cluster.advance(3_000);

@@ -61,7 +61,7 @@ describe('a service registry', () => {
     expect(await listed(other)).toBe('a old:1 ready');
   });
 
-  it('lists the newer of two registrations with the same ID once its client returns from an outage', async () => {
+  it('lets the newer of two instances with the same ID reclaim that ID after being disconnected', async () => {
     const { cluster, client, other } = await startWithClients();
     await other.registry('api').register({ id: 'a', address: 'old:1' });
     await client.registry('api').register({ id: 'a', address: 'new:1' });

@@ -55,7 +55,7 @@ describe('LeasePool (shares leases among the locks of a client)', () => {
     expect(requests.map(({ timeout }) => timeout)).toEqual([5_000]);
   });
 
-  it('returns an existing lease without setting a timer', async () => {
+  it("reuses an existing lease at once, without starting a timer for the caller's timeout", async () => {
     const { clock, pool, requests, lease } = new Setup();
     const first = pool.take(10_000, 50, undefined);
     requests[0]?.answer(lease(1));
@@ -97,7 +97,7 @@ describe('LeasePool (shares leases among the locks of a client)', () => {
     expect(requests).toHaveLength(5);
   });
 
-  it('revokes an unused lease after one TTL, or at once if an unreleased lock may remain on it', async () => {
+  it('revokes an idle lease after one TTL, or at once to free a lock whose release is unconfirmed', async () => {
     const setup = new Setup();
     const { clock, pool, requests, revoked } = setup;
     const taking = pool.take(10_000, 1_000, undefined);
@@ -115,7 +115,7 @@ describe('LeasePool (shares leases among the locks of a client)', () => {
     expect(revoked).toEqual([1, 2]);
   });
 
-  it('requests a second lease for the 901st caller, and revokes the first lease once it is unused', async () => {
+  it('shares one lease among at most 900 callers, and requests a second lease for the next caller', async () => {
     const setup = new Setup();
     const { clock, pool, requests, revoked } = setup;
     const takings = Array.from({ length: 901 }, () => pool.take(10_000, 1_000, undefined));

@@ -10,7 +10,7 @@ it("underLease (aborts a call on lease loss) reuses the lease's AbortSignal if t
   expect(await underLease({ signal }, undefined, async (passed) => passed)).toBe(signal);
 });
 
-it("a call that needs the client's shared lease times out if every retry fails with LEASE_AT_RISK", async () => {
+it('a call that needs a lease times out instead of retrying forever if no lease is confirmed alive', async () => {
   const clock = new VirtualClock();
   let attempts = 0;
   const take: LeasePool['take'] = async () => {

@@ -32,7 +32,7 @@ describe('the test checker for recorded election histories', () => {
     expect(gapsOf([term(5, 25, 30), term(4, 10, 20)])).toEqual([{ from: 20, ms: 5 }]);
   });
 
-  it('extends the allowed time without a leader only for a cluster outage that overlaps it', () => {
+  it('tolerates a longer period without an elected leader only if the cluster was down in that period', () => {
     const gapLimits = { ttlMs: 20, graceMs: 10, silentMs: 40 };
     const outage = (from: number, leadsAt: number, to = leadsAt): Outage => ({
       from,
