@@ -41,6 +41,7 @@ export const RELEASE_OPS: Focus = { ...SDK_GRANTS, from: RELEASE_OP_SEEDS.from }
 /** A member changes its release when it restarts, and only a spare can become a learner. */
 export const RELEASES: Focus = {
   from: 1_000_000,
+  isNarrow: true,
   needs: (plan) => plan.spares > 0 && strong('releaseChange', 'crash', 'membershipChange')(plan),
 };
 export const CRON: Focus = { from: 1_000_000_000, clients: 'cronClients' };
