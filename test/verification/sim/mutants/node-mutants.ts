@@ -168,6 +168,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot of a deposed leader accepted',
+    focus: NARROW.REPLAYED_SNAPSHOTS,
     hazard: 'The term in which a snapshot was sent is not checked.',
     replacements: [
       {
