@@ -417,7 +417,7 @@ export class Client implements AsyncDisposable {
     void memberEnded?.then(() => caller.close(0));
     // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
     this.#watches.close('application');
-    void this.schedules.close(Infinity);
+    this.schedules.close();
     await waitAtMost(clock, timeoutMs, this.#tasks.stopAll(skipped));
     this.#watches.refuseNew();
     this.#watches.close();

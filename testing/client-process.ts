@@ -74,7 +74,8 @@ export class ClientProcess implements TestProcess {
 
   async connect(addresses: readonly string[], options: TestClientOptions): Promise<Client> {
     const { name, transport } = this;
-    const [clock, random] = [clockOf(this.process), streamOf(this.#deps.seed, 'client')];
+    const clock = clockOf(this.process);
+    const random = streamOf(this.#deps.seed, 'client');
     const { logger = this.#timelineLogger() } = options;
     this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
     return this.client;

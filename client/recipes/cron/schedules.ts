@@ -185,9 +185,9 @@ export class Schedules {
     return this.#admit(name, (onClosed) => new ClusterCron(this.#deps, name, policy, onClosed));
   }
 
-  /** @internal Closes this client's schedules and waits up to `timeout` ms for their jobs. */
-  async close(timeout: number): Promise<void> {
-    await Promise.all([...this.#open.values()].map((schedule) => schedule.close({ timeout })));
+  /** @internal Closes this client's schedules. The client waits for their jobs as running tasks. */
+  close(): void {
+    for (const schedule of this.#open.values()) void schedule.close({ timeout: Infinity });
   }
 
   /** A given `timeout` covers all requests of the call. Without one, each request has the client's timeout. */
