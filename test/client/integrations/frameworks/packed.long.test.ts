@@ -248,7 +248,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
         const paths = Object.keys(inputs).flatMap((path) => path.split('node_modules/').slice(1).slice(-1));
         expect(paths).toContain('quorate/dist/client/client.js');
         const isForeign = (path: string): boolean =>
-          /^quorate\/(?!dist\/(client|proto)\/)|^quorate\/dist\/client\/(nestjs|fastify)\/|^(@nestjs|fastify)\//.test(
+          /^quorate\/(?!dist\/(client|common|proto)\/)|^quorate\/dist\/client\/integrations\/|^(@nestjs|fastify)\//.test(
             path,
           );
         expect(paths.filter(isForeign)).toEqual([]);
