@@ -249,6 +249,18 @@ export const LATE_LEASE_RESPONSES = sdkGrants(
 );
 export const PAUSED_HOLDERS = sdkGrants(is.strong('pause'), is.faultsUpTo(3), shortTtls);
 export const LOST_RESPONSES = sdkGrants(is.strong('messageLoss', 'partitionSymmetric'));
+/** A worker waits for a lock that its own process could not release, and their shared lease outlasts the fault. */
+export const WAITERS_ON_SHARED_LEASE = sdkGrants(
+  is.strong('partitionSymmetric'),
+  is.sdkGrantMix((mix) => mix.workers > 1 && mix.lifeMs === Infinity && mix.timeoutsMs.includes(Infinity)),
+  is.sdkGrantMix((mix) => mix.ttlsMs.includes(10_000)),
+);
+/** The cluster keeps its leader, so the lease of a disconnected holder expires on time. */
+export const LATE_KEEPALIVE_RESPONSES = sdkGrants(
+  is.strong('partitionSymmetric'),
+  is.faultsUpTo(3),
+  is.sdkGrantMix((mix) => mix.candidates > 0 && mix.holdMs >= 400 && !mix.ttlsMs.includes(10_000)),
+);
 /** Holders and leaders keep working long after they have lost their grant. */
 export const STUBBORN_HOLDERS = sdkGrants(
   is.strong('partitionSymmetric'),

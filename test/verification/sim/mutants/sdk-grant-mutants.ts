@@ -39,7 +39,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'TTL counted from the keepalive response',
-    focus: NARROW.LATE_LEASE_RESPONSES,
+    focus: NARROW.LATE_KEEPALIVE_RESPONSES,
     hazard: 'The response can be delayed arbitrarily while the TTL runs on the server.',
     replacements: [
       {
@@ -157,7 +157,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unconfirmed release left to lease expiry',
-    focus: NARROW.LOST_RESPONSES,
+    focus: NARROW.WAITERS_ON_SHARED_LEASE,
     hazard: 'Other users in the process keep the shared lease alive, and may be waiting for that same lock.',
     replacements: [
       {
