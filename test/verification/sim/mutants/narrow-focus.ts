@@ -159,7 +159,9 @@ export const COMPACTION_DURING_READ = watches(
   smallStreams,
 );
 export const SNAPSHOT_DURING_READ = watches(
-  is.strong('diskReadReorder', 'partitionSymmetric'),
+  ({ faults }) => (faults.diskReadReorder ?? 0) >= 0.7,
+  ({ faults }) => (faults.partitionFlapping ?? 0) + (faults.partitionSymmetric ?? 0) >= 0.8,
+  ({ snapshotCount, watchClients }) => snapshotCount <= 8 && watchClients > 1,
   is.shortLog,
   is.compactions,
   diskHistory,
