@@ -116,7 +116,7 @@ describe.each([
       const files = [log.subarray(0, at)];
       expect(await follow({ files, synced: 40 }), `cut at ${at}`).toBe(40);
       expect(await follow({ files, synced: 50 }), `cut at ${at}`).toMatch(
-        /^1\.log is corrupted|writes are missing at the end of 1\.log/,
+        /^1\.log is damaged|writes are missing at the end of 1\.log/,
       );
     }
   });
@@ -126,7 +126,7 @@ describe.each([
       const sector = at - (at % 512);
       const files = [changed(log, (copy) => copy.subarray(Math.max(sector, lastAt), sector + 512).fill(0))];
       expect(await follow({ files, synced: 40 }), `sector ${sector}`).toBe(40);
-      expect(await follow({ files, synced: 50 }), `sector ${sector}`).toMatch(/^1\.log is corrupted/);
+      expect(await follow({ files, synced: 50 }), `sector ${sector}`).toMatch(/^1\.log is damaged/);
     }
     expect(await follow({ files: [Buffer.concat([log, Buffer.alloc(100_000)])], synced: 50 })).toBe(50);
   });
@@ -136,7 +136,7 @@ describe.each([
       for (const bit of [0, 3, 7]) {
         const files = [changed(log, (copy) => copy.writeUInt8(copy.readUInt8(at) ^ (1 << bit), at))];
         expect(await follow({ files }), `bit ${bit} of byte ${at}`).toMatch(
-          /^1\.log is corrupted: it cannot be read from byte/,
+          /^1\.log is damaged: it cannot be read from byte/,
         );
       }
     }
@@ -151,7 +151,7 @@ test.each([1, 2, 3, 4, 5, 6, 7])(
     expect(log.readUInt16LE(4096 - first + 4)).toBeGreaterThan(300);
     const files = [changed(log, (copy) => copy.fill(0, 4096 - first, 4096))];
     expect(await follow({ files, synced: 40 })).toBe(40);
-    expect(await follow({ files, synced: 50 })).toMatch(/^1\.log is corrupted/);
+    expect(await follow({ files, synced: 50 })).toMatch(/^1\.log is damaged/);
   },
 );
 
@@ -164,7 +164,7 @@ describe('a write missing in the middle of the WAL', () => {
     const whole = logOf(writes(1, 5)).length;
     // The engine skips the records that follow a gap in the same block.
     const files = [changed(log, (copy) => copy.fill(0, lostAt, whole))];
-    expect(await follow({ files, synced: 40 })).toMatch(/^1\.log is corrupted/);
+    expect(await follow({ files, synced: 40 })).toMatch(/^1\.log is damaged/);
     const early = logOf([
       { first: 1, operations: 2, bytes: 40_000 },
       { first: 3, operations: 4, repeated: 2, bytes: 40_000 },
@@ -177,10 +177,10 @@ describe('a write missing in the middle of the WAL', () => {
     const cut = first.subarray(0, -20);
     expect(await follow({ files: [cut, logOf([{ ...repeating, first: 51 }])], synced: 71 })).toBe(71);
     expect(await follow({ files: [cut, logOf([{ first: 51, operations: 5 }])], synced: 55 })).toMatch(
-      /^1\.log is corrupted/,
+      /^1\.log is damaged/,
     );
     expect(await follow({ files: [cut, logOf([{ ...repeating, repeated: 9 }])], synced: 71 })).toMatch(
-      /^1\.log is corrupted/,
+      /^1\.log is damaged/,
     );
   });
 
