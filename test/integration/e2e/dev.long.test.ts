@@ -72,13 +72,15 @@ describe.skipIf(!requirePeer('quorate'))('quorate dev (a local development clust
     await expect.poll(dev.log).toContain(READY);
     const client = await connect(/Endpoints: +(\S+)/.exec(dev.log())?.[1] ?? '', { timeout: 60_000 });
     await client.kv.put('key', 'value');
-    const leader =
+    const lastLeader = (): string =>
       dev
         .log()
         .match(/^m\d(?= \| is the leader)/gm)
         ?.at(-1) ?? '';
+    const leader = lastLeader();
     process.kill(dev.pidOf(leader), 'SIGKILL');
-    await expect.poll(dev.log).toMatch(/ended: SIGKILL[\s\S]*is the leader/);
+    await expect.poll(dev.log).toContain('ended: SIGKILL');
+    await expect.poll(lastLeader).not.toBe(leader);
     expect((await client.kv.get('key'))?.text()).toBe('value');
     await client.close();
 
