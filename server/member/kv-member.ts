@@ -52,6 +52,7 @@ export interface KvMemberOptions {
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
   readonly #node: RaftNode;
+  readonly #clock: Clock;
   /** Builds responses. The session API shares it, so that the memory limits apply to all range reads together. */
   readonly replies: Replies;
   readonly #ranges: RangeReader;
@@ -68,6 +69,7 @@ export class KvMember implements Member, WatchSource {
     { watchLimits = {}, heap = new HeapAccount(), removed = new Promise(() => undefined) }: KvMemberOptions = {},
   ) {
     this.#node = node;
+    this.#clock = clock;
     this.#ranges = new RangeReader(node, store, clock, heap);
     this.#hotPrefixes = new HotPrefixes(clock);
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
@@ -173,6 +175,10 @@ export class KvMember implements Member, WatchSource {
 
   get isReady(): boolean {
     return this.#node.isReady;
+  }
+
+  get expectsLeader(): boolean {
+    return this.isReady || (this.#node.isServing && this.#clock.now() < this.#node.leaderExpectedUntil);
   }
 
   onReadyChange(listener: (isReady: boolean) => void): void {

@@ -134,6 +134,11 @@ export interface Member {
   readonly isLearner: boolean;
   /** Whether this member is serving and knows a leader. The gRPC health service reports this. */
   readonly isReady: boolean;
+  /**
+   * Whether to accept a call with `hasleader: true`. The clients of a crashed leader reconnect during the early
+   * election, and etcd's clients do not retry a watch that is rejected for the lack of a leader.
+   */
+  readonly expectsLeader: boolean;
   onReadyChange(listener: (isReady: boolean) => void): void;
 }
 

@@ -69,6 +69,8 @@ export class RaftNode implements PeerReceiver {
   readonly #housekeeping: Housekeeping;
   readonly #hashCheck: HashCheck;
   #isReloading = false;
+  /** One election timeout after the last exit of a leader's process, in monotonic milliseconds. */
+  leaderExpectedUntil = -Infinity;
   /** Set once `stop` is called. From then on the node accepts no new requests. */
   #stopping: Promise<void> | undefined;
   #isStopped = false;
@@ -368,6 +370,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   exited(peer: NodeId): void {
+    if (peer === this.leader) this.leaderExpectedUntil = this.#deps.clock.now() + this.#deps.options.electionMs;
     this.#callCore(() => this.#raft.reportExited(peer), undefined);
   }
 

@@ -12,12 +12,12 @@ const ELECTIONS = 3;
 const noop = (): void => undefined;
 
 export class LeaderLoss {
-  readonly #member: Pick<Member, 'isReady'>;
+  readonly #member: Pick<Member, 'expectsLeader'>;
   readonly #listeners = new Set<() => void>();
   #timer: Timer | undefined;
   #isStopped = false;
 
-  constructor(member: Pick<Member, 'isReady' | 'onReadyChange'>, clock: Clock, electionMs: number) {
+  constructor(member: Pick<Member, 'expectsLeader' | 'onReadyChange'>, clock: Clock, electionMs: number) {
     this.#member = member;
     member.onReadyChange((isReady) => {
       this.#timer?.cancel();
@@ -27,13 +27,13 @@ export class LeaderLoss {
   }
 
   /**
-   * Calls `lost` at most once when the leader is lost, or synchronously if there is no leader now. Does nothing unless
+   * Calls `lost` at most once when the leader is lost, or synchronously if no leader is expected. Does nothing unless
    * `requiresLeader` is true. Returns a function that unsubscribes.
    */
   subscribe(requiresLeader: boolean, lost: (error: QuorateError) => void): () => void {
     if (!requiresLeader) return noop;
     const notify = (): void => lost(new QuorateError('NO_LEADER'));
-    if (!this.#member.isReady) {
+    if (!this.#member.expectsLeader) {
       notify();
       return noop;
     }

@@ -98,7 +98,7 @@ export interface CallsDeps {
   readonly methods: MethodRegistry;
   readonly limiter: RequestLimiter;
   readonly longCalls: LongCalls;
-  readonly member: Pick<Member, 'isReady' | 'isLearner'>;
+  readonly member: Pick<Member, 'expectsLeader' | 'isLearner'>;
   readonly auth: Pick<AuthMember, 'callerOf' | 'nameOf' | 'allow' | 'allowLocally'>;
   /** Returns the access rule of a method path. Throws if there is none. */
   readonly ruleOf: (path: string) => AccessRule;
@@ -162,7 +162,7 @@ export class UnaryCalls {
       }
       const request = traits.read?.(call.request) ?? decodeMessage(method.requestType, call.request, traits.shape);
       if (member.isLearner && traits.isForLearners?.(request) !== true) throw new QuorateError('NOT_ON_LEARNER');
-      if (call.requiresLeader && !member.isReady) throw new QuorateError('NO_LEADER');
+      if (call.requiresLeader && !member.expectsLeader) throw new QuorateError('NO_LEADER');
       context = new Context(call, caller, memory, this.#deps);
       const response = await handler(request, context);
       encoded = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);

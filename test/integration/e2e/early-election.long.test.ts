@@ -4,6 +4,7 @@ import { connect } from '../../../client/index.js';
 import { type Cluster, withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
 import { FaultProxy } from '../../harness/fault-proxy.js';
+import { EtcdctlProcess } from '../../compatibility/conformance/etcdctl-process.js';
 import { buildRelease, needsHistory } from '../../compatibility/released/old-release.js';
 
 const SLOW_ELECTION = '--election-timeout=50000';
@@ -69,6 +70,22 @@ describe.runIf(requirePeer('quorate'))('an early election (without waiting for t
       await client.kv.put('key', 'value', BEFORE_ELECTION);
     });
   });
+
+  it.runIf(requirePeer('etcdctl'))(
+    'accepts an etcdctl watch, which requires a leader, before it has a winner',
+    async () => {
+      await withCluster({ program: 'quorate', extraArgs: [SLOW_ELECTION] }, async (cluster) => {
+        await (await clientOf(cluster)).kv.put('key', 'value', BEFORE_ELECTION);
+        const { leader, followers } = await cluster.untilSettled();
+        followers[1]?.kill();
+        leader.kill();
+        await expect.poll(async () => (await followers[0]?.status())?.leader).toBe(0n);
+        const watch = EtcdctlProcess.start([followers[0]?.spec.endpoint ?? ''], ['watch', 'key', '--rev', '1']);
+        await expect.poll(() => watch.lines.length === 3 || watch.exit !== undefined).toBe(true);
+        expect(watch.lines, watch.errors).toEqual(['PUT', 'key', 'value']);
+      });
+    },
+  );
 
   it.runIf(needsHistory())('replaces a killed leader of an older release, which rejoins as a follower', async () => {
     const main = await buildRelease('66fa5c96');

@@ -76,6 +76,10 @@ export class FakeMember implements Member, Admin {
   readonly compact = (command: unknown, physical: boolean, options?: RequestOptions) =>
     this.#respond('compact', { command, physical }, options, () => ({ header }));
 
+  get expectsLeader(): boolean {
+    return this.isReady;
+  }
+
   setReady(isReady: boolean): void {
     this.isReady = isReady;
     for (const listener of this.#listeners) listener(isReady);

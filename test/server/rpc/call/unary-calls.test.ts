@@ -25,7 +25,7 @@ beforeAll(async () => {
     methods,
     limiter,
     longCalls: new LongCalls(),
-    member: { isReady: true, isLearner: false },
+    member: { expectsLeader: true, isLearner: false },
     ...openCallDeps,
     clock: systemClock,
     logger: silentLogger,

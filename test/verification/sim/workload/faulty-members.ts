@@ -18,6 +18,7 @@ function wrap(kv: Member, changed: Partial<Member>): Member {
     admin: kv.admin,
     isLearner: false,
     isReady: true,
+    expectsLeader: true,
     onReadyChange: (listener) => kv.onReadyChange(listener),
     ...changed,
   };

@@ -218,6 +218,10 @@ export class KvEndpoint implements Member, Admin {
     return this.#deps.kv.isReady;
   }
 
+  get expectsLeader(): boolean {
+    return this.#deps.kv.expectsLeader;
+  }
+
   onReadyChange(listener: (isReady: boolean) => void): void {
     this.#deps.kv.onReadyChange(listener);
   }
