@@ -12,7 +12,7 @@ export interface DiscoveredMembers {
   fallbackMember?: string | undefined;
 }
 
-/** What follows the next failure. All modes but the first are for a sole endpoint, which may be a load balancer. */
+/** The reaction to the next failure. All modes but the first apply to a single endpoint, such as a load balancer. */
 type FailoverMode =
   | { readonly kind: 'roundRobin' }
   /**

@@ -19,7 +19,7 @@ export interface ClientOptions {
   readonly signal?: AbortSignal;
 }
 
-/** What the views of ctl/inspect and ctl/inspect/doctor need. The web console provides it inside a member. */
+/** The cluster access that the views in ctl/inspect need. The web console provides it inside a member. */
 export interface ClusterAccess extends Pick<Cluster, 'admin' | 'namespace' | 'client' | 'release'> {
   readonly target: Pick<Target, 'memberTimeoutMs'>;
   /** Missing in the web console, which cannot dial other members. */

@@ -1,4 +1,4 @@
-/** What the stored formats of all recipes share. Decoders never throw, because any program can write to their keys. */
+/** Shared helpers for the recipes' stored formats. Decoders never throw, because any program can write to their keys. */
 
 /** The keys of a recipe, which have the form `DIRECTORY/NAME/KEY` inside a namespace. */
 export interface KeyLayout {

@@ -6,7 +6,8 @@ import { Client, QuorateError, type Required as Fence } from '../../../client/in
 import { type TestCluster, testCluster } from '../../../testing/index.js';
 import { dataRows } from './contract/data-rows.js';
 import { lockRows } from './contract/lock-rows.js';
-import { aborted, noop, numberSchema, type Owner, type RecipeRow, type StopOptions } from './contract/row.js';
+import { aborted, never } from '../fixture.js';
+import { noop, numberSchema, type Owner, type RecipeRow, type StopOptions } from './contract/row.js';
 import { workerRows } from './contract/worker-rows.js';
 
 const table: Readonly<Record<string, RecipeRow>> = { ...lockRows, ...workerRows, ...dataRows };
@@ -43,7 +44,6 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-const never = (): Promise<never> => new Promise(noop);
 const sleep = (ms: number): Promise<void> => cluster.processOf(client).sleep(ms);
 const within = <Result>(timeLimit: number, work: Promise<Result>) => cluster.advanceUntil(work, { timeLimit });
 

@@ -3,7 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { clusterCron } from '../../../client/cron-index.js';
 import { type Client, type Job, QuorateError } from '../../../client/index.js';
 import { type TestCluster, testCluster } from '../../../testing/index.js';
-import { aborted, noop, numberSchema } from './contract/row.js';
+import { aborted, never } from '../fixture.js';
+import { noop, numberSchema } from './contract/row.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -17,7 +18,6 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.close());
 
-const never = (): Promise<never> => new Promise(noop);
 const sleep = (ms: number): Promise<void> => cluster.processOf(client).sleep(ms);
 const stopThen =
   <Result>(next: () => Result) =>

@@ -269,9 +269,9 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases on ${tar
     const keeper = spawn('etcdctl', ['--endpoints', endpoints.join(','), 'lease', 'keep-alive', kept], {
       env: { PATH: process.env['PATH'], ETCDCTL_API: '3' },
     });
-    let summaryOf = '';
+    let output = '';
     keeper.stdout.on('data', (data: Buffer) => {
-      summaryOf += data.toString();
+      output += data.toString();
     });
     try {
       for (const [key, id] of [
@@ -280,7 +280,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases on ${tar
       ] as const) {
         expect((await etcdctl(endpoints, ['put', key, 'v', `--lease=${id}`])).exitCode).toBe(0);
       }
-      await expect.poll(() => summaryOf).toContain('keepalived with TTL(3)');
+      await expect.poll(() => output).toContain('keepalived with TTL(3)');
       await subject().restart(await leaderOf(subject()));
       const end = performance.now() + 10_000;
       while (performance.now() < end) {
@@ -291,7 +291,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`leases on ${tar
     } finally {
       keeper.kill('SIGKILL');
     }
-    expect(summaryOf).not.toContain('expired');
+    expect(output).not.toContain('expired');
     const from = performance.now();
     const value = async (): Promise<string> => (await etcdctl(endpoints, ['get', 'kept'])).stdout;
     await expect.poll(value, { interval: 100 }).toBe('');

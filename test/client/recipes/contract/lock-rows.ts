@@ -1,5 +1,6 @@
 import type { Client, Term } from '../../../../client/index.js';
-import { aborted, callUntyped, noop, type RecipeRow } from './row.js';
+import { aborted } from '../../fixture.js';
+import { callUntyped, noop, type RecipeRow } from './row.js';
 
 function becomeLeader(client: Client): Promise<Term> {
   return new Promise((resolve) => {

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import type { Client } from '../../../../client/index.js';
 
-/** What the contract requires of a callback's argument. */
+/** The properties that the contract requires of a callback's argument. */
 export interface Owner {
   readonly signal: AbortSignal;
   readonly stopSignal: AbortSignal;
@@ -41,8 +41,4 @@ export const noop = (): void => undefined;
 /** Calls a method with more arguments than its type allows, as a JavaScript program can. */
 export function callUntyped(client: Client, method: keyof Client, ...args: readonly unknown[]): unknown {
   return Reflect.apply(client[method] as () => unknown, client, args);
-}
-
-export function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve())));
 }

@@ -1,5 +1,6 @@
 import type { Client } from '../../../../client/index.js';
-import { aborted, callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.js';
+import { aborted } from '../../fixture.js';
+import { callUntyped, dateSchema, noop, numberSchema, type RecipeRow } from './row.js';
 
 const everySecond = { rule: '* * * * * *', timezone: 'UTC' };
 const queue = (client: Client) => client.queue('x', { value: numberSchema });
