@@ -18,6 +18,8 @@ const shortTimeoutMsMax = 400;
 /** One in this many puts has a reply that is too large for the session to cache. */
 const largeEvery = 100;
 const largeBytes = 300_000;
+/** One in this many calls is aborted before it is sent. A failover is too short to cause that reliably. */
+const unsentEvery = 100;
 
 export const total = accounts * balance;
 
@@ -132,6 +134,7 @@ class Load {
   /** Chooses a call's limits. Most calls get a long timeout, and some a short timeout or an early abort. */
   #limits(needsLongTimeout: boolean): Limits {
     const { random } = this.#options;
+    if (this.#slots.length % unsentEvery === 0) return { timeoutMs: longTimeoutMs, abortAfterMs: 0 };
     const draw = random.below(20);
     if (needsLongTimeout || draw > 2) return { timeoutMs: longTimeoutMs };
     const shortTimeoutMs = 1 + random.below(shortTimeoutMsMax);

@@ -59,7 +59,14 @@ export class SdkWriter implements Writer {
 }
 
 function optionsOf({ timeoutMs, abortAfterMs }: Limits): CallOptions {
-  return { timeout: timeoutMs, signal: abortAfterMs === undefined ? undefined : AbortSignal.timeout(abortAfterMs) };
+  return { timeout: timeoutMs, signal: abortAfterMs === undefined ? undefined : abortAfter(abortAfterMs) };
+}
+
+function abortAfter(ms: number): AbortSignal {
+  if (ms > 0) return AbortSignal.timeout(ms);
+  const controller = new AbortController();
+  queueMicrotask(() => controller.abort());
+  return controller.signal;
 }
 
 async function endingOf(writing: Promise<Ending>): Promise<Ending> {

@@ -3,7 +3,7 @@ import type { Ending } from './write-call.js';
 
 export interface Limits {
   readonly timeoutMs: number;
-  /** Aborts the call's signal after this many milliseconds. */
+  /** Aborts the call's signal after this many milliseconds. With 0, the write is queued but not yet sent. */
   readonly abortAfterMs?: number;
 }
 
