@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import type * as Sdk from '../../../client/index.js';
 import { cacheFolder } from '../../harness/cached-folder.js';
 import { npmEnvironment } from '../../harness/package.js';
 import { needsInstalled } from '../../harness/requirements.js';
@@ -46,6 +47,16 @@ export async function buildRelease(commit: Release): Promise<string> {
     await run(join(repository, 'node_modules/.bin/tsc'), ['-b', '--noCheck', 'server'], { cwd: folder });
   });
   return join(place, 'server/dist/main.js');
+}
+
+/** Builds and imports the SDK of a release. It is typed as the current SDK, which has everything that a release had. */
+export async function releasedSdk(commit: Release): Promise<typeof Sdk> {
+  const client = resolve(await buildRelease(commit), '../../../client');
+  await cacheFolder(join(client, 'dist'), async (folder) => {
+    const output = ['--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
+    await run(join(repository, 'node_modules/.bin/tsc'), ['-p', client, '--noCheck', ...output]);
+  });
+  return (await import(join(client, 'dist/index.js'))) as typeof Sdk;
 }
 
 async function checkOut(commit: Release, folder: string): Promise<void> {
