@@ -26,13 +26,26 @@ export interface RateDecision {
   readonly ok: boolean;
   /** If not, the milliseconds until the next window starts. Otherwise 0. */
   readonly retryAfter: number;
+  /**
+   * The most permits that this client can still take in the window. It is exact for a single client. The permits that
+   * other clients have reserved since this client's last write are not subtracted yet.
+   */
+  readonly remaining: number;
+  /** The milliseconds until the window ends, at least 1. */
+  readonly resetAfter: number;
 }
 
 /** The permits that a client owns in one window. */
 export interface Permits {
   /** When the window starts, on the members' clock. */
   readonly start: number;
+  /** The limit under which the permits were reserved. They are invalid under any other. */
+  readonly limit: number;
   count: number;
+  /** The permits that this client has granted in this window. */
+  used: number;
+  /** The permits that this client granted in the window just before. */
+  readonly usedBefore: number;
   /** The most permits that the cluster still has for this window. */
   readonly left: number;
   /** A time that the members' clock had not reached at `sent`, just before the reservation was sent. */
@@ -48,13 +61,14 @@ export interface RateLimiterDeps extends ReservingDeps {
 const LIMIT_MAX = 1_000_000_000;
 const WINDOW_MS_MIN = 100;
 const WINDOW_MS_MAX = 366 * 86_400_000;
-/** A chunk is this fraction of the limit. It bounds both the writes per window and the permits that a client wastes. */
+/** A chunk is at most this fraction of the limit, which bounds the permits that a busy client wastes. */
 const CHUNKS = 100;
+/** A chunk is at most this share of the client's recent demand, which bounds the permits that a quiet client wastes. */
+const DEMAND_SHARE = 0.25;
 /** After this many reservations that arrived too late for their window, `take` refuses: the cluster is too slow. */
 const RESERVATIONS_MAX = 3;
 /** The longest pause between two reservations. After a clock step, the next window can be far away. */
 const PAUSE_MS_MAX = 1_000;
-const GRANTED: RateDecision = { ok: true, retryAfter: 0 };
 
 /**
  * A rate limit that all clients share. They never grant more than `limit` permits in one window together.
@@ -106,11 +120,11 @@ export class RateLimiter {
       for (let count = 0; ; count += 1) {
         const decision = this.#decide(permits);
         if (decision !== undefined) return decision;
-        if (count === RESERVATIONS_MAX) return { ok: false, retryAfter: this.#windowMs };
+        if (count === RESERVATIONS_MAX) return refusal(this.#windowMs, 0);
         // The last reservation came too late in its window, so another one in that window would too.
         if (hasReserved) {
           const waitMs = Math.min(this.#untilNextWindow(), PAUSE_MS_MAX);
-          if (waitMs >= (left().timeout ?? Infinity)) return { ok: false, retryAfter: Math.max(1, waitMs) };
+          if (waitMs >= (left().timeout ?? Infinity)) return refusal(Math.max(1, waitMs), 0);
           await pause(clock, waitMs, options.signal);
         }
         hasReserved = await this.#reserve(permits, left);
@@ -121,19 +135,26 @@ export class RateLimiter {
 
   /** Decides from the reserved permits. Returns undefined if more must be reserved first. */
   #decide(wanted: number): RateDecision | undefined {
-    const permits = this.#reserved.byName.get(this.#prefix);
+    const permits = this.#cached();
     if (permits === undefined) return undefined;
     const latest = permits.memberTime + elapsedAtMost(permits.sent, momentOf(this.#deps.clock));
     if (latest >= permits.start + this.#windowMs || (permits.count < wanted && wanted <= permits.count + permits.left))
       return undefined;
-    if (permits.count < wanted) return { ok: false, retryAfter: Math.max(1, this.#untilNextWindow()) };
+    const resetAfter = Math.max(1, this.#untilNextWindow());
+    if (permits.count < wanted) return refusal(resetAfter, permits.count + permits.left);
     permits.count -= wanted;
-    return GRANTED;
+    permits.used += wanted;
+    return { ok: true, retryAfter: 0, remaining: permits.count + permits.left, resetAfter };
+  }
+
+  #cached(): Permits | undefined {
+    const permits = this.#reserved.byName.get(this.#prefix);
+    return permits?.limit === this.#limit ? permits : undefined;
   }
 
   /** Returns the time until the window of the reserved permits ends, or 0 if it has ended. */
   #untilNextWindow(): number {
-    const start = this.#reserved.byName.get(this.#prefix)?.start ?? -Infinity;
+    const start = this.#cached()?.start ?? -Infinity;
     return Math.min(this.#windowMs, Math.max(0, Math.ceil(start + this.#windowMs - this.#memberTime())));
   }
 
@@ -145,12 +166,14 @@ export class RateLimiter {
     // Repeating an addition with an unknown outcome only wastes permits.
     return withRetries(this.#deps, { ...left(), retryIf: isTransient }, async (attempt) => {
       const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
-      const before = this.#reserved.byName.get(this.#prefix);
+      const before = this.#cached();
       const kept = before?.start === start ? before : undefined;
-      const usual = Math.ceil(this.#limit / CHUNKS);
-      const chunk = Math.max(wanted - (kept?.count ?? 0), usual);
-      // A larger chunk is taken whole or not at all, so that a refused request leaves the permits to others.
-      const max = chunk > usual ? this.#limit : undefined;
+      const usedBefore = before?.start === start - this.#windowMs ? before.used : (kept?.usedBefore ?? 0);
+      const demand = Math.max(1, usedBefore, kept?.used ?? 0);
+      const missing = wanted - (kept?.count ?? 0);
+      const chunk = Math.max(missing, Math.ceil(Math.min(this.#limit / CHUNKS, demand * DEMAND_SHARE)));
+      // A chunk without spare permits is taken whole or not at all, so that a refused request costs nothing.
+      const max = chunk === missing ? this.#limit : undefined;
       const sent = momentOf(clock);
       // The key outlives its window by another one, in case the members' clocks differ.
       const { ok, value } = await kv.add(`${this.#prefix}${start}`, chunk, {
@@ -165,7 +188,10 @@ export class RateLimiter {
       // Members send whole milliseconds.
       const permits = {
         start,
+        limit: this.#limit,
         count: (kept?.count ?? 0) + granted,
+        used: kept?.used ?? 0,
+        usedBefore,
         left: Math.max(0, this.#limit - value),
         memberTime: now + 1,
         sent,
@@ -182,4 +208,8 @@ export class RateLimiter {
       detail: 'a rate limiter needs the clock of a member: upgrade the cluster',
     });
   }
+}
+
+function refusal(retryAfter: number, remaining: number): RateDecision {
+  return { ok: false, retryAfter, remaining, resetAfter: retryAfter };
 }

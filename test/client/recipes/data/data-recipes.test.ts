@@ -125,17 +125,47 @@ describe('a rate limiter', () => {
     expect([ok, Math.round(retryAfter / 1_000)]).toEqual([false, 10]);
     await cluster.recover();
     await cluster.advance(retryAfter);
-    expect(await take(client)).toEqual({ ok: true, retryAfter: 0 });
+    expect(await take(client)).toMatchObject({ ok: true, retryAfter: 0, remaining: 4 });
     await cluster.advance(30_000);
     expect(await client.kv.count({ prefix: '' })).toBe(0);
   });
 
-  it('grants exactly its limit of 10,000 permits, with one write per 100 permits', async () => {
+  it('grants exactly its limit of 10,000 permits, in chunks that grow to 100 permits', async () => {
     const { cluster, client } = await open();
     const limiter = client.rateLimiter('r', { limit: 10_000, window: 10_000 });
     const decisions = await cluster.advanceUntil(times(10_050, () => limiter.take()));
     expect(decisions.filter(({ ok }) => ok)).toHaveLength(10_000);
-    expect((await client.kv.list({ prefix: 'rateLimiter/' })).entries).toMatchObject([{ version: 100 }]);
+    expect((await client.kv.list({ prefix: 'rateLimiter/' })).entries[0]?.version).toBeLessThan(125);
+  });
+
+  it.each([
+    ['keeps its chunk size in the next window', 10_000, 100],
+    ['reserves a single permit after an idle window', 20_000, 1],
+  ])('%s', async (_title, pauseMs, chunk) => {
+    const { cluster, client, other } = await open();
+    const rate = { limit: 10_000, window: 10_000 };
+    await client.rateLimiter('r', rate).take(1_000);
+    await cluster.advance(pauseMs);
+    await client.rateLimiter('r', rate).take();
+    expect((await other.rateLimiter('r', rate).take()).remaining).toBe(10_000 - chunk - 1);
+  });
+
+  it('returns the remaining permits and the time until the window ends', async () => {
+    const { cluster, client } = await open();
+    const limiter = client.rateLimiter('r', { limit: 1_000, window: 10_000 });
+    for (let taken = 1; taken <= 30; taken += 1) expect((await limiter.take()).remaining).toBe(1_000 - taken);
+    expect(await limiter.take(971)).toMatchObject({ ok: false, remaining: 970 });
+    await cluster.advance(4_000);
+    expect((await limiter.take()).resetAfter).toBeCloseTo(10_000 - (cluster.now % 10_000), -2);
+  });
+
+  it('applies a lowered or raised limit at once, and does not count refused requests', async () => {
+    const { client } = await open();
+    const take = (limit: number, permits = 1) => client.rateLimiter('r', { limit, window: 10_000 }).take(permits);
+    await take(1_000, 100);
+    await take(1_000);
+    expect(await take(50)).toMatchObject({ ok: false, remaining: 0 });
+    expect(await take(200)).toMatchObject({ ok: true, remaining: 89 });
   });
 
   it('leaves the remaining permits to other clients when it refuses a request for too many', async () => {
@@ -148,6 +178,7 @@ describe('a rate limiter', () => {
   it('times out during an outage instead of using permits reserved in an earlier time window', async () => {
     const { cluster, client } = await open();
     const limiter = client.rateLimiter('r', { limit: 1_000, window: 10_000 });
+    await limiter.take(100);
     await limiter.take();
     cluster.isolate(client);
     expect((await limiter.take()).ok).toBe(true);

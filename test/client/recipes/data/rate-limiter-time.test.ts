@@ -33,11 +33,11 @@ describe('RateLimiter.take', () => {
     const { member, take } = createLimiter(10 * HOUR);
     await take(300);
     member.offset -= 3_000;
-    expect(await take(300)).toEqual({ ok: true, retryAfter: 0 });
+    expect(await take(300)).toMatchObject({ ok: true, retryAfter: 0 });
   });
 
   it("returns ok: false if the server's permits arrive expired and the timeout leaves no time to retry", async () => {
     const { take } = createLimiter(10 * HOUR - 180);
-    expect(await take(150)).toEqual({ ok: false, retryAfter: 80 });
+    expect(await take(150)).toEqual({ ok: false, retryAfter: 80, remaining: 0, resetAfter: 80 });
   });
 });

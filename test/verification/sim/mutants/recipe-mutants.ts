@@ -47,6 +47,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
         find: 'Math.min(chunk, this.#limit - (value - chunk))',
         replace: 'Math.min(chunk, this.#limit + 1 - (value - chunk))',
       },
+      { file: LIMITER, find: 'missing ? this.#limit :', replace: 'missing ? this.#limit + 1 :' },
     ],
   },
   {
