@@ -7,9 +7,19 @@ export interface Plan {
   readonly claims: readonly number[];
 }
 
-/** `workers` is ordered from the newest to the oldest, and `owners` maps each owned partition to its worker. */
-export function planFor<Id>(self: Id, workers: readonly Id[], owners: ReadonlyMap<number, Id>, count: number): Plan {
-  const owned = new Map<Id, number>();
+/**
+ * `workers` is ordered from the newest to the oldest, and `owners` maps each owned partition to its worker.
+ * `limitOf` caps how many partitions a worker owns after its claims. It does not affect the shares, which all releases
+ * must compute alike: otherwise partitions would move back and forth.
+ */
+export function planFor<Id>(
+  self: Id,
+  workers: readonly Id[],
+  owners: ReadonlyMap<number, Id | undefined>,
+  count: number,
+  limitOf: (worker: Id) => number = () => count,
+): Plan {
+  const owned = new Map<Id | undefined, number>();
   for (const owner of owners.values()) owned.set(owner, (owned.get(owner) ?? 0) + 1);
   const base = Math.floor(count / workers.length);
   // The larger shares stay with workers that have one already, which saves a move each. The ranking ignores how far
@@ -17,7 +27,8 @@ export function planFor<Id>(self: Id, workers: readonly Id[], owners: ReadonlyMa
   const hasMore = (worker: Id): number => Number((owned.get(worker) ?? 0) > base);
   const larger = new Set(workers.toSorted((a, b) => hasMore(b) - hasMore(a)).slice(0, count % workers.length));
   const shareOf = (worker: Id): number => base + Number(larger.has(worker));
-  const needOf = (worker: Id): number => Math.max(0, shareOf(worker) - (owned.get(worker) ?? 0));
+  const needOf = (worker: Id): number =>
+    Math.max(0, Math.min(shareOf(worker), limitOf(worker)) - (owned.get(worker) ?? 0));
   const first = workers.slice(0, workers.indexOf(self)).reduce((sum, worker) => sum + needOf(worker), 0);
   const free = Array.from({ length: count }, (_, index) => index).filter((index) => !owners.has(index));
   return { share: shareOf(self), claims: free.slice(first, first + needOf(self)) };

@@ -10,8 +10,8 @@ import { type LeaseId, revision } from '../../core/ids.js';
 import { checkInteger, checkMs } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
-import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from './assignment.js';
+import { earlyLimit, inheritExpected, type Workers } from './expected-workers.js';
 import { planFor } from './partition-plan.js';
 import { decodeWorker, encodeWorker, ownerKey, PARTITIONS_MAX, partitionsPrefix, WORKERS } from './records.js';
 import {
@@ -33,7 +33,10 @@ import { checkStopTimeout } from '../runtime/stopping.js';
 export interface PartitionsOptions {
   /** The number of partitions, from 1 to 4,096. All workers of a name must use the same count. */
   readonly count: number;
-  /** How many milliseconds a worker's share must stay wrong before it releases or claims partitions. Default: 0. */
+  /**
+   * How many milliseconds a worker waits before it hands partitions over, or takes those of a missing worker. A
+   * replacement takes free partitions at once. Default: 0.
+   */
   readonly rebalanceDelay?: number;
   /** How many milliseconds a handover waits for the old owner's function to return. Default: 10,000. */
   readonly stopTimeout?: number;
@@ -48,6 +51,7 @@ export interface Partition extends Assignment {
 }
 
 type Body = (partition: Partition) => unknown;
+type Owners = ReadonlyMap<number, LeaseId | undefined>;
 type Settings = Required<Omit<PartitionsOptions, 'handoverTimeout'>> & { readonly name: string };
 
 interface Owned {
@@ -112,6 +116,7 @@ class PartitionWorker {
   readonly #settings: Settings;
   readonly #body: Body;
   readonly #prefix: string;
+  readonly #workerKey: string;
   /** The key of each partition's owner. */
   readonly #keys: readonly string[];
   readonly #owned = new Map<number, Owned>();
@@ -119,12 +124,15 @@ class PartitionWorker {
   /** Whether the worker has ever had its share. Until then it ignores `rebalanceDelay`, to replace one that has left. */
   #isSettled = false;
   #unbalancedAt: number | undefined;
+  /** The lease IDs of the running workers, and the time of the last join or leave. */
+  #membership = { ids: '', changedAt: 0 };
 
   constructor(worker: Worker, settings: Settings, body: Body) {
     this.#worker = worker;
     this.#settings = settings;
     this.#body = body;
     this.#prefix = partitionsPrefix(settings.name);
+    this.#workerKey = `${this.#prefix}${WORKERS}${worker.lease.id}`;
     this.#keys = Array.from({ length: settings.count }, (_, index) => ownerKey(settings.name, index));
   }
 
@@ -133,7 +141,7 @@ class PartitionWorker {
     const { lease, deps } = worker;
     const { name, count, stopTimeout } = this.#settings;
     const record = encodeWorker({ name: deps.instance, count });
-    await worker.commit(deps.txn().then(put(`${this.#prefix}${WORKERS}${lease.id}`, record, { lease })));
+    await worker.commit(deps.txn().then(put(this.#workerKey, record, { lease })));
     const copy = worker.follow({ prefix: this.#prefix });
     await worker.spawn(worker.repeat(copy.changes, () => (copy.isCurrent ? this.#step(copy) : undefined)));
     // The revocation of the lease releases all partitions at once.
@@ -148,7 +156,7 @@ class PartitionWorker {
     traceWork('partitions.owned', name, 0);
   }
 
-  /** Makes at most one write toward this worker's share. Returns the time until `rebalanceDelay` ends, if it waits. */
+  /** Makes at most one write. Returns the time until the next step, if that step is due even without a change. */
   async #step(copy: FollowedRange): Promise<number | undefined> {
     const { lease, deps } = this.#worker;
     const { name, count, rebalanceDelay } = this.#settings;
@@ -162,12 +170,33 @@ class PartitionWorker {
         copy,
         released.map(({ partition }) => partition),
       );
-    const { share, claims } = planFor(lease.id, workers, owners, count);
+    if (rebalanceDelay === 0) return this.#rebalance(copy, workers, owners);
+    const ids = [...workers.keys()].join();
+    if (ids !== this.#membership.ids) this.#membership = { ids, changedAt: deps.clock.now() };
+    const expected = workers.get(lease.id)?.expected;
+    if (expected === undefined) return this.#storeExpected(copy, inheritExpected(workers, owners, count));
+    const stableInMs =
+      expected === workers.size ? Infinity : this.#membership.changedAt + rebalanceDelay - deps.clock.now();
+    if (stableInMs <= 0) return this.#storeExpected(copy, workers.size);
+    return Math.min(stableInMs, (await this.#rebalance(copy, workers, owners)) ?? Infinity);
+  }
+
+  /** Moves toward this worker's share. Returns the time until `rebalanceDelay` ends, if the worker waits. */
+  #rebalance(copy: FollowedRange, workers: Workers, owners: Owners): Promise<undefined> | number | undefined {
+    const { lease, deps } = this.#worker;
+    const { count, rebalanceDelay } = this.#settings;
+    const ids = [...workers.keys()];
+    const owned = [...this.#owned.values()];
+    const { share, claims } = planFor(lease.id, ids, owners, count);
     if (owned.length === share) {
       this.#isSettled = true;
       return (this.#unbalancedAt = undefined);
     }
     this.#unbalancedAt ??= deps.clock.now();
+    if (rebalanceDelay > 0) {
+      const early = planFor(lease.id, ids, owners, count, (id) => earlyLimit(workers, id, count));
+      if (early.claims.length > 0) return this.#claim(copy, early.claims.slice(0, BATCH_OPS));
+    }
     const waitMs = this.#unbalancedAt + rebalanceDelay - deps.clock.now();
     if (this.#isSettled && waitMs > 0) return waitMs;
     for (const surplus of owned.filter(({ partition }) => !partition.signal.aborted).slice(share))
@@ -175,16 +204,16 @@ class PartitionWorker {
     return claims.length > 0 ? this.#claim(copy, claims.slice(0, BATCH_OPS)) : undefined;
   }
 
-  /** Returns the workers that use this worker's `count`, the newest first. */
-  #workersIn(copy: FollowedRange): readonly LeaseId[] {
+  /** Returns the workers that use this worker's `count`. */
+  #workersIn(copy: FollowedRange): Workers {
     const { name, count } = this.#settings;
-    const countOf = (kv: KeyValue | undefined): number | undefined => kv && decodeWorker(kv.text())?.count;
     const all = [...copy.keys.values()]
-      .filter(({ key, lease }) => lease !== undefined && key.startsWith(WORKERS, this.#prefix.length))
-      .sort((a, b) => b.createRevision - a.createRevision);
-    const workers = all.flatMap((kv) => (countOf(kv) === count ? (kv.lease ?? []) : []));
-    if (!workers.includes(this.#worker.lease.id)) throw lost('the key of the worker was deleted');
-    const oldest = countOf(all.at(-1));
+      .filter(({ key }) => key.startsWith(WORKERS, this.#prefix.length))
+      .sort((a, b) => b.createRevision - a.createRevision)
+      .flatMap((kv) => (kv.lease === undefined ? [] : { id: kv.lease, record: decodeWorker(kv.text()) }));
+    const workers: Workers = new Map(all.flatMap(({ id, record }) => (record?.count === count ? [[id, record]] : [])));
+    if (!workers.has(this.#worker.lease.id)) throw lost('the key of the worker was deleted');
+    const oldest = all.at(-1)?.record?.count;
     if (!this.#isCountChecked && oldest !== count) {
       throw invalidArgument(
         `count is ${count}, but the running workers of ${JSON.stringify(name)} use ${JSON.stringify(oldest)}`,
@@ -195,7 +224,7 @@ class PartitionWorker {
   }
 
   /** Starts and ends partitions as their keys have changed, and returns the owner of each partition. */
-  #takeOwners(copy: FollowedRange): ReadonlyMap<number, LeaseId | undefined> {
+  #takeOwners(copy: FollowedRange): Owners {
     const { lease } = this.#worker;
     const owners = new Map<number, LeaseId | undefined>();
     for (let index = 0; index < this.#settings.count; index += 1) {
@@ -261,6 +290,14 @@ class PartitionWorker {
         .if(...areFree)
         .then(...puts),
     );
+    if (result.ok) copy.expectWrite(result.revision);
+  }
+
+  async #storeExpected(copy: FollowedRange, expected: number): Promise<undefined> {
+    const { lease, deps } = this.#worker;
+    const record = encodeWorker({ name: deps.instance, count: this.#settings.count, expected });
+    const write = put(this.#workerKey, record, { lease });
+    const result = await this.#worker.commit(deps.txn().if(cmp(this.#workerKey).exists()).then(write));
     if (result.ok) copy.expectWrite(result.revision);
   }
 

@@ -6,6 +6,8 @@ export interface WorkerRecord {
   readonly name: string | undefined;
   /** The number of partitions. */
   readonly count: number;
+  /** How many workers ran when none had last joined or left for `rebalanceDelay`. Absent without a delay, and in 0.2.0. */
+  readonly expected?: number | undefined;
 }
 
 export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners)/[^/]+' };
@@ -27,12 +29,13 @@ export function parseOwnerKey(key: string): number | undefined {
   return index < PARTITIONS_MAX ? index : undefined;
 }
 
-export function encodeWorker({ name, count }: WorkerRecord): string {
-  return JSON.stringify({ name, count });
+export function encodeWorker({ name, count, expected }: WorkerRecord): string {
+  return JSON.stringify({ name, count, expected });
 }
 
 export function decodeWorker(text: string): WorkerRecord | undefined {
-  const { name, count } = parseJsonObject(text);
+  const { name, count, expected } = parseJsonObject(text);
   const isCount = typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
-  return isCount ? { name: stringOrUndefined(name), count } : undefined;
+  const hasExpected = typeof expected === 'number' && Number.isInteger(expected) && expected >= 1;
+  return isCount ? { name: stringOrUndefined(name), count, ...(hasExpected && { expected }) } : undefined;
 }

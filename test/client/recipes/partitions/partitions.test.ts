@@ -88,6 +88,65 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     },
   );
 
+  it.each([
+    { count: 64, size: 8, steps: '++--++--++--++--' },
+    { count: 4, size: 4, steps: '+-+-+-+-' },
+    { count: 4, size: 2, steps: '++--' },
+    { count: 3, size: 5, steps: '--++--++-+' },
+    // These deploys have extra workers for longer than the delay, or alternate between extra and missing workers.
+    { count: 31, size: 6, steps: '++-+-+-+-+--' },
+    { count: 64, size: 8, steps: '--++++----++++--' },
+  ])('all have an owner whenever no worker is missing ($count over $size, deploy $steps)', async (deploy) => {
+    const { count, size, steps } = deploy;
+    const { cluster, other, join, seen, shares, startsIn } = await openWorkers({ count, rebalanceDelay: 10_000 });
+    const workers = Array.from({ length: size }, () => join(other));
+    await startsIn(25_000);
+    for (const step of steps) {
+      if (step === '+') workers.push(join(other));
+      else workers.shift()?.stop();
+      await startsIn(300);
+      if (workers.length >= Math.min(size, count)) expect(shares().reduce((a, b) => a + b)).toBe(count);
+      await startsIn(2_700);
+    }
+    await startsIn(25_000);
+    expect(shares().at(-size)).toBe(Math.floor(count / size));
+    expect([await countCommands(cluster, 30_000), seen.overlaps]).toEqual([0, 0]);
+  });
+
+  it('return to a restarting worker after a scale-up, and move after `rebalanceDelay` if it stays away', async () => {
+    const { other, join, shares, startsIn } = await openWorkers({ count: 7, rebalanceDelay: 10_000 });
+    const indexesOf = (owned: Set<Partition>) => new Set([...owned].map(({ index }) => index));
+    const first = join(other);
+    await startsIn(15_000);
+    for (let added = 0; added < 4; added += 1) join(other);
+    await startsIn(15_000);
+    const before = indexesOf(first.owned);
+    first.stop();
+    expect(await startsIn(9_000)).toBe(0);
+    const restarted = join(other);
+    expect([await startsIn(300), indexesOf(restarted.owned)]).toEqual([2, before]);
+    restarted.stop();
+    expect([await startsIn(9_900), await startsIn(400), shares()]).toEqual([0, 2, [0, 0, 1, 2, 2, 2]]);
+  });
+
+  it('go at once to the replacements of 0.2.0 workers, which store no expected number of workers', async () => {
+    const { client, other, join, shares, startsIn } = await openWorkers({ count: 4, rebalanceDelay: 10_000 });
+    const joinAsOld = async (indexes: readonly number[]) => {
+      const lease = await client.lease.grant({ ttl: 10_000 });
+      await client.kv.put(`partitions/work/workers/${lease.id}`, '{"count":4}', { lease });
+      for (const index of indexes) await client.kv.put(`partitions/work/owners/${index}`, '', { lease });
+      return lease;
+    };
+    const leases = [await joinAsOld([0, 1]), await joinAsOld([2, 3])];
+    for (const one of [client, other]) join(one);
+    await startsIn(1_000);
+    for (const lease of leases) {
+      await lease.revoke();
+      await startsIn(300);
+    }
+    expect(shares()).toEqual([2, 2]);
+  });
+
   it('stop on a disconnected worker before they are reassigned, and rebalance when it returns', async () => {
     const { cluster, client, other, join, seen, shares, startsIn } = await openWorkers({ count: 4 });
     for (const one of [client, other]) join(one);

@@ -1,0 +1,25 @@
+/**
+ * Distinguishes a restart from a surge deploy. While fewer workers run than expected, free partitions are reserved for
+ * the missing workers. Each worker stores the expected number in its record, so the number outlives a deploy.
+ */
+import type { LeaseId } from '../../core/ids.js';
+import type { WorkerRecord } from './records.js';
+
+/** The running workers, from the newest to the oldest. */
+export type Workers = ReadonlyMap<LeaseId, WorkerRecord>;
+
+/** Returns the expected number of workers for a worker that has just joined. */
+export function inheritExpected(workers: Workers, owners: ReadonlyMap<number, unknown>, count: number): number {
+  const stored = [...workers.values()].findLast(({ expected }) => expected !== undefined)?.expected;
+  if (stored !== undefined) return stored;
+  // Workers of 0.2.0 store no number. The average share of the owners gives an estimate.
+  return owners.size === 0 ? 1 : Math.round((new Set(owners.values()).size * count) / owners.size);
+}
+
+/** Returns how many partitions a worker may own by claiming before its `rebalanceDelay` has passed. */
+export function earlyLimit(workers: Workers, worker: LeaseId, count: number): number {
+  const expected = workers.get(worker)?.expected;
+  // A worker of 0.2.0 may wait for the whole delay, so the others leave no partitions for it.
+  if (expected === undefined) return 0;
+  return workers.size >= expected ? count : Math.max(1, Math.floor(count / expected));
+}
