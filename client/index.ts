@@ -134,7 +134,15 @@ export type { RequestOperation } from './wire/request-subject.js';
 export type { AddResult, AppendResult } from './wire/txn-wire.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';
 export type { Assignment } from './recipes/partitions/assignment.js';
-export type { Feed, FeedBatch, FeedClaim, FeedLock, FeedOptions, FeedSink } from './recipes/feed/feed.js';
+export type {
+  Feed,
+  FeedBatch,
+  FeedClaim,
+  FeedConsumeOptions,
+  FeedLock,
+  FeedOptions,
+  FeedSink,
+} from './recipes/feed/feed.js';
 export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
 export type { Partition, Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';

@@ -6,6 +6,8 @@ export interface CursorRecord {
   /** False until the consumer has processed a whole snapshot. */
   readonly synced: boolean;
   readonly prefix: string;
+  /** The revision of a batch whose `batch.commit` operations wait for the sink's commit. */
+  readonly pending?: number | undefined;
 }
 
 export const FEED_DIRECTORY = 'feed/';
@@ -17,9 +19,9 @@ export function cursorKey(name: string): string {
   return `${FEED_DIRECTORY}${name}/cursor`;
 }
 
-export function encodeCursor({ revision, synced, prefix }: CursorRecord): string {
+export function encodeCursor({ revision, synced, prefix, pending }: CursorRecord): string {
   // The patterns above depend on the order of the fields.
-  return JSON.stringify({ revision, synced, prefix });
+  return JSON.stringify({ revision, synced, prefix, pending });
 }
 
 /** Returns whether `key` has the form of a cursor's key, in any namespace. */

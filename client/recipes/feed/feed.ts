@@ -2,9 +2,10 @@
 import { traceWork } from '../../api/tracing.js';
 import { cmp, get, type Op, put } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
+import type { CallOptions } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
-import { invalid } from '../../core/numbers.js';
+import { checkInteger, invalid } from '../../core/numbers.js';
 import { checkOptions, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
@@ -21,6 +22,7 @@ import {
   type WorkerOptions,
   type WorkDeps,
 } from '../runtime/worker.js';
+import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
 import { cursorKey, decodeCursor, encodeCursor, isCursor } from './records.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 
@@ -28,6 +30,15 @@ import { withUnknownOutcome } from '../runtime/outcome.js';
 export interface FeedOptions {
   /** The feed delivers the changes of the keys with this prefix. All consumers of a name must use the same prefix. */
   readonly prefix: string;
+}
+
+/** Options of `feed.consume`. */
+export interface FeedConsumeOptions extends WorkerOptions {
+  /**
+   * The most entries or events in a batch. A single revision with more events is delivered whole, as its own batch.
+   * Default: no limit. The consumer lowers the size if a function fails because its `batch.commit` is too large.
+   */
+  readonly batchSize?: number;
 }
 
 /** The lock of a feed's active consumer. Its `signal` aborts if the lock is lost. */
@@ -56,6 +67,9 @@ export type FeedBatch = WatchBatch & {
   /**
    * Stores the cursor after this batch now, in one transaction with `ops`, instead of when the function returns. Rejects
    * with FENCED or GRANT_LOST if another consumer may be active, and then nothing is written.
+   *
+   * In a sink, the call only validates `ops`, which take effect after `store` has resolved. If the consumer fails between
+   * the sink's commit and `ops`, the feed continues with a snapshot.
    */
   commit(...ops: readonly Op<unknown>[]): Promise<void>;
 };
@@ -78,6 +92,11 @@ interface FeedSpec extends FeedOptions {
   readonly sinkName: string;
 }
 
+interface ConsumerSpec extends FeedSpec {
+  readonly batchSize: number;
+}
+
+type Ops = readonly Op<unknown>[];
 type Destination = FeedSink | ((batch: FeedBatch) => unknown);
 
 /** How often the cursor of a quiet prefix advances. */
@@ -121,10 +140,15 @@ export class Feed {
    * });
    * ```
    */
-  async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
+  async consume(
+    destination: FeedSink | ((batch: FeedBatch) => unknown),
+    options: FeedConsumeOptions = {},
+  ): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptions(this.#deps, 'feed.consume', options, WORKER_OPTIONS, rejectAll);
+    checkOptions(this.#deps, 'feed.consume', options, { ...WORKER_OPTIONS, batchSize: true }, rejectAll);
+    if (options.batchSize !== undefined) checkInteger('batchSize', options.batchSize, 1);
+    const feed = { ...this.#feed, batchSize: options.batchSize ?? Infinity };
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#feed.name)}` };
     const restarts = { count: 0 };
     await runWorker(this.#deps, spec, async (worker) => {
@@ -133,7 +157,7 @@ export class Feed {
         this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#deps.instance }),
       );
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
-      const consuming = worker.spawn(new FeedConsumer(worker, grant, this.#feed, destination, restarts).run());
+      const consuming = worker.spawn(new FeedConsumer(worker, grant, feed, destination, restarts).run());
       // Only a stop limits the wait. After a lost lock, the next batch must not start while the function still runs.
       await waitAtMost(this.#deps.clock, Infinity, consuming, worker.stopSignal);
       await waitForAll(worker, options.stopTimeout ?? STOP_TIMEOUT_MS, [consuming]);
@@ -141,6 +165,11 @@ export class Feed {
       throw error instanceof FunctionFailure ? withUnknownOutcome(error.cause) : error;
     });
   }
+}
+
+/** Returns the last revision that is completely processed after `batch`, or 0 during a snapshot. */
+function cursorAfter(batch: WatchBatch): number {
+  return batch.kind === 'synced' || batch.kind === 'events' ? batch.revision : 0;
 }
 
 class FeedConsumer {
@@ -154,13 +183,17 @@ class FeedConsumer {
   #storedAt = 0;
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
+  #batchSize: number;
+  /** The last error with which `batch.commit` has rejected an oversized transaction. */
+  #oversize: Error | undefined;
 
-  constructor(worker: Worker, grant: Grant, feed: FeedSpec, destination: Destination, restarts: Restarts) {
+  constructor(worker: Worker, grant: Grant, feed: ConsumerSpec, destination: Destination, restarts: Restarts) {
     this.#worker = worker;
     this.#grant = grant;
     this.#feed = feed;
     this.#destination = destination;
     this.#restarts = restarts;
+    this.#batchSize = feed.batchSize;
     this.#key = cursorKey(feed.name);
   }
 
@@ -187,8 +220,14 @@ class FeedConsumer {
       );
     }
     const sink = this.#destination;
-    if (typeof sink !== 'function') return this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
-    return stored.synced ? stored.revision : 0;
+    if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
+    const cursor = await this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
+    if (stored.pending !== undefined && cursor >= stored.pending) {
+      this.#worker.warn(`a snapshot follows, because the sink stored revision ${cursor} without its batch.commit`);
+      return 0;
+    }
+    // A database failover during a snapshot can bring back a cursor from before a reset of the feed.
+    return stored.synced || cursor === stored.revision ? cursor : 0;
   }
 
   /** Delivers the batches of `watch`. Unless the watch brings its own snapshots, it returns when one is needed. */
@@ -205,7 +244,7 @@ class FeedConsumer {
       for await (const batch of watch) {
         if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;
         if (batch.kind === 'initial')
-          await this.#deliver({ ...batch, entries: batch.entries.filter((kv) => !isCursor(kv)) });
+          await this.#deliverInParts({ ...batch, entries: batch.entries.filter((kv) => !isCursor(kv)) });
         else if (batch.kind !== 'events') await this.#deliver(batch);
         else await this.#deliverEvents(batch);
       }
@@ -219,31 +258,56 @@ class FeedConsumer {
     const events = batch.events.filter((event) => event.kind !== 'put' || !isCursor(event.kv));
     // A batch without events reports progress. One new revision is no progress: it is the last write of the cursor.
     const isProgress = batch.events.length === 0 && batch.revision > this.#cursor + 1;
-    if (events.length > 0 || isProgress) await this.#deliver({ ...batch, events });
+    if (events.length > 0 || isProgress) await this.#deliverInParts({ ...batch, events });
+  }
+
+  async #deliverInParts(batch: WatchBatch): Promise<void> {
+    let start = 0;
+    do {
+      const part = sliceBatch(batch, start, this.#batchSize);
+      const size = sizeOf(part);
+      try {
+        await this.#deliver(part);
+        start += size;
+      } catch (error) {
+        const isOversize = error instanceof FunctionFailure && this.#oversize && error.cause === this.#oversize;
+        // A sink must not get events twice, and may have committed before it called `batch.commit`.
+        if (!isOversize || typeof this.#destination !== 'function' || !canSplit(part)) throw error;
+        this.#batchSize = Math.ceil(size / 2);
+        this.#worker.warn(`batch.commit is too large for ${size} changes: retrying with batchSize ${this.#batchSize}`);
+      }
+    } while (start < sizeOf(batch) && !this.#worker.signal.aborted);
   }
 
   async #deliver(batch: WatchBatch): Promise<void> {
     const grant = this.#grant;
     const destination = this.#destination;
     const { name, sinkName } = this.#feed;
-    const cursor = batch.kind === 'synced' || batch.kind === 'events' ? batch.revision : 0;
-    let isCommitted = false;
-    const commit = async (...ops: readonly Op<unknown>[]): Promise<void> => {
-      if (isCommitted) throw invalidArgument('the batch is already committed');
-      isCommitted = true;
-      await this.#commit(batch, cursor, ops).catch((error: unknown) => {
-        isCommitted = false;
-        throw error;
+    const cursor = cursorAfter(batch);
+    const isSink = typeof destination !== 'function';
+    let accepted: { readonly ops: Ops; readonly done: Promise<void> } | undefined;
+    let isOver = false;
+    const commit = async (...ops: Ops): Promise<void> => {
+      if (isOver || accepted !== undefined) throw invalidArgument('the batch is already committed');
+      accepted = { ops, done: isSink ? this.#prepare(batch, ops) : this.#commit(batch, ops) };
+      await accepted.done.catch((error: unknown) => {
+        accepted = undefined;
+        this.#oversize = explainOversize(error, batch);
+        throw this.#oversize ?? error;
       });
     };
     const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
     grant.assertHeld();
-    if (typeof destination !== 'function')
-      await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
+    if (isSink) await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
     else if (given !== undefined) await this.#call(async () => destination(given));
     if (cursor > 0) this.#restarts.count = 0;
-    if (!isCommitted) await commit();
+    isOver = true;
+    if (accepted === undefined) await this.#commit(batch, []);
+    else if (isSink) {
+      const { ops, done } = accepted;
+      await this.#call(() => done.then(() => this.#commit(batch, ops)));
+    }
     this.#cursor = cursor;
     if (batch.kind === 'events') traceWork('feed.events', name, batch.events.length);
     if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
@@ -264,24 +328,48 @@ class FeedConsumer {
     }
   }
 
-  async #commit(batch: WatchBatch, cursor: number, ops: readonly Op<unknown>[]): Promise<void> {
-    const worker = this.#worker;
+  /** Validates the `batch.commit` of a sink, and records it as pending, so that the next consumer detects its loss. */
+  async #prepare(batch: WatchBatch, ops: Ops): Promise<void> {
+    const synced = this.#cursor > 0;
+    const pending = ops.length > 0 && cursorAfter(batch) > 0 ? batch.revision : undefined;
+    const { prefix } = this.#feed;
+    const text = encodeCursor({ revision: synced ? this.#cursor : batch.revision, synced, prefix, pending });
+    // Members check the size and permissions of a branch even if its condition is false, as this one always is.
+    const dryRun = this.#worker.deps.txn().require(this.#grant).if(cmp(this.#key).version.lessThan(0));
+    await this.#send(dryRun.then(put(this.#key, text), ...ops));
+    if (pending !== undefined) await this.#writeCursor(text, []);
+  }
+
+  async #commit(batch: WatchBatch, ops: Ops): Promise<void> {
     const { name, prefix } = this.#feed;
+    const cursor = cursorAfter(batch);
     const text = encodeCursor({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursor > 0, prefix });
+    await this.#writeCursor(text, ops);
+    if (cursor > 0) traceWork('feed.lag', name, Math.max(0, this.#storedAt - 1 - cursor));
+  }
+
+  async #writeCursor(text: string, ops: Ops): Promise<void> {
+    const worker = this.#worker;
     const guarded = worker.deps
       .txn()
       .require(this.#grant)
       .if(cmp(this.#key).modRevision.equals(revision(this.#storedAt)));
+    const result = await this.#send(guarded.then(put(this.#key, text), ...ops).else(get(this.#key)));
+    // The key may have this text from an attempt with an unknown outcome.
+    const stored = result.ok ? undefined : result.results[0];
+    if (!result.ok && stored?.text() !== text) {
+      const reset = lost('the feed was reset');
+      worker.end(reset);
+      throw reset;
+    }
+    this.#storedAt = stored?.modRevision ?? result.revision;
+  }
+
+  /** Commits a transaction that requires the lock, and restarts the consumer if the lock is lost. */
+  async #send<Result>(txn: { commit(options: CallOptions): Promise<Result> }): Promise<Result> {
+    const worker = this.#worker;
     try {
-      const result = await worker.commit(
-        guarded.then(put(this.#key, text), ...ops).else(get(this.#key)),
-        this.#grant.signal,
-      );
-      // The key may have this text from an attempt with an unknown outcome.
-      const stored = result.ok ? undefined : result.results[0];
-      if (!result.ok && stored?.text() !== text) throw lost('the feed was reset');
-      this.#storedAt = stored?.modRevision ?? result.revision;
-      if (cursor > 0) traceWork('feed.lag', name, Math.max(0, result.revision - 1 - cursor));
+      return await worker.commit(txn, this.#grant.signal);
     } catch (error) {
       if (isQuorateError(error, 'FENCED') || isQuorateError(error, 'GRANT_LOST')) worker.end(lost(error.detail));
       throw error;

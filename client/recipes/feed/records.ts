@@ -8,9 +8,9 @@ export { cursorKey, encodeCursor } from '#common/feed-cursor.js';
 export const FEED_LAYOUT: KeyLayout = { directory: FEED_DIRECTORY, keys: 'cursor' };
 
 export function decodeCursor(text: string): CursorRecord | undefined {
-  const { revision, synced, prefix } = parseJsonObject(text);
+  const { revision, synced, prefix, pending } = parseJsonObject(text);
   if (typeof revision !== 'number' || typeof prefix !== 'string') return undefined;
-  return { revision, synced: synced === true, prefix };
+  return { revision, synced: synced === true, prefix, pending: typeof pending === 'number' ? pending : undefined };
 }
 
 /** Feeds do not deliver the cursors of feeds, because each delivery would write one again. */

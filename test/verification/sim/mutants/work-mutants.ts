@@ -99,7 +99,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: "feed ignores the sink's cursor",
     focus: workWith('feed'),
     hazard: 'A sink gets a batch twice.',
-    replacements: [{ file: FEED, find: "if (typeof sink !== 'function')", replace: 'if (false)' }],
+    replacements: [{ file: FEED, find: "if (typeof sink === 'function')", replace: 'if (true)' }],
   },
   {
     name: 'feed continues after a compaction',
