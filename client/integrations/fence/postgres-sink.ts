@@ -11,6 +11,20 @@ const STORE = `
   INSERT INTO feed_cursors (name, revision) VALUES ($1, $2)
   ON CONFLICT (name) DO UPDATE SET revision = excluded.revision`;
 
+// The cursor is 0 throughout a snapshot, so each page also stores an ID. The ID is a row of `fences`, because a new
+// column would need a migration, and applications read the rows of `feed_cursors`.
+const LOAD_PAGE = "SELECT token::text FROM fences WHERE name = $1 || '/snapshot/'";
+/** The ID is random, because a page number could equal that of an earlier snapshot on a lagging replica. */
+const STORE_PAGE = `
+  INSERT INTO fences (name, token) VALUES ($1 || '/snapshot/', (random() * 1e15)::bigint)
+  ON CONFLICT (name) DO UPDATE SET token = excluded.token RETURNING token::text`;
+
+interface Position {
+  readonly cursor: number;
+  /** The ID of the last batch, during a snapshot. */
+  readonly page?: unknown;
+}
+
 /** Creates the tables `feed_cursors` and `fences` that {@link postgresSink} needs, unless they exist. */
 export function createFeedCursors(pool: PgPool): Promise<void> {
   return createPgTables(pool, CREATE);
@@ -18,10 +32,12 @@ export function createFeedCursors(pool: PgPool): Promise<void> {
 
 /**
  * Returns a sink for `feed.consume` that calls `apply` for each batch inside a {@link fenced} transaction, so that its
- * writes through `tx` happen exactly once. Call {@link createFeedCursors} once beforehand.
+ * writes through `tx` happen exactly once. Call {@link createFeedCursors} once beforehand. The operations of
+ * `batch.commit` take effect after PostgreSQL has committed. A database error rejects `consume`: call it again to resume.
  *
  * @example
  * ```ts
+ * pool.on('error', console.error); // without a listener, a restart of PostgreSQL ends the process
  * await feed.consume(postgresSink(pool, async (tx, batch) => {
  *   if (batch.kind === 'events') await tx.query('UPDATE totals SET changes = changes + $1', [batch.events.length]);
  * }));
@@ -31,25 +47,32 @@ export function postgresSink<Pool extends PgPool>(
   pool: Pool,
   apply: (tx: PgConnectionOf<Pool>, batch: FeedBatch) => unknown,
 ): FeedSink {
-  /** The cursor that each consumer has last read or stored. */
-  const known = new WeakMap<FencingGrant, number>();
+  /** The position that each consumer has last read or stored. */
+  const known = new WeakMap<FencingGrant, Position>();
   const read = async (tx: PgConnection, name: string): Promise<number> =>
     Number(propertyOf((await tx.query(LOAD, [name])).rows[0], 'revision') ?? 0);
+  const pageOf = async (tx: PgConnection, statement: string, name: string): Promise<unknown> =>
+    propertyOf((await tx.query(statement, [name])).rows[0], 'token');
+  const isAt = async (tx: PgConnection, name: string, position: Position | undefined): Promise<boolean> => {
+    if (position === undefined || (await read(tx, name)) !== position.cursor) return false;
+    return position.page === undefined || (await pageOf(tx, LOAD_PAGE, name)) === position.page;
+  };
   return {
     async load(claim) {
       const cursor = await fenced(pool, claim, (tx) => read(tx, claim.name));
-      known.set(claim.grant, cursor);
+      known.set(claim.grant, { cursor });
       return cursor;
     },
     async store(claim, cursor, batch) {
-      await fenced(pool, claim, async (tx) => {
+      const page = await fenced(pool, claim, async (tx) => {
         // A restore or failover of the database has lost commits. The consumer starts again at the stored cursor.
-        if (batch?.kind !== 'resync' && (await read(tx, claim.name)) !== known.get(claim.grant))
+        if (batch?.kind !== 'resync' && !(await isAt(tx, claim.name, known.get(claim.grant))))
           throw new QuorateError('GRANT_LOST', { detail: `the cursor of ${claim.name} has changed in the database` });
         if (batch !== undefined) await apply(tx, batch);
         await tx.query(STORE, [claim.name, cursor]);
+        return cursor === 0 ? pageOf(tx, STORE_PAGE, claim.name) : undefined;
       });
-      known.set(claim.grant, cursor);
+      known.set(claim.grant, { cursor, page });
     },
   };
 }

@@ -45,10 +45,14 @@ const OVER: readonly unknown[] = ['25P01', '3B001'];
 /** Creates the fence table, and runs the statements `others` under the same advisory lock. */
 export async function createPgTables(pool: PgPool, ...others: readonly string[]): Promise<void> {
   const connection = await pool.connect();
+  // If the connection breaks, `pg` rejects the query and also emits 'error', which needs a listener.
+  const ignore = (): void => undefined;
+  connection.on('error', ignore);
   let isDone = false;
   try {
     await connection.query([CREATE, ...others].join(';'));
     isDone = true;
+    connection.removeListener('error', ignore);
   } finally {
     connection.release(!isDone);
   }
