@@ -6,10 +6,12 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { createConnection } from 'mysql2/promise';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../../client/index.js';
 import { requirePeer, useMembers } from '../../../harness/etcd.js';
 import { runnableBlocks } from '../../doc-blocks.js';
 import { requireDatabase, useDatabase } from './databases.js';
+import { openPool } from './postgres-register.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
@@ -51,6 +53,13 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
       expect(blocks.length).toBeGreaterThanOrEqual(4);
     });
 
+    it('listen for the errors of every pg pool and Redis client', () => {
+      const unguarded = blocks.filter(({ code }) =>
+        [...code.matchAll(/(\w+) = new (?:Pool|Redis)\(/g)].some(([, name]) => !code.includes(`${name}.on('error'`)),
+      );
+      expect(unguarded.map(({ name }) => name)).toEqual([]);
+    });
+
     it('compile', async () => {
       const compilerOptions = {
         ...{ module: 'nodenext', target: 'es2023', lib: ['es2023'], types: ['node'], noEmit: true },
@@ -68,6 +77,21 @@ describe.skipIf(!requirePeer('quorate') || !requireDatabase('postgres', 'mariadb
       const args = [`${baseNameOf(name)}.mjs`];
       const { stderr } = await run(process.execPath, args, { cwd: folder, timeout: 120_000 });
       expect(stderr).toBe('');
+    });
+
+    it('resume a feed after PostgreSQL has terminated its connection', async () => {
+      const pool = openPool(postgres());
+      const client = await connect(cluster().endpoints[0] ?? '', { timeout: 60_000 });
+      onTestFinished(() => client.close().then(() => pool.end()));
+      await client.kv.delete('feed/sql/cursor');
+      await pool.query(`
+        DROP TABLE IF EXISTS products;
+        CREATE SEQUENCE inserts;
+        CREATE TABLE products (key text PRIMARY KEY, value text,
+          terminated bool DEFAULT CASE WHEN nextval('inserts') = 1 THEN pg_terminate_backend(pg_backend_pid()) END)`);
+      const name = blocks.find(({ code }) => code.includes('postgresSink'))?.name ?? '';
+      const { stderr } = await run(process.execPath, [`${baseNameOf(name)}.mjs`], { cwd: folder, timeout: 120_000 });
+      expect(stderr).toContain('terminat');
     });
   },
 );
