@@ -1,7 +1,8 @@
 /** A name resolver for the application's own copy of `@grpc/grpc-js`, which is typed structurally and never imported. */
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
-import { parseHostAndPort } from './registration.js';
+import { parseHostAndPort } from './address.js';
 import type { Registry } from './registry.js';
+import { ROUND_ROBIN, serviceConfigOf } from './service-config.js';
 
 /** The module `@grpc/grpc-js`, version 1.14 or later. */
 export interface GrpcModule {
@@ -9,15 +10,13 @@ export interface GrpcModule {
   readonly Metadata: new () => unknown;
 }
 
-type Listener = (endpoints: object, attributes: object, serviceConfig: object | null, note: string) => unknown;
+type Listener = (endpoints: object, attributes: object, serviceConfig: object, note: string) => unknown;
 
 const UNAVAILABLE = 14;
-/** Without a service config, grpc-js would send all calls to the first instance. */
-const ROUND_ROBIN = { ok: true, value: { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] } };
 
 /**
  * Lets gRPC clients dial `quorate:///SERVICE`. Their calls go to the ready instances of `client.registry(SERVICE)`, round
- * robin unless the channel has its own `grpc.service_config`.
+ * robin unless the channel has a `grpc.service_config` that names another load balancing policy.
  *
  * @example
  * ```ts
@@ -34,13 +33,14 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
   class Resolver {
     readonly #service: string;
     readonly #listener: Listener;
-    readonly #config: object | null;
+    readonly #config: object;
+    #isEmpty = false;
     #watching: AbortController | undefined;
 
     constructor({ path }: { readonly path: string }, listener: Listener, options: Readonly<Record<string, unknown>>) {
       this.#service = path;
       this.#listener = listener;
-      this.#config = options['grpc.service_config'] === undefined ? ROUND_ROBIN : null;
+      this.#config = serviceConfigOf(options['grpc.service_config']);
     }
 
     static getDefaultAuthority({ path }: { readonly path: string }): string {
@@ -66,9 +66,11 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
           const value = ready
             .flatMap(({ address }) => parseHostAndPort(address) ?? [])
             .map((one) => ({ addresses: [one] }));
-          if (!signal.aborted) this.#listener({ ok: true, value }, {}, this.#config, '');
+          if (signal.aborted) return;
+          this.#isEmpty = value.length === 0;
+          this.#report({ ok: true, value });
           // With an empty list alone, calls would wait for their deadline.
-          if (!signal.aborted && value.length === 0) this.#fail(`the service ${this.#service} has no ready instance`);
+          if (!signal.aborted && this.#isEmpty) this.#fail(`the service ${this.#service} has no ready instance`);
         }
       } catch (error) {
         details = messageOf(error);
@@ -80,7 +82,13 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
 
     #fail(details: string): void {
       const error = { code: UNAVAILABLE, details, metadata: new grpc.Metadata() };
-      this.#listener({ ok: false, error }, {}, this.#config, '');
+      this.#report({ ok: false, error });
+    }
+
+    #report(endpoints: object): void {
+      // Given an empty list, `pick_first` would keep sending calls to its last instance.
+      const value = this.#isEmpty ? { ...this.#config, loadBalancingConfig: [ROUND_ROBIN] } : this.#config;
+      this.#listener(endpoints, {}, { ok: true, value }, '');
     }
   }
   grpc.experimental.registerResolver('quorate', Resolver as never);

@@ -5,6 +5,15 @@ import { type Client, connect, type Registration, registerResolver } from '../..
 import { type RunningServer, startServer } from '../../../../server/index.js';
 import { NameClient, startNameServer } from './name-service.js';
 
+const retryPolicy = {
+  maxAttempts: 2,
+  initialBackoff: '0.01s',
+  maxBackoff: '0.01s',
+  backoffMultiplier: 1,
+  retryableStatusCodes: ['UNAVAILABLE'],
+};
+const RETRIES = { methodConfig: [{ name: [{ service: 'test.Name' }], retryPolicy, timeout: '60s' }] };
+
 describe('the gRPC resolver', () => {
   let member: RunningServer;
   let client: Client;
@@ -63,6 +72,41 @@ describe('the gRPC resolver', () => {
       code: grpc.status.UNAVAILABLE,
       details: expect.stringContaining('closed'),
     });
+  });
+
+  it.each([
+    ['a retry policy', RETRIES, /aaabbb/],
+    ['an empty list of policies', { loadBalancingConfig: [] }, /aaabbb/],
+    ['loadBalancingPolicy', { loadBalancingPolicy: 'ROUND_ROBIN' }, /aaabbb/],
+    ['pick_first', { loadBalancingConfig: [{ pick_first: {} }] }, /a{6}|b{6}/],
+  ])('balances calls over ready instances only, if the service config has %s', async (_, config, spread) => {
+    const [a, b] = await Promise.all([register('a'), register('b')]);
+    const channel = dial({ 'grpc.service_config': JSON.stringify(config) });
+    await expect.poll(() => sixCalls(channel)).toMatch(spread);
+    await a.drain();
+    await expect.poll(() => sixCalls(channel)).toBe('bbbbbb');
+    await b.drain();
+    await expect.poll(() => channel.getName().catch(String)).toMatch(/UNAVAILABLE.*no ready instance/);
+    await register('c');
+    await expect.poll(() => sixCalls(channel)).toBe('cccccc');
+  });
+
+  it("applies the channel's retry policy", async () => {
+    const { server, address } = await startNameServer('a');
+    onTestFinished(() => server.forceShutdown());
+    let attempts = 0;
+    const failOnce: grpc.handleUnaryCall<string, string> = (_, respond) =>
+      respond((attempts += 1) === 1 ? { code: grpc.status.UNAVAILABLE } : null, `attempt ${attempts}`);
+    server.unregister('/test.Name/Get');
+    server.register('/test.Name/Get', failOnce, (text: string) => Buffer.from(text), String, 'unary');
+    await client.registry('names').register({ address });
+    expect(await dial({ 'grpc.service_config': JSON.stringify(RETRIES) }).getName()).toBe('attempt 2');
+  });
+
+  it("applies the channel's method timeout", async () => {
+    const config = { methodConfig: [{ name: [{ service: '' }], timeout: '0.05s' }] };
+    const call = dial({ 'grpc.service_config': JSON.stringify(config) }).getName({ waitForReady: true }, Infinity);
+    await expect(call).rejects.toMatchObject({ code: grpc.status.DEADLINE_EXCEEDED });
   });
 
   it("uses the channel's own service config instead of round robin", async () => {
