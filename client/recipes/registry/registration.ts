@@ -1,7 +1,6 @@
 /** Keeps the key of one service instance, and its DNS record, equal to the instance's state. */
-import { isIP } from 'node:net';
 import { createDeferred } from '#common/deferred.js';
-import { cmp, del, type Op, put } from '../../api/txn.js';
+import { cmp, del, put } from '../../api/txn.js';
 import { orInvalid } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -9,11 +8,12 @@ import { pause, withTimeout } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { checkName, runWorker, type Worker, type WorkDeps } from '../runtime/worker.js';
+import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type Write } from './dns-record.js';
 import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from './records.js';
 import { checkFunction } from '../runtime/arguments.js';
 
@@ -50,9 +50,6 @@ const OPTIONS: NamesOf<RegisterOptions> = {
   ...CALL_OPTIONS,
 };
 const CHECK_INTERVAL_MS = 5_000;
-/** How many seconds a DNS resolver may cache a record. */
-const DNS_TTL_S = 5;
-const DNS_LABEL = /^[a-z\d_-]{1,63}$/;
 
 /** An instance in a {@link Registry}. It registers again after a lost lease, until it is closed. */
 export class Registration implements AsyncDisposable {
@@ -63,7 +60,7 @@ export class Registration implements AsyncDisposable {
   readonly #key: string;
   /** The stored record without its state. `owner` distinguishes this registration from another with the same ID. */
   readonly #record: { readonly address: string; readonly metadata: unknown; readonly owner: string };
-  readonly #dns: { readonly key: string; readonly value: string } | undefined;
+  readonly #dns: DnsRecord | undefined;
   readonly #changes: ChangeSignal;
   readonly #ending = new AbortController();
   #running: Promise<void> = Promise.resolve();
@@ -97,7 +94,7 @@ export class Registration implements AsyncDisposable {
     this.#name = `the instance ${JSON.stringify(id)} of ${JSON.stringify(service)}`;
     this.#key = instanceKey(service, id);
     this.#record = { address, metadata: copyMetadata(address, metadata), owner: randomId(deps.random, 2) };
-    this.#dns = dns && dnsRecordOf(id, address, dns);
+    this.#dns = dns && dnsRecordOf(id, this.#record, dns);
     const dnsKey = `${deps.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
     if (dns !== undefined && (!dnsKey.startsWith('/') || dnsKey.includes('//')))
       throw invalid(
@@ -202,41 +199,57 @@ export class Registration implements AsyncDisposable {
   async #publish(worker: Worker): Promise<void> {
     const { lease } = worker;
     const copy = worker.follow(this.#key, this.#changes);
+    const dnsCopies = this.#dns === undefined ? [] : await followDns(worker, this.#dns, this.#changes);
+    const copies: KeyCopies = new Map([[this.#key, copy], ...dnsCopies]);
     await worker.repeat(this.#changes, async () => {
-      if (!copy.isCurrent) return;
-      const kv = copy.keys.get(this.#key);
+      if (![...copies.values()].every(({ isCurrent }) => isCurrent)) return;
       this.#since ||= copy.revision;
-      const text = this.#textToWrite(kv, worker);
-      if (text === undefined) {
+      const writes = this.#writes(copies, worker);
+      if (writes.length === 0) {
         this.#hasRegistered = true;
         this.#stored.resolve();
         this.#stored = createDeferred();
         return;
       }
-      const ops: Op<unknown>[] = [put(this.#key, text, { lease })];
-      if (this.#dns !== undefined)
-        ops.push(this.state === 'ready' ? put(this.#dns.key, this.#dns.value, { lease }) : del(this.#dns.key));
-      const isUnchanged = cmp(this.#key).modRevision.equals(kv?.modRevision ?? revision(0));
+      const ops = writes.map(({ key, value }) => (value === undefined ? del(key) : put(key, value, { lease })));
+      const areUnchanged = [...copies].map(([key, { keys }]) =>
+        cmp(key).modRevision.equals(keys.get(key)?.modRevision ?? revision(0)),
+      );
       const result = await worker.commit(
         this.#deps
           .txn()
-          .if(isUnchanged)
+          .if(...areUnchanged)
           .then(...ops),
       );
-      if (result.ok) copy.expectWrite(result.revision);
+      if (result.ok) for (const { key } of writes) copies.get(key)?.expectWrite(result.revision);
     });
   }
 
-  /** Returns undefined if the key is up to date, or belongs to a newer registration with the same ID. */
-  #textToWrite(kv: KeyValue | undefined, { lease }: Worker): string | undefined {
+  /** Returns the writes that bring the instance's key and DNS record up to date. */
+  #writes(copies: KeyCopies, { lease }: Worker): readonly Write[] {
+    const kv = copies.get(this.#key)?.keys.get(this.#key);
+    const text = this.#textToStore(kv);
+    const isOutdated = text !== undefined && (kv?.lease !== lease.id || kv.text() !== text);
+    const writes = isOutdated ? [{ key: this.#key, value: text }] : [];
+    const dns = this.#dns;
+    if (dns === undefined) return writes;
+    const isReady = text !== undefined && this.state === 'ready';
+    // Without read permission, the DNS record changes only together with the instance's key.
+    if (!copies.has(dns.key))
+      return isOutdated ? [...writes, { key: dns.key, value: isReady ? dns.value : undefined }] : [];
+    const replacedLease = isOutdated ? kv?.lease : undefined;
+    return [...writes, ...dnsWrites(dns, copies, { isReady, lease: lease.id, replacedLease })];
+  }
+
+  /** Returns undefined if the key belongs to a newer registration with the same ID. */
+  #textToStore(kv: KeyValue | undefined): string | undefined {
     const stored = decodeOwnership(kv?.text());
     const isOwn = stored.owner === this.#record.owner;
     // If both began at the same revision, the one that has written the key keeps it.
     if (kv?.lease !== undefined && !isOwn && stored.since >= this.#since) return undefined;
     // An operator drains an instance by adding this field.
     if (isOwn && stored.drain) this.#isDraining = true;
-    const text = JSON.stringify({ ...this.#record, since: this.#since, state: this.state });
-    return kv?.lease === lease.id && kv.text() === text ? undefined : text;
+    return JSON.stringify({ ...this.#record, since: this.#since, state: this.state });
   }
 }
 
@@ -248,31 +261,4 @@ function copyMetadata(address: string, metadata: unknown): unknown {
   if (bytes > RECORD_BYTES_MAX)
     throw invalidArgument(`address and metadata have ${bytes} bytes, and the limit is ${RECORD_BYTES_MAX}`);
   return JSON.parse(text);
-}
-
-/** CoreDNS looks for `ID.api.example.org` under the key `PATH/org/example/api/ID`. */
-function dnsRecordOf(
-  id: string,
-  address: string,
-  dns: NonNullable<RegisterOptions['dns']>,
-): { key: string; value: string } {
-  checkOptions(DEFAULT_POLICY, 'the dns option', dns, { name: true, path: true }, rejectAll);
-  const { name, path = '/skydns' } = dns;
-  const domain = `${id}.${typeof name === 'string' ? name.replace(/\.$/, '') : ''}`;
-  const labels = domain.toLowerCase().split('.');
-  if (!labels.every((label) => DNS_LABEL.test(label)))
-    throw invalid('the ID and dns.name must form a domain name', domain);
-  const target = parseHostAndPort(address);
-  if (target === undefined) throw invalid('with dns, address must be HOST:PORT', address);
-  return {
-    key: [path.replace(/\/$/, ''), ...labels.reverse()].join('/'),
-    value: JSON.stringify({ ...target, ttl: DNS_TTL_S }),
-  };
-}
-
-/** Splits `HOST:PORT` or `[IPV6]:PORT`. Returns undefined for any other address. */
-export function parseHostAndPort(address: string): { readonly host: string; readonly port: number } | undefined {
-  const [, inBrackets, plain, port] = /^(?:\[(.+)\]|([\w.-]+)):(\d{1,5})$/.exec(address) ?? [];
-  const host = inBrackets !== undefined && isIP(inBrackets) === 6 ? inBrackets : plain;
-  return host === undefined || Number(port) > 65_535 ? undefined : { host, port: Number(port) };
 }
