@@ -56,6 +56,7 @@ export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': '
 const SOURCES = {
   actionlint: 'scripts/conda-tool.sh actionlint',
   chromium: 'Debian: chromium',
+  coredns: 'scripts/conda-tool.sh coredns',
   etcd: 'scripts/newer-etcd.sh',
   'etcd 3.4': 'Debian: etcd-server',
   'etcd 3.5': 'scripts/newer-etcd.sh',
@@ -82,6 +83,7 @@ function isInstalled(name: Needed): boolean {
   if (name === 'quorate') return existsSync(quorateMain);
   if (name === 'etcd' || name === 'etcd 3.5') return isExecutable(etcdCommands.etcd);
   if (name === 'actionlint') return isExecutable(actionlint);
+  if (name === 'coredns') return isExecutable(coredns);
   if (name === 'kube-apiserver') return isExecutable(join(kubernetesFolder, name));
   const command = name === 'etcd 3.4' ? etcdCommands[name] : name;
   return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, command)));

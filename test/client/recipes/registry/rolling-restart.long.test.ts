@@ -3,19 +3,19 @@
  * It needs CoreDNS (`scripts/conda-tool.sh coredns`) and `dig`. QUORATE_RUNS sets the number of replaced instances.
  */
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import * as grpc from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect, registerResolver } from '../../../../client/index.js';
 import { until } from '../../../harness/cluster.js';
-import { coredns, useMembers } from '../../../harness/etcd.js';
+import { useMembers } from '../../../harness/etcd.js';
 import { freePort } from '../../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { runs } from '../../../harness/seed.js';
 import { needsExplore } from '../../../harness/requirements.js';
 import { compileProgram } from '../../compile-program.js';
+import { runCoreDns } from './coredns.js';
 import { NameClient } from './name-service.js';
 
 const run = promisify(execFile);
@@ -64,8 +64,7 @@ async function startCoreDns(folder: string, endpoint: string, pluginPath: string
   const port = await freePort();
   const corefile = join(folder, `Corefile-${port}`);
   const plugin = ['etcd {', `path ${pluginPath}`, `endpoint http://${endpoint}`, '}'];
-  await writeFile(corefile, [`example.test:${port} {`, 'bind 127.0.0.1', 'errors', ...plugin, '}'].join('\n'));
-  await untilLogged(await startUntilTestEnds(coredns, ['-conf', corefile], `${corefile}.log`), /^CoreDNS-/m);
+  await runCoreDns(corefile, [`example.test:${port} {`, 'bind 127.0.0.1', 'errors', ...plugin, '}'].join('\n'));
   return async (name, type) => {
     const { stdout } = await run('dig', ['-r', '@127.0.0.1', '-p', String(port), '+short', name, type]);
     return stdout.split('\n').filter(Boolean).sort();
