@@ -64,8 +64,10 @@ export interface ClientDeps extends OptionPolicy {
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
   readonly clock: Clock;
-  /** A lower bound of a member's wall-clock time in Unix milliseconds. Undefined until a member sends its time. */
+  /** Estimates the quorum clock in Unix milliseconds. Undefined until a member sends its time. */
   readonly memberTime: () => number | undefined;
+  /** Like `memberTime`, but it follows the members' wall clocks at once when they are set back. */
+  readonly memberWallTime: () => number | undefined;
   readonly random: Random;
   readonly timeoutMs: number;
   /** Connection settings for the streams of `election.observe`. */
@@ -152,7 +154,7 @@ export class Client implements AsyncDisposable {
     this.#idBlocks = new Reservations(deps.clock);
     this.#permits = new Reservations(deps.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
-    this.schedules = new Schedules({ ...this.#recipeDeps, lock });
+    this.schedules = new Schedules({ ...this.#recipeDeps, lock, memberTime: deps.memberWallTime });
     this.#watches = new OpenWatches({
       open: deps.openWatch,
       read: (range, options) => this.kv.list(range, options),

@@ -401,7 +401,8 @@ function createClient(deps: SharedDeps, { caller, isExactlyOnce }: Opened): Clie
       if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.emit(event);
     },
     observe: streams,
-    memberTime: () => deps.memberTime.wallTime(deps.clock.now()),
+    memberTime: () => deps.memberTime.quorumTime(deps.clock.now()),
+    memberWallTime: () => deps.memberTime.wallTime(deps.clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(deps, request, options),
     state: () => (caller instanceof SessionCaller ? caller.state : 'connected'),

@@ -55,7 +55,10 @@ export class PeerNetwork extends VirtualNetwork {
         own.receiver = receiver;
       },
       send: (to, message) => {
-        if (!own.process.isEnded) this.#send(id, to, channelOf(message), (receiver) => receiver.receive(id, message));
+        if (own.process.isEnded) return;
+        // Without latency, every member's quorum clock equals the virtual time.
+        const ms = message.kind === 'clockRequest' || message.kind === 'clockResponse' ? 0 : undefined;
+        this.#send(id, to, channelOf(message), (receiver) => receiver.receive(id, message), ms);
       },
       levelOf: (to) =>
         this.#running.get(to)?.receiver === undefined || this.isCut(id, to) ? undefined : FEATURE_LEVEL,
@@ -66,9 +69,9 @@ export class PeerNetwork extends VirtualNetwork {
     };
   }
 
-  #send(from: NodeId, to: NodeId, channel: Channel, take: (receiver: PeerReceiver) => void): void {
+  #send(from: NodeId, to: NodeId, channel: Channel, take: (receiver: PeerReceiver) => void, ms?: number): void {
     if (this.isCut(from, to)) return;
-    this.carry(this.link(from, to), channel, this.latencyMs(from, to), () => {
+    this.carry(this.link(from, to), channel, ms ?? this.latencyMs(from, to), () => {
       const { process, receiver } = this.#running.get(to) ?? {};
       if (receiver !== undefined && !this.isCut(from, to)) process?.run(() => take(receiver));
     });

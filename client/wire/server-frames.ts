@@ -94,26 +94,27 @@ export const VOID_FIELD = 12;
 
 /**
  * Calls `handle` for each reply in a frame, with a reader that is limited to that reply. `handle` need not read it to
- * the end. Returns the member's wall-clock time from the frame, or 0 if the frame has none.
+ * the end. Returns the frame's time fields (see `Replies` in session.proto), with 0 for an absent one.
  */
 export function eachReply(
   bytes: Uint8Array,
   namespaceLength: number,
   handle: (number: number, field: number, reader: ResponseReader) => void,
-): number {
+): { readonly timeMs: number; readonly leadMs: number } {
   const reader = new ResponseReader(bytes, namespaceLength);
-  let wallTime = 0;
+  const time = { timeMs: 0, leadMs: 0 };
   reader.tag();
   reader.enter();
   const end = reader.end;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     if (tag === 10) eachReplyOf(reader, handle);
-    else if (tag === 16) wallTime = reader.number();
+    else if (tag === 16) time.timeMs = reader.number();
+    else if (tag === 24) time.leadMs = reader.number();
     else reader.skip(tag);
     reader.end = end;
   }
-  return wallTime;
+  return time;
 }
 
 function eachReplyOf(

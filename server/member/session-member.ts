@@ -30,10 +30,12 @@ import {
   type TxnReply,
 } from './member.js';
 import { outcomeToError, type Maybe, type MemberDeps, type PendingWrite, Requests, unwrapResult } from './requests.js';
+import type { ClockReading } from '../node/quorum-clock.js';
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
 export type { PendingWrite } from './requests.js';
+export type { ClockReading } from '../node/quorum-clock.js';
 export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';
 
@@ -78,6 +80,11 @@ export class NodeSessionMember {
   constructor(deps: SessionMemberDeps) {
     this.#deps = deps;
     this.#requests = new Requests(deps);
+  }
+
+  /** Returns the time that replies carry, for rate limiters, job delays and schedules. */
+  time(): ClockReading {
+    return this.#deps.node.quorumClock.read();
   }
 
   /** Registers a session through the log. Rejects with INVALID_SESSION or TOO_MANY_SESSIONS. */

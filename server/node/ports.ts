@@ -47,7 +47,23 @@ export type PeerMessage =
   | LeaseQuestions
   | LeaseAnswers
   | StateCheck
-  | HeapReport;
+  | HeapReport
+  | ClockRequest
+  | ClockResponse;
+
+/** Requests a peer's clocks. The response echoes the sender's boot count and monotonic time. See quorum-clock.ts. */
+export interface ClockRequest {
+  readonly kind: 'clockRequest';
+  readonly boot: number;
+  readonly sentAt: number;
+}
+
+export interface ClockResponse extends Omit<ClockRequest, 'kind'> {
+  readonly kind: 'clockResponse';
+  readonly wallMs: number;
+  /** The peer's quorum clock, or 0 if the peer does not know the time yet. */
+  readonly timeMs: number;
+}
 
 /** A member's heap, which the leader must not overfill. */
 export interface HeapReport {

@@ -34,6 +34,7 @@ import { ProposalRouter } from './propose/router.js';
 import type { IncomingSnapshot, LeaseRequest, PeerMessage, PeerReceiver } from './ports.js';
 import { type ProposalWaiter, Proposals } from './propose/proposals.js';
 import { WriteAdmission } from './propose/write-admission.js';
+import { QuorumClock } from './quorum-clock.js';
 import { type Freshness, Reads } from './read/reads.js';
 import { SaveQueue, type SavedBatch } from './persist/save-queue.js';
 import { HashCheck } from './apply/hash-check.js';
@@ -55,6 +56,7 @@ export class RaftNode implements PeerReceiver {
   readonly #reads: Reads;
   readonly #leases: Leases;
   readonly #clusterTime: ClusterTime;
+  readonly quorumClock: QuorumClock;
   readonly #level: ClusterLevel;
   readonly #router: ProposalRouter;
   readonly #admission: WriteAdmission | undefined;
@@ -83,15 +85,9 @@ export class RaftNode implements PeerReceiver {
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
     this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, deps.random);
-    this.#saveQueue = new SaveQueue(
-      store,
-      loaded,
-      {
-        saved: (batch) => this.#guard(() => this.#saved(batch)),
-        failed: (error) => this.#stopFor(diskFailure(error)),
-      },
-      this.#budget,
-    );
+    const saved = (batch: SavedBatch): void => this.#guard(() => this.#saved(batch));
+    const failed = (error: unknown): void => this.#stopFor(diskFailure(error));
+    this.#saveQueue = new SaveQueue(store, loaded, { saved, failed }, this.#budget);
     this.#scheduler = new Scheduler(deps.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
     this.#leases = new Leases({
@@ -105,6 +101,7 @@ export class RaftNode implements PeerReceiver {
     const state = () => ({ machine: this.machine, applied: this.#applier.point });
     this.#features = options.features ?? FEATURES;
     this.#clusterTime = new ClusterTime({ raft: this.#raft, state, encode });
+    this.quorumClock = new QuorumClock({ ...deps, raft: this.#raft, boot: loaded.boot });
     this.#applier = new Applier(deps.machine, applied, {
       ...deps,
       raft: this.#raft,
@@ -135,7 +132,7 @@ export class RaftNode implements PeerReceiver {
     this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: deps.clock, schedule });
     this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
     this.#conditions = new Conditions(deps.clock);
-    const snapshots = new Snapshots(store, transport, logger, (error) => this.#stopFor(diskFailure(error)));
+    const snapshots = new Snapshots(store, transport, logger, failed);
     this.#snapshots = snapshots;
     this.#housekeeping = new Housekeeping({ ...deps, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
     const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
@@ -326,6 +323,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   receive(from: NodeId, message: PeerMessage): void {
+    if (this.quorumClock.receive(from, message)) return;
     this.#ticker.beforeMessage(message);
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
@@ -488,6 +486,7 @@ export class RaftNode implements PeerReceiver {
     this.#leases.tick(now);
     if (this.#raft.role === 'leader') freeClosedSessions(this.machine, this.#level, this.#budget.closedSessionsMax);
     this.#clusterTime.tick(now);
+    this.quorumClock.tick(now);
     this.#hashCheck.tick(now);
     this.#conditions.settle();
     if (this.#hasWork(now)) this.#scheduler.schedule();

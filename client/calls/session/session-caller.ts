@@ -397,11 +397,11 @@ export class SessionCaller implements Caller {
     this.#reconnection.resetBackoff();
     let isExpired = false;
     const now = this.#clock.now();
-    const wallTime = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
+    const time = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
       if (field === FAILURE_FIELD) isExpired = this.#onRefusal(number, readFailure(reader)) || isExpired;
       else this.#onResponse(number, field, reader);
     });
-    this.#options.memberTime.update(wallTime, now);
+    this.#options.memberTime.update(time.timeMs, now, time.leadMs);
     if (isExpired) {
       this.#leaveSession();
       return this.#reconnection.again();

@@ -1,7 +1,7 @@
 /**
- * A fixed-window rate limiter. Windows are intervals of the members' wall clock, and each has a counter key that expires
+ * A fixed-window rate limiter. Windows are intervals of the quorum clock, and each has a counter key that expires
  * later. A client reserves a chunk of permits with one addition, and owns the part of it that is below the limit. It
- * hands out a permit only while it is certain that the members' clock is inside that permit's window.
+ * hands out a permit only while it is certain that the quorum clock is inside that permit's window.
  */
 import type { CallOptions } from '../../calls/caller.js';
 import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
@@ -9,6 +9,7 @@ import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
+import { fetchTime, knownTime } from '../runtime/known-time.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
 import type { Reservations, ReservingDeps } from './reservations.js';
 
@@ -37,7 +38,7 @@ export interface RateDecision {
 
 /** The permits that a client owns in one window. */
 export interface Permits {
-  /** When the window starts, on the members' clock. */
+  /** When the window starts, on the quorum clock. */
   readonly start: number;
   /** The limit under which the permits were reserved. They are invalid under any other. */
   readonly limit: number;
@@ -48,7 +49,7 @@ export interface Permits {
   readonly usedBefore: number;
   /** The most permits that the cluster still has for this window. */
   readonly left: number;
-  /** A time that the members' clock had not reached at `sent`, just before the reservation was sent. */
+  /** A time that the quorum clock had not reached at `sent`, just before the reservation was sent. */
   readonly memberTime: number;
   readonly sent: Moment;
 }
@@ -137,7 +138,9 @@ export class RateLimiter {
   #decide(wanted: number): RateDecision | undefined {
     const permits = this.#cached();
     if (permits === undefined) return undefined;
-    const latest = permits.memberTime + elapsedAtMost(permits.sent, momentOf(this.#deps.clock));
+    const elapsedMs = elapsedAtMost(permits.sent, momentOf(this.#deps.clock));
+    // A later response may have shown that the quorum clock has stepped forward.
+    const latest = Math.max(permits.memberTime + elapsedMs, knownTime(this.#deps));
     if (latest >= permits.start + this.#windowMs || (permits.count < wanted && wanted <= permits.count + permits.left))
       return undefined;
     const resetAfter = Math.max(1, this.#untilNextWindow());
@@ -155,17 +158,17 @@ export class RateLimiter {
   /** Returns the time until the window of the reserved permits ends, or 0 if it has ended. */
   #untilNextWindow(): number {
     const start = this.#cached()?.start ?? -Infinity;
-    return Math.min(this.#windowMs, Math.max(0, Math.ceil(start + this.#windowMs - this.#memberTime())));
+    return Math.min(this.#windowMs, Math.max(0, Math.ceil(start + this.#windowMs - knownTime(this.#deps))));
   }
 
   /** Returns false if it discards the reservation, because its window has not started. */
   async #reserve(wanted: number, left: TimeLeft): Promise<boolean> {
     const { kv, clock, memberTime } = this.#deps;
-    // Any response carries the member's time.
-    if (memberTime() === undefined) await kv.get(this.#prefix, left());
+    if (memberTime() === undefined)
+      await withRetries(this.#deps, left(), (attempt) => fetchTime(this.#deps, this.#prefix, attempt));
     // Repeating an addition with an unknown outcome only wastes permits.
     return withRetries(this.#deps, { ...left(), retryIf: isTransient }, async (attempt) => {
-      const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
+      const start = Math.floor(knownTime(this.#deps) / this.#windowMs) * this.#windowMs;
       const before = this.#cached();
       const kept = before?.start === start ? before : undefined;
       const usedBefore = before?.start === start - this.#windowMs ? before.used : (kept?.usedBefore ?? 0);
@@ -182,7 +185,7 @@ export class RateLimiter {
         ttl: 2 * this.#windowMs,
       });
       const granted = ok ? Math.max(0, Math.min(chunk, this.#limit - (value - chunk))) : 0;
-      const now = this.#memberTime();
+      const now = knownTime(this.#deps);
       // The estimate ran ahead, or the members' clock was set back. The permits must not be used early.
       if (now < start) return false;
       // Members send whole milliseconds.
@@ -198,14 +201,6 @@ export class RateLimiter {
       };
       this.#reserved.byName.set(this.#prefix, permits);
       return true;
-    });
-  }
-
-  #memberTime(): number {
-    const time = this.#deps.memberTime();
-    if (time !== undefined) return time;
-    throw new QuorateError('UNSUPPORTED', {
-      detail: 'a rate limiter needs the clock of a member: upgrade the cluster',
     });
   }
 }

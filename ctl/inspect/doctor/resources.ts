@@ -54,7 +54,8 @@ function clocks(members: readonly MemberView[]): Finding | undefined {
     level: 'warning',
     code: 'clocks-apart',
     what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
-    effect: 'schedules may run late; locks and leases are not affected',
+    effect:
+      'rate limits, job delays and schedules are only right while a majority of the clocks is, and no member runs 0.2 or older; locks and leases are not affected',
     advice: 'synchronize both clocks with NTP',
   };
 }

@@ -173,6 +173,13 @@ function toWire(message: Exclude<PeerMessage, { readonly kind: 'raft' }>): WireF
       return forwardToWire(message);
     case 'stateCheck':
       return { $case: 'stateCheck', value: stateCheckToWire(message) };
+    case 'clockRequest':
+      return { $case: 'clockRequest', value: { boot: BigInt(message.boot), sentAt: message.sentAt } };
+    case 'clockResponse': {
+      const { boot, sentAt, wallMs, timeMs } = message;
+      const value = { boot: BigInt(boot), sentAt, wallMs: BigInt(wallMs), timeMs: BigInt(timeMs) };
+      return { $case: 'clockResponse', value };
+    }
     case 'heapReport':
       return {
         $case: 'heapReport',
@@ -304,6 +311,13 @@ export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
     case 'stateCheck': {
       const check = stateCheckFromWire(frame.value);
       return check === undefined ? [] : [check];
+    }
+    case 'clockRequest':
+      return [{ kind: 'clockRequest', boot: safeInteger(frame.value.boot), sentAt: frame.value.sentAt }];
+    case 'clockResponse': {
+      const { boot, sentAt, wallMs, timeMs } = frame.value;
+      const times = { wallMs: safeInteger(wallMs), timeMs: safeInteger(timeMs) };
+      return [{ kind: 'clockResponse', boot: safeInteger(boot), sentAt, ...times }];
     }
     case 'heapReport': {
       const { limitBytes, otherBytes } = frame.value;

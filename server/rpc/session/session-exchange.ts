@@ -129,6 +129,7 @@ export class Exchange implements SessionExchange {
       sink,
       limiter,
       clock,
+      time: () => deps.sessions.time(),
       idle: () => this.#maybeEnd(),
       failed: (error) => this.#onUnexpectedError(error),
     });

@@ -6,6 +6,7 @@ import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { Open, Reply, Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
+import type { ClockReading } from '../../member/session-member.js';
 import { encodeBytes, encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-request.js';
 import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.js';
@@ -85,14 +86,14 @@ export function serverFrame(frame: ServerFrame['frame']): Buffer {
 /** A reply to encode: a `Reply` for the generated encoder, or a `plain` response for the faster hand-written one. */
 export type FramedReply = Reply | { readonly number: number; readonly plain: PlainResponse };
 
-/** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
-export function repliesFrame(replies: readonly FramedReply[], wallTime: number): Buffer {
+/** Encodes replies as one frame. */
+export function repliesFrame(replies: readonly FramedReply[], time: ClockReading): Buffer {
   // First encode the replies that have no fast-path encoder, because their sizes are needed to allocate the frame.
   const encoded = replies.map((reply) => ('plain' in reply ? undefined : encodeBytes(Reply, reply)));
   const sizes = replies.map((reply, place) =>
     'plain' in reply ? plainReplySize(reply.number, reply.plain) : (encoded[place]?.length ?? 0),
   );
-  let size = varintFieldSize(wallTime);
+  let size = timeSize(time);
   for (const each of sizes) size += 1 + varintSize(each) + each;
   writer.begin(1 + varintSize(size) + size);
   writer.varintField(tag.replies, size);
@@ -102,27 +103,36 @@ export function repliesFrame(replies: readonly FramedReply[], wallTime: number):
     if ('plain' in reply) writePlainReply(writer, reply.number, reply.plain);
     else writer.raw(encoded[place] ?? EMPTY);
   }
-  if (wallTime > 0) writer.varintField(tag.wallTime, wallTime);
+  writeTime(time);
   return writer.take();
 }
 
 /** Protobuf field numbers, in Reply, of the responses that can be too large to encode in one event loop iteration. */
 export const responseField = { range: 3, deleteRange: 5, txn: 6, leaseTimeToLive: 11 } as const;
-const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3 } as const;
+const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3, lead: 3 << 3 } as const;
 const LENGTH_DELIMITED = 2;
 const EMPTY = Buffer.alloc(0);
 
 const writer = new WireWriter();
 
+function timeSize({ timeMs, leadMs }: ClockReading): number {
+  return varintFieldSize(timeMs) + varintFieldSize(leadMs);
+}
+
+function writeTime({ timeMs, leadMs }: ClockReading): void {
+  if (timeMs > 0) writer.varintField(tag.wallTime, timeMs);
+  if (leadMs > 0) writer.varintField(tag.lead, leadMs);
+}
+
 /** Wraps one large, already encoded response in a frame. `field` is its field number in Reply. */
-export function largeReplyFrame(number: number, field: number, response: Buffer, wallTime: number): Buffer {
+export function largeReplyFrame(number: number, field: number, response: Buffer, time: ClockReading): Buffer {
   const reply = varintFieldSize(number) + bytesFieldSize(response.length);
-  const replies = bytesFieldSize(reply) + varintFieldSize(wallTime);
+  const replies = bytesFieldSize(reply) + timeSize(time);
   writer.begin(bytesFieldSize(replies));
   writer.varintField(tag.replies, replies);
   writer.varintField(tag.reply, reply);
   if (number > 0) writer.varintField(tag.number, number);
   writer.bytesField((field << 3) | LENGTH_DELIMITED, response);
-  if (wallTime > 0) writer.varintField(tag.wallTime, wallTime);
+  writeTime(time);
   return writer.take();
 }

@@ -5,6 +5,7 @@
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { soon } from '../../lib/soon.js';
+import type { ClockReading } from '../../member/session-member.js';
 import { countedBytesMin, type RequestLimiter } from '../call/request-limiter.js';
 import type { Content } from './reply-content.js';
 import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
@@ -25,7 +26,8 @@ export interface PendingReply {
 export interface SessionRepliesDeps {
   readonly sink: SessionSink;
   readonly limiter: Pick<RequestLimiter, 'hold' | 'release'>;
-  readonly clock: Pick<Clock, 'defer' | 'wallTime'>;
+  readonly clock: Pick<Clock, 'defer'>;
+  readonly time: () => ClockReading;
   /** Called when no reply is queued or being encoded. */
   readonly idle: () => void;
   /** Called with an unexpected error, after which the client's stream must end. */
@@ -126,7 +128,7 @@ export class SessionReplies {
       const { reply, field, response } = this.#encoded;
       this.#encoded = undefined;
       // The frame is built only now because it carries the current wall-clock time.
-      this.#write(largeReplyFrame(reply.number, field, response, this.#wallTime), [reply]);
+      this.#write(largeReplyFrame(reply.number, field, response, this.#deps.time()), [reply]);
     }
     let bytes = 0;
     while (this.#small.length > 0 && !this.#isBlocked && bytes < turnBytesTarget) bytes += this.#writeFrame();
@@ -146,7 +148,7 @@ export class SessionReplies {
     }
     const taken = this.#small.slice(0, count);
     this.#small = this.#small.slice(count);
-    this.#write(repliesFrame(taken.map(toFramedReply), this.#wallTime), taken);
+    this.#write(repliesFrame(taken.map(toFramedReply), this.#deps.time()), taken);
     return bytes;
   }
 
@@ -172,11 +174,6 @@ export class SessionReplies {
         if (!(this.isGone && error instanceof QuorateError)) this.#deps.failed(error);
       },
     );
-  }
-
-  /** The wall-clock time as the protocol requires it: whole milliseconds, and 0 (unknown) for a time before 1970. */
-  get #wallTime(): number {
-    return Math.max(0, Math.floor(this.#deps.clock.wallTime()));
   }
 
   #write(frame: Buffer, replies: readonly PendingReply[]): void {

@@ -172,7 +172,7 @@ describe("the decoder of response frames on the SDK's session stream", () => {
   ])("returns the frame's timestamp, or 0 if it has none (sender: %s)", (_name, fields, wallTime) => {
     const numbers: number[] = [];
     const bytes = encoded({ $case: 'replies', value: { replies: [{ number: 1n }, { number: 2n }], ...fields } });
-    expect(eachReply(bytes, 0, (number) => numbers.push(number))).toBe(wallTime);
+    expect(eachReply(bytes, 0, (number) => numbers.push(number)).timeMs).toBe(wallTime);
     expect(numbers).toEqual([1, 2]);
   });
 

@@ -3,6 +3,7 @@ import { createDeferred, type Deferred } from '../../../common/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Consistency, RangeReply, RequestOptions } from '../../../server/member/member.js';
 import type {
+  ClockReading,
   Leadership,
   SessionMember,
   WriteReply,
@@ -37,6 +38,7 @@ export class FakeSessions implements SessionMember {
   readonly revision = header.revision;
   readonly window = { replies: 1024, bytes: 1_048_576 };
   leadership = LEADERSHIP;
+  time = (): ClockReading => ({ timeMs: 0, leadMs: 0 });
   readonly registered: string[] = [];
   readonly writes: RecordedWrite[] = [];
   readonly reads: RecordedRead[] = [];

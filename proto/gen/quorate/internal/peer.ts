@@ -144,7 +144,33 @@ export interface PeerFrame {
     | //
     /** A follower's heap, so that the leader appends no command that would exhaust it. */
     { $case: "heapReport"; value: HeapReport }
+    | //
+    /** Requests the receiver's clocks, from which the sender derives the time for its clients. */
+    { $case: "clockRequest"; value: ClockRequest }
+    | //
+    /** The response to a clock request. */
+    { $case: "clockResponse"; value: ClockResponse }
     | undefined;
+}
+
+/** Requests a member's wall clock and quorum clock. */
+export interface ClockRequest {
+  /** The sender's restart count. */
+  boot: bigint;
+  /** The sender's monotonic clock in milliseconds, with which it measures the round trip. */
+  sentAt: number;
+}
+
+/** A member's clocks, in milliseconds since the Unix epoch. */
+export interface ClockResponse {
+  /** Echoes `ClockRequest.boot`. */
+  boot: bigint;
+  /** Echoes `ClockRequest.sent_at`. */
+  sentAt: number;
+  /** The wall clock of the member's machine. */
+  wallMs: bigint;
+  /** The member's quorum clock, or 0 if the member does not know the time yet. */
+  timeMs: bigint;
 }
 
 /** The size of a follower's heap, and the part of it that the replicated state cannot use. */
@@ -678,6 +704,12 @@ export const PeerFrame: MessageFns<PeerFrame> = {
       case "heapReport":
         HeapReport.encode(message.frame.value, writer.uint32(74).fork()).join();
         break;
+      case "clockRequest":
+        ClockRequest.encode(message.frame.value, writer.uint32(82).fork()).join();
+        break;
+      case "clockResponse":
+        ClockResponse.encode(message.frame.value, writer.uint32(90).fork()).join();
+        break;
     }
     return writer;
   },
@@ -767,6 +799,22 @@ export const PeerFrame: MessageFns<PeerFrame> = {
             message.frame = { $case: "heapReport", value: HeapReport.decode(reader, reader.uint32()) };
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.frame = { $case: "clockRequest", value: ClockRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.frame = { $case: "clockResponse", value: ClockResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -839,7 +887,189 @@ export const PeerFrame: MessageFns<PeerFrame> = {
         }
         break;
       }
+      case "clockRequest": {
+        if (object.frame?.value !== undefined && object.frame?.value !== null) {
+          message.frame = { $case: "clockRequest", value: ClockRequest.fromPartial(object.frame.value) };
+        }
+        break;
+      }
+      case "clockResponse": {
+        if (object.frame?.value !== undefined && object.frame?.value !== null) {
+          message.frame = { $case: "clockResponse", value: ClockResponse.fromPartial(object.frame.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseClockRequest(): ClockRequest {
+  return { boot: 0n, sentAt: 0 };
+}
+
+export const ClockRequest: MessageFns<ClockRequest> = {
+  encode(message: ClockRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.boot !== 0n) {
+      if (BigInt.asUintN(64, message.boot) !== message.boot) {
+        throw new globalThis.Error("value provided for field message.boot of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.boot);
+    }
+    if (message.sentAt !== 0) {
+      writer.uint32(17).double(message.sentAt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClockRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClockRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.boot = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.sentAt = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClockRequest>): ClockRequest {
+    return ClockRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClockRequest>): ClockRequest {
+    const message = createBaseClockRequest();
+    message.boot = (object.boot !== undefined && object.boot !== null) ? BigInt(object.boot) : 0n;
+    message.sentAt = object.sentAt ?? 0;
+    return message;
+  },
+};
+
+function createBaseClockResponse(): ClockResponse {
+  return { boot: 0n, sentAt: 0, wallMs: 0n, timeMs: 0n };
+}
+
+export const ClockResponse: MessageFns<ClockResponse> = {
+  encode(message: ClockResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.boot !== 0n) {
+      if (BigInt.asUintN(64, message.boot) !== message.boot) {
+        throw new globalThis.Error("value provided for field message.boot of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.boot);
+    }
+    if (message.sentAt !== 0) {
+      writer.uint32(17).double(message.sentAt);
+    }
+    if (message.wallMs !== 0n) {
+      if (BigInt.asUintN(64, message.wallMs) !== message.wallMs) {
+        throw new globalThis.Error("value provided for field message.wallMs of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.wallMs);
+    }
+    if (message.timeMs !== 0n) {
+      if (BigInt.asUintN(64, message.timeMs) !== message.timeMs) {
+        throw new globalThis.Error("value provided for field message.timeMs of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.timeMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClockResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClockResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.boot = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.sentAt = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.wallMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.timeMs = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClockResponse>): ClockResponse {
+    return ClockResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClockResponse>): ClockResponse {
+    const message = createBaseClockResponse();
+    message.boot = (object.boot !== undefined && object.boot !== null) ? BigInt(object.boot) : 0n;
+    message.sentAt = object.sentAt ?? 0;
+    message.wallMs = (object.wallMs !== undefined && object.wallMs !== null) ? BigInt(object.wallMs) : 0n;
+    message.timeMs = (object.timeMs !== undefined && object.timeMs !== null) ? BigInt(object.timeMs) : 0n;
     return message;
   },
 };

@@ -74,7 +74,7 @@ export interface LookResponse {
   engine: string;
   /** The time since the member started serving. */
   upMs: bigint;
-  /** The member's wall clock in milliseconds since the Unix epoch. Clock skew between members can delay schedules. */
+  /** The member's wall clock in milliseconds since the Unix epoch. */
   wallTimeMs: bigint;
   /** The member's current Raft role. */
   role: MemberRole;

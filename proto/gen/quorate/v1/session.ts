@@ -308,8 +308,13 @@ export interface Goodbye {
 export interface Replies {
   /** The replies, in any order. */
   replies: Reply[];
-  /** The member's wall clock when it wrote the frame, in milliseconds since the Unix epoch. Older members send 0. */
+  /**
+   * The quorum clock when the member wrote the frame, in milliseconds since the Unix epoch, or 0 if it is unknown. It
+   * follows a majority of the members' wall clocks without going back. Older members send their own wall clock, or 0.
+   */
   wallTimeMs: bigint;
+  /** How far `wall_time_ms` is ahead of a majority of the wall clocks, after these were set back. */
+  leadMs: bigint;
 }
 
 /** The reply to one request. */
@@ -1858,7 +1863,7 @@ export const Goodbye: MessageFns<Goodbye> = {
 };
 
 function createBaseReplies(): Replies {
-  return { replies: [], wallTimeMs: 0n };
+  return { replies: [], wallTimeMs: 0n, leadMs: 0n };
 }
 
 export const Replies: MessageFns<Replies> = {
@@ -1871,6 +1876,12 @@ export const Replies: MessageFns<Replies> = {
         throw new globalThis.Error("value provided for field message.wallTimeMs of type uint64 too large");
       }
       writer.uint32(16).uint64(message.wallTimeMs);
+    }
+    if (message.leadMs !== 0n) {
+      if (BigInt.asUintN(64, message.leadMs) !== message.leadMs) {
+        throw new globalThis.Error("value provided for field message.leadMs of type uint64 too large");
+      }
+      writer.uint32(24).uint64(message.leadMs);
     }
     return writer;
   },
@@ -1904,6 +1915,14 @@ export const Replies: MessageFns<Replies> = {
             message.wallTimeMs = reader.uint64() as bigint;
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.leadMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1925,6 +1944,7 @@ export const Replies: MessageFns<Replies> = {
     message.wallTimeMs = (object.wallTimeMs !== undefined && object.wallTimeMs !== null)
       ? BigInt(object.wallTimeMs)
       : 0n;
+    message.leadMs = (object.leadMs !== undefined && object.leadMs !== null) ? BigInt(object.leadMs) : 0n;
     return message;
   },
 };

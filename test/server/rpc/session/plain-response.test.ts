@@ -45,22 +45,26 @@ function generated(value: Replies): Buffer {
 
 test('the fast encoder for session replies matches the generated encoder for batches', () => {
   fc.assert(
-    fc.property(fc.array(reply, { maxLength: 5 }), number, (replies, wallTime) => {
-      const expected = generated({ replies: replies.map(({ wire }) => wire), wallTimeMs: BigInt(wallTime) });
+    fc.property(fc.array(reply, { maxLength: 5 }), number, number, (replies, timeMs, leadMs) => {
+      const expected = generated({
+        replies: replies.map(({ wire }) => wire),
+        wallTimeMs: BigInt(timeMs),
+        leadMs: BigInt(leadMs),
+      });
       const framed = replies.map((each) => each.framed);
-      expect(repliesFrame(framed, wallTime)).toEqual(expected);
+      expect(repliesFrame(framed, { timeMs, leadMs })).toEqual(expected);
     }),
   );
 });
 
 test('the encoder for a single large session reply matches the generated encoder', () => {
   fc.assert(
-    fc.property(number, range, number, (of, answer, wallTime) => {
+    fc.property(number, range, number, number, (of, answer, timeMs, leadMs) => {
       const value = rangeToWire(answer);
       const reply = { number: BigInt(of), reply: { $case: 'range', value } as const };
       const encoded = Buffer.from(RangeResponse.encode(value).finish());
-      const expected = generated({ replies: [reply], wallTimeMs: BigInt(wallTime) });
-      expect(largeReplyFrame(of, responseField.range, encoded, wallTime)).toEqual(expected);
+      const expected = generated({ replies: [reply], wallTimeMs: BigInt(timeMs), leadMs: BigInt(leadMs) });
+      expect(largeReplyFrame(of, responseField.range, encoded, { timeMs, leadMs })).toEqual(expected);
     }),
   );
 });

@@ -602,9 +602,9 @@ describe('replies on an SDK session stream', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('carry the wall-clock time at which they were written, in whole milliseconds', async () => {
+  it('carry the time at which they were written', async () => {
     const start = 1_767_268_800_000;
-    clock.wallTime = () => start + clock.now() + 0.9;
+    sessions.time = () => ({ timeMs: start + clock.now(), leadMs: 0 });
     const client = await opened();
     client.isWritable = false;
     client.send([request(1, reading('a')), request(2, putting('k'), 1)]);

@@ -175,6 +175,10 @@ function describePeerMessage(message: PeerMessage): string {
       return `leaseQuestions of ${message.asks.length}`;
     case 'leaseAnswers':
       return `leaseAnswers answered=${message.answers.length} refused=${message.refused.length}`;
+    case 'clockRequest':
+      return 'clockRequest';
+    case 'clockResponse':
+      return `clockResponse wall=${message.wallMs} time=${message.timeMs}`;
     case 'heapReport':
       return `heapReport limit=${message.limitBytes} other=${message.otherBytes}`;
     case 'stateCheck':
@@ -200,6 +204,8 @@ const CODES: Readonly<Record<Message['type'] | Exclude<TracedMessage['kind'], 'r
   leaseQuestions: 13,
   leaseAnswers: 14,
   heapReport: 15,
+  clockRequest: 16,
+  clockResponse: 17,
 };
 
 function codeOf(message: TracedMessage): number {

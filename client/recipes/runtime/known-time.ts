@@ -1,0 +1,21 @@
+import type { CallOptions } from '../../calls/caller.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import type { RecipeDeps } from './range-mirror.js';
+
+export interface TimeDeps extends Pick<RecipeDeps, 'kv'> {
+  readonly memberTime: () => number | undefined;
+}
+
+/** Returns the cluster's quorum clock. Throws UNAVAILABLE if no member has sent it yet. */
+export function knownTime({ memberTime }: TimeDeps): number {
+  const time = memberTime();
+  if (time !== undefined) return time;
+  const detail = 'the member sends no time: it has just started and the clocks disagree, or its release is too old';
+  throw new QuorateError('UNAVAILABLE', { detail, outcome: 'notApplied', retryable: true });
+}
+
+/** Reads `key`, because every response carries the time. Rejects like {@link knownTime}, so the caller should retry. */
+export async function fetchTime(deps: TimeDeps, key: string, options: CallOptions): Promise<number> {
+  await deps.kv.get(key, options);
+  return knownTime(deps);
+}

@@ -1,0 +1,83 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type Client, connect } from '../../../client/index.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { type TestCluster, testCluster } from '../../../testing/index.js';
+import { connectSettings, internalsOf } from '../fixture-internals.js';
+
+const HOUR = 3_600_000;
+const RATE = { limit: 5, window: 600_000 };
+
+async function start(members: 1 | 3 = 3): Promise<TestCluster> {
+  const cluster = await testCluster({ members });
+  onTestFinished(() => cluster.close());
+  return cluster;
+}
+
+function stepClock(cluster: TestCluster, ms: number, member = internalsOf(cluster).leader): void {
+  (member.process ?? expect.unreachable()).jumpWallClock(ms);
+}
+
+/** Connects a client whose wall clock is a day ahead, so that a fallback to that clock would show. */
+async function connectAhead(cluster: TestCluster, name: string): Promise<Client> {
+  const { endpoints, clock, ...settings } = await connectSettings(cluster, name);
+  const ahead = { ...clock, wallTime: () => clock.wallTime() + 24 * HOUR };
+  return cluster.advanceUntil(connect(endpoints, { ...settings, clock: ahead, logger: silentLogger, timeout: 60_000 }));
+}
+
+/** Restarts two of three members, one with a wrong clock. Returns the third. */
+async function restartTwo(cluster: TestCluster, offset: number) {
+  const [first, second = expect.unreachable(), third = expect.unreachable()] = internalsOf(cluster).members;
+  for (const member of cluster.members) await member.crash();
+  await first.restart();
+  stepClock(cluster, offset, first);
+  await second.restart();
+  return third;
+}
+
+describe.each([HOUR, -HOUR])("with one member's clock off by %d ms", (offset) => {
+  it('a rate limiter grants its limit once, before and after the wrong leader fails', async () => {
+    const cluster = await start();
+    stepClock(cluster, offset);
+    await cluster.advance(5_000);
+    const take = async (name: string): Promise<boolean> => {
+      const client = await cluster.connect(name);
+      return (await cluster.advanceUntil(client.rateLimiter('r', RATE).take(5))).ok;
+    };
+    expect([await take('a'), await take('b')]).toEqual([true, false]);
+    await cluster.leader.crash();
+    await cluster.advance(5_000);
+    expect(await take('c')).toBe(false);
+  });
+
+  it('a rate limiter waits for the time after a restart of the whole cluster', async () => {
+    const cluster = await start();
+    await (await cluster.connect('a')).rateLimiter('r', RATE).take(5);
+    const third = await restartTwo(cluster, offset);
+    const decision = (await connectAhead(cluster, 'b')).rateLimiter('r', RATE).take();
+    await cluster.advance(3_000);
+    await third.restart();
+    expect(await cluster.advanceUntil(decision)).toMatchObject({ ok: false });
+  });
+});
+
+it("a new schedule follows a single member's corrected wall clock, while a rate limiter stays in its window", async () => {
+  const cluster = await start(1);
+  const client = await cluster.connect('a');
+  stepClock(cluster, HOUR);
+  await client.rateLimiter('r', RATE).take(5);
+  stepClock(cluster, -HOUR);
+  expect(await (await cluster.connect('b')).rateLimiter('r', RATE).take()).toMatchObject({ ok: false });
+  let runs = 0;
+  client.cron('c', { rule: '* * * * *' }, () => void (runs += 1));
+  await cluster.advance(70_000);
+  expect(runs).toBe(1);
+});
+
+it("a rate limiter leaves a spent window when a single member's clock is set forward", async () => {
+  const cluster = await start(1);
+  const client = await cluster.connect('a');
+  await client.rateLimiter('r', RATE).take(5);
+  stepClock(cluster, HOUR);
+  await client.kv.get('any');
+  expect(await client.rateLimiter('r', RATE).take()).toMatchObject({ ok: true, remaining: 4 });
+});
