@@ -1,10 +1,17 @@
 /** Mutants of the primitives and the data recipes. */
-import { FAULTY_RECIPES, MIRRORS } from './focus.js';
+import { drawWrongClock, isLimiterSeed, WRONG_CLOCK_SEEDS } from '../plan/draw-member-clocks.js';
+import { FAULTY_RECIPES, type Focus, MIRRORS } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 const LIMITER = 'client/recipes/data/rate-limiter.ts';
 const MIRROR = 'client/recipes/data/mirror.ts';
 const ONCE = 'client/recipes/data/once.ts';
+const CLOCK = 'node/quorum-clock.ts';
+const WRONG_CLOCK: Focus = {
+  from: WRONG_CLOCK_SEEDS.from,
+  isNarrow: true,
+  needs: ({ seed, voters }) => voters === 3 && isLimiterSeed(seed) && drawWrongClock(seed) !== undefined,
+};
 
 export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
@@ -57,6 +64,38 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     replacements: [
       { file: LIMITER, find: '        sent,\n', replace: '        sent: { ...sent, ...momentOf(clock) },\n' },
     ],
+  },
+  {
+    name: 'permits counted on the wall clock of one member',
+    focus: WRONG_CLOCK,
+    hazard: 'The clients of a member with a wrong clock count in another window, so the limit is granted twice.',
+    replacements: [
+      {
+        file: 'member/session-member.ts',
+        find: 'this.#deps.node.quorumClock.read()',
+        replace: '{ timeMs: Math.floor(this.#deps.clock.wallTime()), leadMs: 0 }',
+      },
+    ],
+  },
+  {
+    name: 'permits refused for ever after a spent window',
+    focus: WRONG_CLOCK,
+    hazard: 'A client that has seen a spent window never reserves again.',
+    replacements: [
+      { file: LIMITER, find: 'if (latest >= ', replace: 'if (permits.left + permits.count > 0 && latest >= ' },
+    ],
+  },
+  {
+    name: 'quorum clock follows the fastest wall clock',
+    focus: WRONG_CLOCK,
+    hazard: 'One wall clock that is ahead moves the time of the whole cluster.',
+    replacements: [{ file: CLOCK, find: 'b - a)[half]', replace: 'b - a)[0]' }],
+  },
+  {
+    name: 'quorum clock adopts an earlier time',
+    focus: WRONG_CLOCK,
+    hazard: "A peer's delayed response sets the time back.",
+    replacements: [{ file: CLOCK, find: 'timeMs > (this.#time ?? 0)', replace: 'timeMs > 0' }],
   },
   {
     name: 'mirror keeps deleted keys after a resync',

@@ -3,6 +3,7 @@
  * that no fault always masks another. Fault strengths, sizes and timeouts are random too.
  */
 import type { Random } from '../../../../server/lib/random.js';
+import { withMemberClocks } from './draw-member-clocks.js';
 import { withRecipes } from './draw-recipes.js';
 import { drawQuotaBytes } from './draw-quota.js';
 import { drawDiskLoss, hasOnlyWriters } from './draw-disk-loss.js';
@@ -59,7 +60,7 @@ export function drawPlan(seed: number): Plan {
   // meaningless.
   const hasQuota = drawQuotaBytes(seed) > 0;
   const users = seed < USERS_FROM_SEED ? 0 : pick(streamOf(seed, 'users'), USERS);
-  return withRecipes({
+  const plan = withRecipes({
     seed,
     voters,
     spares,
@@ -85,6 +86,7 @@ export function drawPlan(seed: number): Plan {
     appendBytesMax: Math.floor(longTail(random, 64, 64 * 1024)),
     inflightMessagesMax: 1 + Math.floor(longTail(random, 0, 64)),
   });
+  return withMemberClocks(plan);
 }
 
 function drawFaults(random: Random): Plan['faults'] {

@@ -6,6 +6,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { Findings } from '../workload/findings.js';
 import { WALL_START } from '../../../../testing/virtual/process.js';
 import type { WorkloadDeps } from '../world/workload-deps.js';
+import { ClockChecks } from './recipe-clocks.js';
 
 export const BOUNDED_KEYS_MAX = 3;
 /** The fastest that a member's clock runs under the fault `clockRate`. */
@@ -18,6 +19,7 @@ interface Addition {
 }
 
 export class RecipeChecks {
+  readonly clocks: ClockChecks;
   readonly #plan: Plan;
   readonly #deps: WorkloadDeps;
   readonly #findings: Findings;
@@ -31,6 +33,7 @@ export class RecipeChecks {
   #counted = 0;
 
   constructor(plan: Plan, deps: WorkloadDeps, findings: Findings, rate: RateLimiterOptions) {
+    this.clocks = new ClockChecks(plan, deps, findings);
     this.#plan = plan;
     this.#deps = deps;
     this.#findings = findings;
@@ -82,7 +85,7 @@ export class RecipeChecks {
     const { limit, window } = this.#rate;
     const now = WALL_START + this.#deps.clock.now();
     const start = Math.floor(now / window) * window;
-    if (now < start + SKEW_MS || now >= start + window - SKEW_MS) return;
+    if (now < start + this.clocks.lagMs || now >= start + window - SKEW_MS) return;
     const sum = (this.#permits.get(start) ?? 0) + permits;
     this.#permits.set(start, sum);
     const additions = this.#deps

@@ -42,6 +42,8 @@ export interface ProcessArgs {
 type RecipeProcessArgs = ProcessArgs & { readonly checks: RecipeChecks; readonly mix: Mix };
 
 const WORKERS = 2;
+/** Without faults, a process may be refused in this many windows while the others take their last permits. */
+const REFUSALS_MAX = 8;
 /** The errors that faults can cause, besides those of an unavailable cluster. */
 const EXPECTED: readonly ErrorCode[] = [
   'CLOSED',
@@ -91,6 +93,17 @@ export class RecipeProcess {
       while (!(await this.#run(action, { timeout: Infinity })) && action !== 'append') await this.#pause(200);
     }
     return (await client.kv.put('last', '', { timeout: Infinity })).revision;
+  }
+
+  /** Takes one permit, and obeys `retryAfter`. */
+  async awaitPermit(): Promise<void> {
+    const { client, checks, findings, mix, process } = this.#args;
+    for (let refusals = 0; refusals < REFUSALS_MAX; refusals += 1) {
+      const { ok, retryAfter } = await client.rateLimiter('rate', mix.rate).take(1, { timeout: Infinity });
+      if (ok) return checks.gotPermits(1);
+      await this.#pause(retryAfter);
+    }
+    findings.add('recipe-rate-stuck', `${process.name} was refused ${REFUSALS_MAX} times by an idle limiter`);
   }
 
   async catchUp(last: number): Promise<void> {

@@ -6,12 +6,14 @@
 import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
 import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { Plan } from '../plan/plan-types.js';
+import { isLimiterSeed } from '../plan/draw-member-clocks.js';
 import { between, pick, pickSome } from '../workload/draw.js';
 import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.js';
 import { makeDisconnectWorkload } from './disconnect-workload.js';
 import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
 import { type Process, ProcessPool } from './process-pool.js';
 import { RecipeChecks } from './recipe-checks.js';
+import { makeLimiterWorkload } from './recipe-limiter-workload.js';
 import { ACTIONS, type Mix, type ProcessArgs, RecipeProcess } from './recipe-process.js';
 import { DEPTH_MAX, WorkChecks } from './work-checks.js';
 import { drawWorkMix, WorkProcess } from './work-process.js';
@@ -22,6 +24,7 @@ export const makeRecipeWorkload: MakeWorkload = (plan, deps) => {
   if (isDisconnectSeed(plan.seed)) return makeDisconnectWorkload(plan, deps);
   const store = drawFullStore(plan.seed);
   if (store !== undefined) return fullStore(plan, deps, store);
+  if (isLimiterSeed(plan.seed)) return makeLimiterWorkload(plan, deps);
   return (isWorkSeed(plan.seed) ? work : data)(plan, deps);
 };
 

@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../../server/lib/random.js';
 import type { NodeId } from '../../../../server/raft/types.js';
-import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
+import { areMemberClocksSynchronized, drawWrongClock, HOUR_MS } from '../plan/draw-member-clocks.js';
 import { hasRequestPauses } from '../plan/draw-request-pauses.js';
 import { between, chance, longTail, pick, shuffled, streamOf } from '../../../../testing/virtual/draws.js';
 import type { CrashMoment, Incarnation, Host } from './host.js';
@@ -316,6 +316,11 @@ export class Faults {
   }
 
   #jumpClock(random: Random): void {
+    const wrong = this.#world.hosts.get(drawWrongClock(this.#world.plan.seed)?.id ?? 0n)?.incarnation;
+    if (wrong !== undefined) {
+      this.#world.faults.add('wallClockJump');
+      wrong.process.jumpWallClock(pick(random, [HOUR_MS, -HOUR_MS]));
+    }
     if (areMemberClocksSynchronized(this.#world.plan)) return;
     this.#withRandomMember(random, ({ process }) => {
       this.#world.faults.add('wallClockJump');

@@ -191,8 +191,9 @@ export class QuietPhase {
 
   /** The recovered members that are in the configuration. Removed members and unused spares serve no requests. */
   get #targets(): readonly Target[] {
-    return this.#configured.map(({ host, running: { kvEndpoint, leaseEndpoint, grantEndpoint, watches } }) => ({
+    return this.#configured.map(({ host, running: { kvEndpoint, leaseEndpoint, grantEndpoint, watches, node } }) => ({
       id: host.id,
+      quorumClock: node.quorumClock,
       /** Looked up on each use, because the member may only now notice an earlier disk failure and restart. */
       get kv() {
         return host.incarnation?.running?.kvEndpoint ?? kvEndpoint;

@@ -6,6 +6,7 @@ import type { Clock, Timer } from '../../../../server/lib/clock.js';
 import type { Random } from '../../../../server/lib/random.js';
 import type { LeaseMember } from '../../../../server/member/lease-member.js';
 import type { Member } from '../../../../server/member/member.js';
+import type { QuorumClock } from '../../../../server/node/quorum-clock.js';
 import type { CronWrite } from '../../checkers/cron-record.js';
 import type { WatchHistory } from '../../checkers/watch-record.js';
 import type { GrantLife } from '../../checkers/grant-spec.js';
@@ -29,6 +30,7 @@ export interface Target {
   readonly watches: WatchTarget;
   readonly leases: Omit<LeaseMember, 'boundLeases'>;
   readonly grants: GrantTarget;
+  readonly quorumClock: Pick<QuorumClock, 'read'>;
 }
 
 /** The true history of leases according to the committed log. See test/verification/checkers/lease-checker.ts. */

@@ -26,7 +26,7 @@ import { newOrigin } from '../../../../server/storage/state-hash.js';
 import { openMemberStore } from '../../../../server/storage/open-member-store.js';
 import { plainSecrets } from '../../../../testing/virtual/plain-secrets.js';
 import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
-import { drawMemberAheadMs } from '../plan/draw-member-clocks.js';
+import { drawMemberAheadMs, hasQuorumClock } from '../plan/draw-member-clocks.js';
 import { addressOfMember, ClientNetwork } from './client-network.js';
 import { DiskConditions } from './disk-conditions.js';
 import { KvEndpoint } from './kv-endpoint.js';
@@ -231,8 +231,15 @@ export class World {
 
   get targets(): readonly Target[] {
     return this.running.map(({ host: { id }, running }) => {
-      const { kvEndpoint, leaseEndpoint, grantEndpoint, watches } = running;
-      return { id, kv: kvEndpoint, leases: leaseEndpoint, grants: grantEndpoint, watches };
+      const { kvEndpoint, leaseEndpoint, grantEndpoint, watches, node } = running;
+      return {
+        id,
+        kv: kvEndpoint,
+        leases: leaseEndpoint,
+        grants: grantEndpoint,
+        watches,
+        quorumClock: node.quorumClock,
+      };
     });
   }
 
@@ -434,7 +441,7 @@ export class World {
       clock: process,
       random: streamOf(this.plan.seed, `member ${id} ${loaded.boot}`),
       logger: this.#logger(id),
-      options: { ...this.nodeOptions(), features: incarnation.features },
+      options: { ...this.nodeOptions(), features: incarnation.features, usesOwnClock: !hasQuorumClock(this.plan.seed) },
     });
     if (process.isEnded) return;
     const limits = drawWatchLimits(this.plan.seed);
