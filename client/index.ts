@@ -146,7 +146,7 @@ export type {
 export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resolver.js';
 export type { Partition, Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';
-export type { Job } from './recipes/queue/queue-consumer.js';
+export type { Job } from './recipes/queue/queue-attempt.js';
 export type { InstanceState } from './recipes/registry/records.js';
 export type { RegisterOptions, Registration } from './recipes/registry/registration.js';
 export type { Instance, InstanceList, Registry } from './recipes/registry/registry.js';

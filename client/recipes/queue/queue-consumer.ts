@@ -2,218 +2,248 @@
  * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time. The server puts jobs into
  * free slots, and the consumer watches only its own slots, so a job wakes one consumer.
  */
-import { traceWork } from '../../api/tracing.js';
 import { del, get, type Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { isQuorateError, messageOf } from '../../core/quorate-error.js';
+import { ChangeSignal } from '../../calls/change-signal.js';
+import { pause, waitAtMost } from '../../calls/waiting.js';
+import { isQuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { Assignment } from '../partitions/assignment.js';
-import { FRONT, type QueueStore } from './queue-store.js';
-import { decodeJob, encodeConsumer, type StoredJob } from './records.js';
+import { RangeMirror } from '../runtime/range-mirror.js';
+import { BATCH_OPS, waitForAll, type Worker } from '../runtime/worker.js';
+import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attempt.js';
+import { QueueRotation } from './queue-rotation.js';
+import type { QueueStore } from './queue-store.js';
 import { QueueUpkeep } from './queue-upkeep.js';
-import { ALARM_PAUSE_MS, BATCH_OPS, type FollowedRange, waitForAll, type Worker } from '../runtime/worker.js';
-import { isAbortError } from '../runtime/stopping.js';
+import { decodeJob, encodeConsumer, formatSlot, slotOf, type StoredJob } from './records.js';
 
-/**
- * One attempt to run a job. Its `signal` aborts when another consumer may get the job. A callback that returns after
- * `stopSignal` has completed the job, so call `job.stopSignal.throwIfAborted()` to hand it back unfinished.
- */
-export interface Job<Value> extends Assignment {
-  /** The ID that `add` was given, or a random one. */
-  readonly id: string;
-  readonly value: Value;
-  /** The number of this attempt, from 1. */
-  readonly attempt: number;
-  /**
-   * Returns an operation that acknowledges the job in a transaction, together with its effects. That transaction
-   * rejects with FENCED if the attempt has ended.
-   */
-  ackOp(): Op<unknown>;
-}
-
-export interface ConsumerSettings<Value> {
-  readonly concurrency: number;
-  readonly attempts: number;
-  readonly backoff: number;
-  readonly stopTimeout: number;
-  readonly decode: (job: StoredJob) => Promise<Value>;
-  readonly run: (job: Job<Value>) => unknown;
-}
-
-interface Attempt {
-  readonly slot: number;
+/** A job that is in a slot and has not started. */
+interface Arrival {
+  readonly kv: KeyValue;
   readonly job: StoredJob;
-  readonly assignment: Assignment;
 }
 
-const BACKOFF_MS_MAX = 3_600_000;
-/** The digits of a slot's number in its keys, as the server writes them. */
-const SLOT_DIGITS = 4;
+/** Each lost consumer after the first divides the number of jobs that run together with a job by this factor. */
+const GROUP_DIVISOR = 4;
+/** How long a separated group waits for the consumer's running jobs, which may never end. */
+const DRAIN_MS_MAX = 30_000;
+/** The longest time for which a slot stays closed after it has deferred a job. */
+const SLOT_PAUSE_MS_MAX = 1_000;
+/** The slots that one transaction withdraws. Its response can hold a job for each. */
+const WITHDRAWN_SLOTS_MAX = 8;
 
 export class QueueConsumer<Value> {
   readonly #worker: Worker;
   readonly #store: QueueStore;
   readonly #settings: ConsumerSettings<Value>;
+  readonly #attemptDeps: AttemptDeps<Value>;
+  readonly #rotation: QueueRotation;
+  readonly #slots: readonly number[];
   readonly #activePrefix: string;
-  /** The token of the last attempt that each slot has started. */
+  readonly #active = new RangeMirror();
+  readonly #changes: ChangeSignal;
+  /** For each slot, the revision up to which its jobs have been handled. */
   readonly #tokens = new Map<number, number>();
   /** The attempts in progress, by slot. */
-  readonly #running = new Map<number, { readonly assignment: Assignment; readonly ended: Promise<unknown> }>();
+  readonly #running = new Map<
+    number,
+    { readonly key: string; readonly attempt: Attempt<Value>; readonly ended: Promise<unknown> }
+  >();
+  /** The latest opening of all slots. */
+  #opening: Promise<unknown> | undefined;
+  #isSeparating = false;
+  #deferralsInARow = 0;
 
   constructor(worker: Worker, store: QueueStore, settings: ConsumerSettings<Value>) {
     this.#worker = worker;
     this.#store = store;
     this.#settings = settings;
+    this.#attemptDeps = { worker, store, settings, takesJobs: () => this.#takesJobs() };
+    this.#rotation = new QueueRotation(worker, store.keys);
+    this.#slots = Array.from({ length: settings.concurrency }, (_, slot) => slot);
     this.#activePrefix = `${store.keys.active}${worker.lease.id}/`;
+    this.#changes = new ChangeSignal(worker.deps.clock);
   }
 
   async run(): Promise<void> {
     const worker = this.#worker;
-    const { concurrency, stopTimeout } = this.#settings;
     await worker.send((options) => this.#announce(false, options));
-    void worker.spawn(new QueueUpkeep(worker, this.#store).run());
-    const slots = Array.from({ length: concurrency }, (_, slot) => slot);
-    const active = worker.follow({ prefix: this.#activePrefix });
-    void worker.spawn(this.#open(slots));
-    await worker.spawn(worker.repeat(active.changes, () => this.#startNew(active)));
+    const consumers = worker.follow({ prefix: this.#store.keys.consumers });
+    void worker.spawn(new QueueUpkeep(worker, this.#store, consumers).run());
+    void worker.spawn(this.#rotation.run(consumers));
+    void worker.spawn(this.#watchSlots());
+    await worker.spawn(worker.repeat(this.#changes, () => this.#startNew()));
     if (isQuorateError(worker.signal.reason, 'CLOSED')) {
-      for (const { assignment } of this.#running.values()) assignment.requestStop(worker.signal.reason);
+      for (const { attempt } of this.#running.values()) attempt.assignment.requestStop(worker.signal.reason);
       // The next oldest consumer takes over the upkeep.
       void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
       await waitForAll(
         worker,
-        stopTimeout,
-        slots.map((slot) => this.#close(slot)),
+        this.#settings.stopTimeout,
+        this.#slots.map((slot) => this.#close(slot)),
       );
     }
-    for (const { assignment } of this.#running.values()) assignment.end('the consumer has stopped');
+    for (const { attempt } of this.#running.values()) attempt.assignment.end('the consumer has stopped');
+  }
+
+  #takesJobs(): boolean {
+    return !this.#isSeparating && !this.#worker.signal.aborted;
   }
 
   #announce(stopping: boolean, options: CallOptions): Promise<unknown> {
     const { lease, deps } = this.#worker;
-    const record = encodeConsumer({ name: deps.instance, concurrency: this.#settings.concurrency, stopping });
+    const { id, concurrency } = this.#settings;
+    const record = encodeConsumer({ id, name: deps.instance, concurrency, stopping });
     return deps.kv.put(`${this.#store.keys.consumers}${lease.id}`, record, { ...options, lease });
   }
 
   async #open(slots: readonly number[]): Promise<void> {
     const { lease, deps } = this.#worker;
-    for (let first = 0; first < slots.length; first += BATCH_OPS) {
+    for (let first = 0; first < slots.length && this.#takesJobs(); first += BATCH_OPS) {
       const claimOf = (slot: number): Op<unknown> => this.#store.claim({ consumer: lease.id, slot, takesNext: true });
-      await this.#worker.commit(deps.txn().then(...slots.slice(first, first + BATCH_OPS).map(claimOf)));
+      const batch = slots.slice(first, first + BATCH_OPS);
+      await this.#worker.commit(deps.txn().then(...this.#rotation.deleteOps(batch), ...batch.map(claimOf)));
     }
   }
 
-  #startNew(active: FollowedRange): void {
-    for (const kv of active.keys.values()) {
-      const slot = Number(kv.key.slice(-SLOT_DIGITS));
-      if (this.#running.has(slot) || kv.modRevision <= (this.#tokens.get(slot) ?? 0)) continue;
-      const attempt = this.#begin(slot, kv);
-      // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
-      const running = this.#worker.call(
-        () => this.#attempt(attempt),
-        (reason) => attempt.assignment.requestStop(reason),
-      );
-      const ended = this.#worker.spawn(running).then(() => {
-        this.#running.delete(slot);
-        active.changes.notify();
-      });
-      this.#running.set(slot, { assignment: attempt.assignment, ended });
-    }
-  }
-
-  #begin(slot: number, kv: KeyValue): Attempt {
-    this.#tokens.set(slot, kv.modRevision);
-    return { slot, job: decodeJob(kv), assignment: new Assignment(kv.key, kv.modRevision, this.#worker.lease) };
-  }
-
-  async #attempt(attempt: Attempt): Promise<void> {
-    const { job, assignment } = attempt;
-    const { decode, run } = this.#settings;
-    if (job.error !== undefined) return this.#fail(attempt, job.error, 'invalid');
-    let value: Value;
-    try {
-      value = await decode(job);
-    } catch (error) {
-      return this.#fail(attempt, messageOf(error), 'invalid');
-    }
-    // The process may have been paused for so long that the job has gone to another consumer.
-    assignment.assertHeld();
-    let isAcknowledged = false;
-    const ackOp = (): Op<unknown> => this.#endOp(attempt, true, () => (isAcknowledged = true));
-    const given = Object.assign(assignment, { id: job.id, value, attempt: job.failures + job.losses + 1, ackOp });
-    try {
-      await run(given);
-    } catch (error) {
-      // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
-      const { signal, deps } = this.#worker;
-      const isStopped = isAbortError(error, signal) || isAbortError(error, deps.tasks.stopSignal);
-      if (!isAcknowledged && isStopped) return this.#handBack(attempt);
-      if (!isAcknowledged) return this.#fail(attempt, messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
-      this.#worker.warn(`job ${JSON.stringify(job.id)} failed after its acknowledgement: ${messageOf(error)}`);
-    }
-    if (isAcknowledged) assignment.end('the job is acknowledged');
-    else await this.#end(attempt, this.#endOp(attempt, true));
-  }
-
-  /** A lack of space makes no dead letter, because a NOSPACE alarm would otherwise turn a whole backlog into dead letters. */
-  async #fail(attempt: Attempt, message: string, cause: 'invalid' | 'error' | 'noSpace'): Promise<void> {
-    const store = this.#store;
-    const backoff = Math.max(this.#settings.backoff, cause === 'noSpace' ? ALARM_PAUSE_MS : 0);
-    const failures = attempt.job.failures + 1;
-    const isDead = cause === 'invalid' || (cause === 'error' && failures >= this.#settings.attempts);
-    const place = store.placeAfter(backoff && Math.min(backoff * 2 ** (failures - 1), BACKOFF_MS_MAX));
-    const move = store.move({ ...attempt.job, failures, error: isDead ? message : undefined }, place);
-    if (!(await this.#end(attempt, this.#endOp(attempt, false), move))) return;
-    traceWork('queue.jobs', store.name, 1, isDead ? 'dead' : 'retried');
-    const advice = cause === 'noSpace' ? '. On a full store, write in one transaction with job.ackOp()' : '';
-    this.#worker.warn(
-      `job ${JSON.stringify(attempt.job.id)} failed${isDead ? ' and is a dead letter' : ''}: ${message}${advice}`,
-    );
-  }
-
-  /** Returns the operation that ends the attempt. Unless the consumer is stopping, it also takes the next job. */
-  #endOp({ slot, job, assignment }: Attempt, isDone: boolean, onApplied?: () => void): Op<unknown> {
-    const { lease, signal } = this.#worker;
-    const ending = { token: assignment.token, id: job.id, isDone };
-    return this.#store.claim({ consumer: lease.id, slot, takesNext: !signal.aborted, ending }, onApplied);
-  }
-
-  /** Commits the end of an attempt. Returns false if it had ended before. */
-  async #end({ slot, assignment }: Attempt, ...ops: readonly Op<unknown>[]): Promise<boolean> {
+  /** An operator who removes a job leaves its slot closed, so every removal, even a missed one, must open the slot. */
+  async #watchSlots(): Promise<void> {
     const worker = this.#worker;
-    // A function that returns because of its signal has not completed the job.
-    if (assignment.isEnded) return false;
-    try {
-      await worker.commit(worker.deps.txn().then(...ops), worker.lease.signal);
-      return true;
-    } catch (error) {
-      if (!isQuorateError(error, 'FENCED')) throw error;
-      // An earlier request with an unknown outcome has ended the attempt, or an operator has deleted the job.
-      await this.#open([slot]);
-      return false;
-    } finally {
-      assignment.end('the attempt has ended');
+    const active = this.#active;
+    const filledAt = new Map<string, number>();
+    for await (const batch of worker.deps.watch(
+      { prefix: this.#activePrefix },
+      { initial: true, signal: worker.signal },
+    )) {
+      const wasKnown = active.isKnown;
+      for (const event of batch.kind === 'events' ? batch.events : []) {
+        if (event.kind === 'put') filledAt.set(event.kv.key, event.kv.modRevision);
+        else if (this.#isNew(event.key, filledAt.get(event.key) ?? Infinity))
+          void worker.spawn(this.#open([slotOf(event.key)]));
+        else this.#rotation.onEmptied(slotOf(event.key), event.revision);
+      }
+      active.apply(batch);
+      if (!active.isKnown) continue;
+      if (!wasKnown) {
+        filledAt.clear();
+        this.#opening = worker.spawn(this.#open(this.#slots));
+      }
+      for (const { key, attempt } of this.#running.values()) {
+        const { token } = attempt.assignment;
+        if (active.revision > token && active.keys.get(key)?.modRevision !== token) attempt.onJobGone();
+      }
+      this.#changes.notify();
     }
+  }
+
+  #isNew(key: string, revision: number): boolean {
+    return revision > (this.#tokens.get(slotOf(key)) ?? 0);
+  }
+
+  #startNew(): void {
+    if (this.#isSeparating) return;
+    const arrivals: Arrival[] = [];
+    for (const kv of this.#active.keys.values())
+      if (!this.#running.has(slotOf(kv.key)) && this.#isNew(kv.key, kv.modRevision))
+        arrivals.push({ kv, job: decodeJob(kv) });
+    if (arrivals.some((arrival) => this.#isSuspect(arrival))) void this.#worker.spawn(this.#separate());
+    else for (const arrival of arrivals) void this.#start(arrival);
+  }
+
+  #begin({ kv, job }: Arrival): Attempt<Value> {
+    this.#tokens.set(slotOf(kv.key), kv.modRevision);
+    return new Attempt(this.#attemptDeps, kv, job);
+  }
+
+  #start(arrival: Arrival): Promise<unknown> {
+    const worker = this.#worker;
+    const { key } = arrival.kv;
+    const slot = slotOf(key);
+    const attempt = this.#begin(arrival);
+    // The task includes the acknowledgement, so that `client.close` inside another job waits for it too.
+    const running = worker.call(
+      () => attempt.run(),
+      (reason) => attempt.assignment.requestStop(reason),
+    );
+    const ended = worker.spawn(running).then(() => {
+      this.#running.delete(slot);
+      this.#deferralsInARow = attempt.isDeferred ? this.#deferralsInARow + 1 : 0;
+      if (attempt.leavesSlotClosed) void worker.spawn(this.#reopen(slot));
+      this.#changes.notify();
+    });
+    this.#running.set(slot, { key, attempt, ended });
+    return ended;
+  }
+
+  /** A consumer that only defers jobs slows down, which leaves the backlog to the consumers that can run it. */
+  async #reopen(slot: number): Promise<void> {
+    const { deps, signal } = this.#worker;
+    if (this.#deferralsInARow > 0)
+      await pause(deps.clock, Math.min(2 ** this.#deferralsInARow, SLOT_PAUSE_MS_MAX), signal);
+    await this.#open([slot]);
+  }
+
+  /** Returns how many jobs may run together if `job` is among them. */
+  #groupSize({ losses }: StoredJob): number {
+    return Math.max(1, Math.floor(this.#settings.concurrency / GROUP_DIVISOR ** Math.max(0, losses - 1)));
+  }
+
+  /** Whether the job has lost enough consumers to be suspected of crashing them. */
+  #isSuspect({ kv, job }: Arrival): boolean {
+    return this.#groupSize(job) < this.#settings.concurrency && slotOf(kv.key) in this.#slots;
+  }
+
+  /** Runs a small group of suspects with all other slots closed, so that a crash counts only against that group. */
+  async #separate(): Promise<void> {
+    const worker = this.#worker;
+    this.#isSeparating = true;
+    await this.#opening;
+    await this.#keepOneGroup();
+    const running = Array.from(this.#running.values(), ({ ended }) => ended);
+    await waitAtMost(worker.deps.clock, DRAIN_MS_MAX, Promise.all(running), worker.signal);
+    // Acknowledgements that were in flight may have taken more jobs.
+    const group = await this.#keepOneGroup();
+    worker.signal.throwIfAborted();
+    await Promise.all(group.map((arrival) => this.#start(arrival)));
+    this.#isSeparating = false;
+    this.#opening = worker.spawn(this.#open(this.#slots));
+    this.#changes.notify();
+  }
+
+  /** Withdraws all slots, and hands back the jobs that have not started, except for the group that it returns. */
+  async #keepOneGroup(): Promise<readonly Arrival[]> {
+    const arrivals: Arrival[] = [];
+    for (let first = 0; first < this.#slots.length; first += WITHDRAWN_SLOTS_MAX)
+      for (const arrival of await this.#withdraw(this.#slots.slice(first, first + WITHDRAWN_SLOTS_MAX)))
+        if (this.#isNew(arrival.kv.key, arrival.kv.modRevision)) arrivals.push(arrival);
+    arrivals.sort((a, b) => b.job.losses - a.job.losses || a.kv.modRevision - b.kv.modRevision);
+    const suspects = arrivals.filter(
+      (arrival) => this.#isSuspect(arrival) && !this.#running.has(slotOf(arrival.kv.key)),
+    );
+    const group = suspects.slice(0, suspects[0] && this.#groupSize(suspects[0].job));
+    for (const arrival of arrivals) if (!group.includes(arrival)) await this.#begin(arrival).handBack();
+    return group;
+  }
+
+  /** Stops the server from filling `slots`, and returns the jobs that are in them. */
+  async #withdraw(slots: readonly number[]): Promise<readonly Arrival[]> {
+    const { lease, deps } = this.#worker;
+    const reads = slots.map((slot) => get(this.#activePrefix + formatSlot(slot)));
+    const deletes = slots.map((slot) => del(`${this.#store.keys.idle}${formatSlot(slot)}/${lease.id}`));
+    const { results, revision } = await this.#worker.commit(
+      deps.txn().then(...reads, ...deletes, ...this.#rotation.deleteOps(slots)),
+      lease.signal,
+    );
+    return slots.flatMap((slot, at) => {
+      const kv = results[at] as KeyValue | null;
+      if (kv !== null) return [{ kv, job: decodeJob(kv) }];
+      this.#tokens.set(slot, revision);
+      return [];
+    });
   }
 
   /** Waits for the slot's job, withdraws the slot, and returns a job that has arrived in it meanwhile. */
   async #close(slot: number): Promise<void> {
-    const worker = this.#worker;
-    const { lease, deps } = worker;
     await this.#running.get(slot)?.ended;
-    const number = String(slot).padStart(SLOT_DIGITS, '0');
-    const withdraw = del(`${this.#store.keys.idle}${number}/${lease.id}`);
-    const closed = await worker.commit(deps.txn().then(withdraw, get(this.#activePrefix + number)), lease.signal);
-    const arrived = closed.ok ? closed.results[1] : null;
-    if (arrived !== null) await this.#handBack(this.#begin(slot, arrived));
+    for (const arrival of await this.#withdraw([slot])) await this.#begin(arrival).handBack();
   }
-
-  /** Returns a job to the front of the queue without counting the attempt. */
-  async #handBack(attempt: Attempt): Promise<void> {
-    await this.#end(attempt, this.#endOp(attempt, false), this.#store.move(attempt.job, FRONT));
-  }
-}
-
-function lacksSpace(error: unknown): boolean {
-  return isQuorateError(error, 'NO_SPACE') || (error instanceof Error && isQuorateError(error.cause, 'NO_SPACE'));
 }

@@ -8,6 +8,8 @@ import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../runtime/wor
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;
+/** The limit for a job that was lost together with other jobs, any of which may have been the cause. */
+const SHARED_LOSSES_MAX = 20;
 /** The delayed jobs that one transaction requeues. Each takes two operations, and is sent again with its payload. */
 const DUE_JOBS_MAX = BATCH_OPS / 2;
 const DUE_BYTES_MAX = 512 * 1024;
@@ -24,11 +26,11 @@ export class QueueUpkeep {
   /** No delayed job has a lower key, so a read skips the deleted keys before it. Undefined if there is no such job. */
   #firstDelayed: string | undefined;
 
-  /** The worker's own key under `consumers/` must exist. */
-  constructor(worker: Worker, store: QueueStore) {
+  /** `consumers` must have been opened after the worker wrote its own key under `consumers/`. */
+  constructor(worker: Worker, store: QueueStore, consumers: FollowedRange) {
     this.#worker = worker;
     this.#store = store;
-    this.#consumers = worker.follow({ prefix: store.keys.consumers });
+    this.#consumers = consumers;
   }
 
   run(): Promise<never> {
@@ -59,14 +61,18 @@ export class QueueUpkeep {
     const { kv } = worker.deps;
     const prefix = this.#store.keys.active;
     const { entries } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
+    const consumerOf = (key: string): string => this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
+    const jobCounts = new Map<string, number>();
+    for (const { key } of entries) jobCounts.set(consumerOf(key), (jobCounts.get(consumerOf(key)) ?? 0) + 1);
     for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
-      const consumer = this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
+      const consumer = consumerOf(key);
       const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
       if (active === null) continue;
       const job = decodeJob(active);
       const losses = job.losses + 1;
+      const lossesMax = jobCounts.get(consumer) === 1 ? LOSSES_MAX : SHARED_LOSSES_MAX;
       const error =
-        job.error ?? (losses < LOSSES_MAX ? undefined : `${losses} consumers were lost while they had the job`);
+        job.error ?? (losses < lossesMax ? undefined : `${losses} consumers were lost while they had the job`);
       // The consumer may be too new for the local list.
       const isMoved = await this.#move([[active, { ...job, losses, error }]], FRONT, cmp(consumer).absent());
       if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');

@@ -3,14 +3,16 @@ import { addition, cmp, del, get, type Op } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
+import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
+import type { KeyValue } from '../../wire/key-value.js';
 import type { AddResult } from '../../wire/txn-wire.js';
-import { type Job, QueueConsumer } from './queue-consumer.js';
-import { BACK, QueueStore } from './queue-store.js';
+import type { Job } from './queue-attempt.js';
+import { QueueConsumer } from './queue-consumer.js';
+import { BACK, FRONT, QueueStore } from './queue-store.js';
 import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from './records.js';
 import {
   checkName,
@@ -48,6 +50,16 @@ export interface ProcessOptions extends WorkerOptions {
   readonly attempts?: number;
   /** The milliseconds before the first retry. Each further retry waits twice as long, up to an hour. Default: 1,000. */
   readonly backoff?: number;
+  /**
+   * The milliseconds after which an attempt fails: `job.signal` aborts, the attempt is fenced, and the consumer takes
+   * the next job without waiting for the callback. Default: no limit.
+   */
+  readonly jobTimeout?: number;
+  /**
+   * How many milliseconds a job that the schemas of all consumers reject waits for a new consumer, before it becomes a
+   * dead letter. Default: 900,000 (15 minutes).
+   */
+  readonly schemaTimeout?: number;
 }
 
 /** The numbers of a queue's jobs and consumers, all at one revision. */
@@ -60,7 +72,7 @@ export interface QueueStats {
   readonly consumers: number;
 }
 
-/** A job that has used up its attempts, or that does not match the schema. */
+/** A job that has used up its attempts, or that matches the schema of no consumer. */
 export interface DeadLetter {
   readonly id: string;
   readonly attempts: number;
@@ -76,9 +88,12 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,
   attempts: true,
   backoff: true,
+  jobTimeout: true,
+  schemaTimeout: true,
   ...WORKER_OPTIONS,
 };
 const DEPTH_MAX = 100_000;
+const SCHEMA_TIMEOUT_MS = 900_000;
 const CONCURRENCY_MAX = 1_000;
 /** The longest `delay`: about ten years. */
 const DELAY_MS_MAX = 315_000_000_000;
@@ -151,12 +166,19 @@ export class Queue<Input, Output = Input> {
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
+    const { jobTimeout = Infinity, schemaTimeout = SCHEMA_TIMEOUT_MS } = options;
+    checkMs('jobTimeout', jobTimeout);
+    checkInteger('schemaTimeout', schemaTimeout, 0);
     this.#hasConsumer = true;
     const store = this.#store;
     const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
-    const settings = { concurrency, attempts, backoff, stopTimeout, decode, run };
+    const settings = { concurrency, attempts, backoff, stopTimeout, jobTimeout, schemaTimeout, decode, run };
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
-    await runWorker(store.deps, spec, (worker) => new QueueConsumer(worker, store, settings).run());
+    let firstLease: string | undefined;
+    await runWorker(store.deps, spec, (worker) => {
+      firstLease ??= worker.lease.id;
+      return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run();
+    });
   }
 
   /** Counts the jobs in each state, and the consumers. */
@@ -195,11 +217,61 @@ export class Queue<Input, Output = Input> {
 
   /** Deletes a dead letter, which frees its ID. Returns false if there is none. */
   async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
+    return this.#replaceDeadLetter(id, options, () => this.#forget(id));
+  }
+
+  /**
+   * Takes a running job from its consumer, and returns it to the front of the queue. The attempt is fenced, its
+   * `job.signal` aborts, and it does not count. Returns false if no consumer has the job.
+   */
+  async release(id: string, options: CallOptions = {}): Promise<boolean> {
+    const store = this.#store;
+    checkOptions(store.deps, 'queue.release', options, CALL_OPTIONS, rejectAll);
+    return this.#replaceJob(id, store.keys.active, options, (job) => [store.move(job, FRONT)]);
+  }
+
+  /**
+   * Deletes a job in any state, which frees its ID. A running attempt is fenced, and its `job.signal` aborts. Returns
+   * false if there is no such job. The search reads the queue's jobs, so a long queue may need a higher `timeout`.
+   */
+  async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkOptions(this.#store.deps, 'queue.cancel', options, CALL_OPTIONS, rejectAll);
+    return this.#replaceJob(id, this.#store.prefix, options, () => this.#forget(id));
+  }
+
+  #forget(id: string): readonly Op<unknown>[] {
     const { keys } = this.#store;
-    return this.#replaceDeadLetter(id, options, () => [
-      del(`${keys.ids}${id}`),
-      addition(keys.depth, -1, { min: 0 }, true),
-    ]);
+    return [del(`${keys.ids}${id}`), addition(keys.depth, -1, { min: 0 }, true)];
+  }
+
+  /** Searches again if the job moves between the search and the write. */
+  async #replaceJob(
+    id: string,
+    prefix: string,
+    options: CallOptions,
+    opsOf: (job: StoredJob) => readonly Op<unknown>[],
+  ): Promise<boolean> {
+    checkName('the ID of a job', id);
+    const { deps } = this.#store;
+    const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
+    for (;;) {
+      const kv = await this.#findJob(id, prefix, left());
+      if (kv === undefined) return false;
+      if (await this.#replace(kv, opsOf(decodeJob(kv)), left())) return true;
+    }
+  }
+
+  async #findJob(id: string, prefix: string, options: CallOptions): Promise<KeyValue | undefined> {
+    const { deps, keys } = this.#store;
+    const places = [keys.active, keys.dead, keys.delayed, keys.ready];
+    for await (const kv of deps.kv.scan({ prefix }, options))
+      if (places.some((place) => kv.key.startsWith(place)) && decodeJob(kv).id === id) return kv;
+    return undefined;
+  }
+
+  async #replace(kv: KeyValue, ops: readonly Op<unknown>[], options: CallOptions): Promise<boolean> {
+    const unchanged = this.#store.deps.txn().if(cmp(kv.keyBytes).modRevision.equals(kv.modRevision));
+    return (await unchanged.then(del(kv.keyBytes), ...ops).commit(options)).ok;
   }
 
   async #replaceDeadLetter(
@@ -212,9 +284,7 @@ export class Queue<Input, Output = Input> {
     const { deps, keys } = this.#store;
     const left = timeLeft(deps.clock, { signal: options.signal, timeout: options.timeout ?? deps.timeoutMs });
     const [kv] = (await deps.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
-    if (kv === undefined) return false;
-    const unchanged = deps.txn().if(cmp(kv.key).modRevision.equals(kv.modRevision));
-    return (await unchanged.then(del(kv.key), ...opsOf(decodeJob(kv))).commit(left())).ok;
+    return kv !== undefined && this.#replace(kv, opsOf(decodeJob(kv)), left());
   }
 
   async #prepare(

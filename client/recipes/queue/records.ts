@@ -13,6 +13,14 @@ export interface StoredJob {
   readonly failures: number;
   /** The attempts whose consumer died or lost its lease. */
   readonly losses: number;
+  /** The IDs of the consumers on which the job has failed. Clients of 0.2.0 drop this field and the next three. */
+  readonly failedOn?: readonly string[] | undefined;
+  /** The IDs of the consumers that could not decode the job. */
+  readonly rejectedBy?: readonly string[] | undefined;
+  /** How often the job has been delayed to wait for another consumer, since its last failure. */
+  readonly deferrals?: number | undefined;
+  /** The sum of the delays that began when every consumer had rejected the job. An outage adds nothing to it. */
+  readonly unreadableMs?: number | undefined;
   /** Set in a dead letter, and for a stored value that is not a job. */
   readonly error?: string | undefined;
   readonly payload: Buffer;
@@ -20,6 +28,8 @@ export interface StoredJob {
 
 /** The value of `consumers/LEASE`. */
 export interface ConsumerRecord {
+  /** The first lease of the consumer. Clients of 0.2.0 store none. */
+  readonly id?: string | undefined;
   /** The name of the consumer's client. */
   readonly name: string | undefined;
   readonly concurrency: number;
@@ -38,6 +48,25 @@ export const QUEUE_LAYOUT: KeyLayout = {
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
 /** With the longest ID and payload, a job still fits into the server's limit, even if JSON escapes every character. */
 const ERROR_LENGTH_MAX = 500;
+/** The length of `failedOn` and of `rejectedBy`. Together they take no more room than an error, which replaces them. */
+export const REMEMBERED_CONSUMERS_MAX = 64;
+const CONSUMER_ID = /^[\w-]{1,20}$/;
+/** The digits of a slot's number in its keys, as the server writes them. */
+const SLOT_DIGITS = 4;
+
+export function formatSlot(slot: number): string {
+  return String(slot).padStart(SLOT_DIGITS, '0');
+}
+
+/** Returns the slot number of a key under `active/`. */
+export function slotOf(key: string): number {
+  return Number(key.slice(-SLOT_DIGITS));
+}
+
+/** Adds `id` to a job's list of consumers. A full list loses its oldest entry. */
+export function withConsumer(ids: readonly string[] | undefined, id: string): readonly string[] {
+  return [...new Set(ids).add(id)].slice(-REMEMBERED_CONSUMERS_MAX);
+}
 
 export function queueKeys(name: string): QueueKeys {
   const prefix = `${QUEUE_LAYOUT.directory}${name}/`;
@@ -54,19 +83,42 @@ export function queueKeys(name: string): QueueKeys {
   };
 }
 
-export function encodeJob({ id, failures, losses, error, payload }: StoredJob): Buffer {
-  const header = JSON.stringify({ id, failures, losses, error: error?.slice(0, ERROR_LENGTH_MAX) });
+export function encodeJob({ id, failures, losses, error, payload, ...routing }: StoredJob): Buffer {
+  const rest = error === undefined ? routing : { error: error.slice(0, ERROR_LENGTH_MAX) };
+  const header = JSON.stringify({ id, failures, losses, ...rest });
   return Buffer.concat([Buffer.from(`${header}\n`), payload]);
 }
 
 /** Returns undefined if the value is not a job. */
 export function tryDecodeJob(bytes: Buffer): StoredJob | undefined {
   const end = bytes.indexOf('\n');
-  const { id, failures, losses, error } = parseJsonObject(bytes.toString('utf8', 0, end));
+  const header = parseJsonObject(bytes.toString('utf8', 0, end));
+  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs } = header;
   const payload = bytes.subarray(end + 1);
   const isJob = isName(id) && typeof failures === 'number' && typeof losses === 'number';
   if (!isJob || payload.length > PAYLOAD_BYTES_MAX) return undefined;
-  return { id, failures, losses, error: stringOrUndefined(error), payload };
+  return {
+    id,
+    failures,
+    losses,
+    failedOn: decodeIds(failedOn),
+    rejectedBy: decodeIds(rejectedBy),
+    deferrals: decodeCount(deferrals),
+    unreadableMs: decodeCount(unreadableMs),
+    error: stringOrUndefined(error),
+    payload,
+  };
+}
+
+function decodeIds(field: unknown): readonly string[] | undefined {
+  if (!Array.isArray(field)) return undefined;
+  return field
+    .filter((id): id is string => typeof id === 'string' && CONSUMER_ID.test(id))
+    .slice(-REMEMBERED_CONSUMERS_MAX);
+}
+
+function decodeCount(field: unknown): number | undefined {
+  return typeof field === 'number' && Number.isSafeInteger(field) && field >= 0 ? field : undefined;
 }
 
 /** A value that another program wrote becomes a job with an `error`, and so a dead letter. */
@@ -78,12 +130,12 @@ export function decodeJob({ value, modRevision }: KeyValue): StoredJob {
   return { ...invalid, payload: bytes.subarray(0, PAYLOAD_BYTES_MAX) };
 }
 
-export function encodeConsumer({ name, concurrency, stopping }: ConsumerRecord): string {
-  return JSON.stringify({ name, concurrency, stopping });
+export function encodeConsumer({ name, concurrency, stopping, id }: ConsumerRecord): string {
+  return JSON.stringify({ name, concurrency, stopping, id });
 }
 
 export function decodeConsumer(text: string): ConsumerRecord | undefined {
-  const { name, concurrency, stopping } = parseJsonObject(text);
+  const { name, concurrency, stopping, id } = parseJsonObject(text);
   if (typeof concurrency !== 'number') return undefined;
-  return { name: stringOrUndefined(name), concurrency, stopping: stopping !== false };
+  return { id: stringOrUndefined(id), name: stringOrUndefined(name), concurrency, stopping: stopping !== false };
 }

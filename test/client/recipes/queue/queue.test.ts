@@ -32,7 +32,7 @@ describe('a job queue', () => {
     expect([most, await queueOf(other).stats()]).toEqual([3, { ...EMPTY, consumers: 1 }]);
   });
 
-  it('costs 2 Raft log entries per job (3 if delayed, 0 while idle), and wakes one consumer per job', async () => {
+  it('costs 2 Raft log entries per job (1 more for a delay or a rotation, 0 while idle), and wakes one consumer per job', async () => {
     const { cluster, other } = await startWithClients();
     const runs: number[] = [];
     const consumers = [];
@@ -42,13 +42,13 @@ describe('a job queue', () => {
       void queueOf(consumer).process(({ value }) => runs.push(value), { concurrency: 2 });
     await cluster.advance(1_000);
     const sentBefore = consumers.map((consumer) => consumer.stats().sent);
-    expect(await countCommands(cluster, 100, () => queueOf(other).add(0))).toBe(2);
+    expect(await countCommands(cluster, 100, () => queueOf(other).add(0))).toBe(3);
     expect(
       consumers.map((consumer, at) => consumer.stats().sent - (sentBefore[at] ?? 0)).sort((a, b) => a - b),
-    ).toEqual([0, 0, 0, 1]);
+    ).toEqual([0, 0, 0, 2]);
     const burst = () => Promise.all(Array.from({ length: 100 }, (_, at) => queueOf(other).add(at + 1)));
-    expect(await countCommands(cluster, 1_000, burst)).toBe(200);
-    expect(await countCommands(cluster, 2_000, () => queueOf(other).add(101, { delay: 500 }))).toBe(3);
+    expect(await countCommands(cluster, 3_000, burst)).toBeLessThanOrEqual(200 + 2 * consumers.length);
+    expect(await countCommands(cluster, 2_000, () => queueOf(other).add(101, { delay: 500 }))).toBe(4);
     expect(await countCommands(cluster, 120_000)).toBe(0);
     expect(runs.sort((a, b) => a - b)).toEqual([...Array(102).keys()]);
   });
@@ -107,7 +107,7 @@ describe('a job queue', () => {
     const { cluster, client } = await startWithClients();
     await client.kv.put('queue/jobs/ready/!', 'text');
     await client.queue('jobs', { value: z.string() }).add('text', { id: 'a' });
-    void queueOf(client).process(() => expect.unreachable());
+    void queueOf(client).process(() => expect.unreachable(), { schemaTimeout: 0 });
     await cluster.advance(100);
     expect((await deadLettersOf(client)).map(({ error }) => error)).toEqual([
       expect.stringContaining('expected number'),

@@ -51,9 +51,9 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     hazard: 'A failed job is deleted instead of being retried.',
     replacements: [
       {
-        file: 'client/recipes/queue/queue-consumer.ts',
-        find: 'this.#endOp(attempt, false), move)',
-        replace: 'this.#endOp(attempt, true))',
+        file: 'client/recipes/queue/queue-attempt.ts',
+        find: 'this.#endOp(false), move)',
+        replace: 'this.#endOp(true))',
       },
     ],
   },

@@ -1,0 +1,254 @@
+/** Runs the job in one slot of a consumer, and stores the outcome. */
+import { traceWork } from '../../api/tracing.js';
+import type { Op } from '../../api/txn.js';
+import { isQuorateError, messageOf } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import { Assignment } from '../partitions/assignment.js';
+import { isAbortError } from '../runtime/stopping.js';
+import { ALARM_PAUSE_MS, type Worker } from '../runtime/worker.js';
+import { deferralMs, findCandidates, transfer } from './queue-routing.js';
+import { FRONT, type QueueStore } from './queue-store.js';
+import { REMEMBERED_CONSUMERS_MAX, slotOf, type StoredJob, withConsumer } from './records.js';
+
+/**
+ * One attempt to run a job. Its `signal` aborts when another consumer may get the job. A callback that returns after
+ * `stopSignal` has completed the job, so call `job.stopSignal.throwIfAborted()` to hand it back unfinished.
+ */
+export interface Job<Value> extends Assignment {
+  /** The ID that `add` was given, or a random one. */
+  readonly id: string;
+  readonly value: Value;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /**
+   * Returns an operation that acknowledges the job in a transaction, together with its effects. That transaction
+   * rejects with FENCED if the attempt has ended.
+   */
+  ackOp(): Op<unknown>;
+}
+
+export interface ConsumerSettings<Value> {
+  /** Identifies one call of `process` across its leases. */
+  readonly id: string;
+  readonly jobTimeout: number;
+  readonly schemaTimeout: number;
+  readonly concurrency: number;
+  readonly attempts: number;
+  readonly backoff: number;
+  readonly stopTimeout: number;
+  readonly decode: (job: StoredJob) => Promise<Value>;
+  readonly run: (job: Job<Value>) => unknown;
+}
+
+export interface AttemptDeps<Value> {
+  readonly worker: Worker;
+  readonly store: QueueStore;
+  readonly settings: ConsumerSettings<Value>;
+  /** Whether the consumer accepts further jobs now. */
+  readonly takesJobs: () => boolean;
+}
+
+const BACKOFF_MS_MAX = 3_600_000;
+/** After this many deferrals, which take over ten minutes, a retry no longer waits for another consumer. */
+const RETRY_DEFERRALS_MAX = 50;
+/** How long the response to a transaction with `ackOp` may arrive after its watch event. */
+const ACK_RESPONSE_MS = 5_000;
+
+export class Attempt<Value> {
+  readonly assignment: Assignment;
+  /** True if the attempt may have left its slot neither filled nor free, so that the consumer must open the slot. */
+  leavesSlotClosed = false;
+  /** True if the job did not run, and waits for another consumer. */
+  isDeferred = false;
+  readonly #deps: AttemptDeps<Value>;
+  readonly #kv: KeyValue;
+  readonly #job: StoredJob;
+  #ack: 'none' | 'created' | 'applied' = 'none';
+  /** Ends the wait for the application's code. It is set only while that code runs. */
+  #abandon: ((error: Error) => void) | undefined;
+  #ackTimer: Timer | undefined;
+
+  constructor(deps: AttemptDeps<Value>, kv: KeyValue, job: StoredJob) {
+    this.#deps = deps;
+    this.#kv = kv;
+    this.#job = job;
+    this.assignment = new Assignment(kv.key, kv.modRevision, deps.worker.lease);
+  }
+
+  async run(): Promise<void> {
+    const job = this.#job;
+    const { id, decode } = this.#deps.settings;
+    if (job.error !== undefined) return this.#fail(job.error, 'invalid');
+    if (job.failedOn?.includes(id) === true && (await this.#passRetryOn())) return;
+    let value: Value;
+    try {
+      value = await this.#supervise(() => decode(job));
+    } catch (error) {
+      return this.#reject(messageOf(error));
+    }
+    if (!this.assignment.isEnded) await this.#runCallback(value);
+  }
+
+  /** Returns the job to the front of the queue without counting the attempt. */
+  async handBack(): Promise<void> {
+    await this.#end(this.#endOp(false), this.#deps.store.move(this.#job, FRONT));
+  }
+
+  /** Ends the attempt because its job has left the slot, unless the attempt has acknowledged the job itself. */
+  onJobGone(): void {
+    const end = (): void => {
+      if (this.#ack === 'applied') return;
+      const reason = 'the job was released or canceled';
+      this.leavesSlotClosed = true;
+      this.assignment.end(reason);
+      this.#abandon?.(new Error(reason));
+    };
+    if (this.#ack === 'none') end();
+    else if (this.#abandon !== undefined)
+      this.#ackTimer ??= this.#deps.worker.deps.clock.setTimer(end, ACK_RESPONSE_MS);
+  }
+
+  async #runCallback(value: Value): Promise<void> {
+    const { assignment } = this;
+    const { worker, settings } = this.#deps;
+    const { id, failures, losses } = this.#job;
+    // The process may have been paused for so long that the job has gone to another consumer.
+    assignment.assertHeld();
+    const ackOp = (): Op<unknown> => this.#endOp(true);
+    const given = Object.assign(assignment, { id, value, attempt: failures + losses + 1, ackOp });
+    try {
+      await this.#supervise(() => settings.run(given));
+    } catch (error) {
+      if (this.#ack !== 'applied') {
+        // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
+        const isStopped = isAbortError(error, worker.signal) || isAbortError(error, worker.deps.tasks.stopSignal);
+        return isStopped ? this.handBack() : this.#fail(messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
+      }
+      this.#warn(`failed after its acknowledgement: ${messageOf(error)}`);
+    }
+    if (this.#ack === 'applied') assignment.end('the job is acknowledged');
+    else await this.#end(this.#endOp(true));
+  }
+
+  /** Waits for code of the application. Rejects early at `jobTimeout`, or when the job has left the slot. */
+  async #supervise<Result>(callback: () => Promise<Result> | Result): Promise<Result> {
+    const { worker, settings } = this.#deps;
+    const expire = (): void => {
+      const reason = `the attempt exceeded the jobTimeout of ${settings.jobTimeout} ms`;
+      this.#abandon?.(new Error(reason));
+      this.assignment.stop(reason);
+    };
+    const timer =
+      settings.jobTimeout === Infinity ? undefined : worker.deps.clock.setTimer(expire, settings.jobTimeout);
+    // The timer of a hung callback must not keep the process alive after the consumer has stopped.
+    if (timer !== undefined) this.assignment.signal.addEventListener('abort', () => timer.cancel());
+    try {
+      return await new Promise<Result>((resolve, reject) => {
+        this.#abandon = reject;
+        Promise.resolve(callback()).then(resolve, reject);
+      });
+    } finally {
+      this.#abandon = undefined;
+      timer?.cancel();
+      this.#ackTimer?.cancel();
+    }
+  }
+
+  /** Passes on a job that has failed on this consumer before. Returns false if the job must run here again. */
+  async #passRetryOn(): Promise<boolean> {
+    const { worker, store, settings } = this.#deps;
+    const { failures, failedOn = [], rejectedBy = [], deferrals = 0 } = this.#job;
+    const { count, freeSlot } = await findCandidates(worker, store, [...failedOn, ...rejectedBy]);
+    if (await this.#transfer(this.#job, freeSlot)) return true;
+    // One attempt is reserved for each consumer that has not tried the job.
+    const hasSpareAttempt = Math.max(1, settings.attempts - failures) > count;
+    if (hasSpareAttempt || deferrals >= RETRY_DEFERRALS_MAX) return false;
+    await this.#defer(this.#job);
+    return true;
+  }
+
+  /** Passes on a job that this consumer cannot decode. Only time without any other candidate counts as `unreadableMs`. */
+  async #reject(message: string): Promise<void> {
+    const { worker, store, settings } = this.#deps;
+    if (this.assignment.isEnded) return;
+    if (this.#job.rejectedBy === undefined) this.#warn(`does not match the schema of this consumer: ${message}`);
+    const job = { ...this.#job, rejectedBy: withConsumer(this.#job.rejectedBy, settings.id) };
+    if (job.rejectedBy.length < REMEMBERED_CONSUMERS_MAX) {
+      const { count, freeSlot } = await findCandidates(worker, store, job.rejectedBy);
+      if (await this.#transfer(job, freeSlot)) return;
+      if (count > 0) return this.#defer(job);
+    }
+    const { unreadableMs = 0 } = job;
+    if (unreadableMs >= settings.schemaTimeout) return this.#fail(message, 'invalid');
+    await this.#defer({ ...job, unreadableMs: unreadableMs + deferralMs(job) });
+  }
+
+  async #transfer(job: StoredJob, freeSlot: KeyValue | undefined): Promise<boolean> {
+    if (freeSlot === undefined) return false;
+    this.leavesSlotClosed = true;
+    return transfer(this.#deps.worker, this.#deps.store, job, this.#kv, freeSlot);
+  }
+
+  async #defer(job: StoredJob): Promise<void> {
+    const { store } = this.#deps;
+    this.isDeferred = true;
+    const deferred = { ...job, deferrals: (job.deferrals ?? 0) + 1 };
+    await this.#end(this.#endOp(false), store.move(deferred, store.placeAfter(deferralMs(job))));
+  }
+
+  /** A lack of space makes no dead letter, because a NOSPACE alarm would otherwise turn a whole backlog into dead letters. */
+  async #fail(message: string, cause: 'invalid' | 'error' | 'noSpace'): Promise<void> {
+    const { store, settings } = this.#deps;
+    const { id, losses, rejectedBy, payload } = this.#job;
+    const backoff = Math.max(settings.backoff, cause === 'noSpace' ? ALARM_PAUSE_MS : 0);
+    const failures = this.#job.failures + 1;
+    const failedOn = cause === 'error' ? withConsumer(this.#job.failedOn, settings.id) : this.#job.failedOn;
+    const isDead = cause === 'invalid' || (cause === 'error' && failures >= settings.attempts);
+    const place = store.placeAfter(backoff && Math.min(backoff * 2 ** (failures - 1), BACKOFF_MS_MAX));
+    const error = isDead ? message : undefined;
+    const move = store.move({ id, failures, losses, failedOn, rejectedBy, error, payload }, place);
+    if (!(await this.#end(this.#endOp(false), move))) return;
+    traceWork('queue.jobs', store.name, 1, isDead ? 'dead' : 'retried');
+    const advice = cause === 'noSpace' ? '. On a full store, write in one transaction with job.ackOp()' : '';
+    this.#warn(`failed${isDead ? ' and is a dead letter' : ''}: ${message}${advice}`);
+  }
+
+  /** Returns the operation that ends the attempt, and normally also takes the next job. */
+  #endOp(isDone: boolean): Op<unknown> {
+    const { worker, store, takesJobs } = this.#deps;
+    const takesNext = takesJobs() && !this.isDeferred;
+    this.leavesSlotClosed ||= !takesNext;
+    if (this.#ack === 'none') this.#ack = 'created';
+    const ending = { token: this.assignment.token, id: this.#job.id, isDone };
+    const claim = { consumer: worker.lease.id, slot: slotOf(this.#kv.key), takesNext, ending };
+    return store.claim(claim, () => (this.#ack = 'applied'));
+  }
+
+  /** Commits the end of an attempt. Returns false if it had ended before. */
+  async #end(...ops: readonly Op<unknown>[]): Promise<boolean> {
+    const { assignment } = this;
+    const { worker } = this.#deps;
+    // A function that returns because of its signal has not completed the job.
+    if (assignment.isEnded) return false;
+    try {
+      await worker.commit(worker.deps.txn().then(...ops), worker.lease.signal);
+      return true;
+    } catch (error) {
+      if (!isQuorateError(error, 'FENCED')) throw error;
+      // An earlier request with an unknown outcome has ended the attempt, or an operator has deleted the job.
+      this.leavesSlotClosed = true;
+      return false;
+    } finally {
+      assignment.end('the attempt has ended');
+    }
+  }
+
+  #warn(message: string): void {
+    this.#deps.worker.warn(`job ${JSON.stringify(this.#job.id)} ${message}`);
+  }
+}
+
+function lacksSpace(error: unknown): boolean {
+  return isQuorateError(error, 'NO_SPACE') || (error instanceof Error && isQuorateError(error.cause, 'NO_SPACE'));
+}

@@ -1,0 +1,75 @@
+/** Passes a job on from a consumer on which it has failed, or whose schema rejects it. */
+import { cmp, del, get, put } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { Worker } from '../runtime/worker.js';
+import type { QueueStore } from './queue-store.js';
+import { decodeConsumer, encodeJob, type StoredJob } from './records.js';
+
+/** The consumers that could take a job. */
+interface Candidates {
+  readonly count: number;
+  /** The key under `idle/` of the slot that has been free the longest. */
+  readonly freeSlot: KeyValue | undefined;
+}
+
+const IDLE_SLOTS_READ_MAX = 256;
+const DEFERRAL_STEP_MS = 1_000;
+const DEFERRAL_MS_MAX = 15_000;
+
+/** Returns how long a job waits when no suitable consumer has a free slot. */
+export function deferralMs({ deferrals = 0 }: StoredJob): number {
+  return Math.min((deferrals + 1) * DEFERRAL_STEP_MS, DEFERRAL_MS_MAX);
+}
+
+/** Reads the consumers that are not stopping, and whose IDs are not in `excluded`. */
+export async function findCandidates(
+  worker: Worker,
+  { keys, deps }: QueueStore,
+  excluded: readonly string[],
+): Promise<Candidates> {
+  const read = deps
+    .txn()
+    .then(get({ prefix: keys.consumers }), get({ prefix: keys.idle }, { limit: IDLE_SLOTS_READ_MAX }));
+  const [consumers, idle] = (await worker.commit(read, worker.lease.signal)).results;
+  const leases = new Set<string | undefined>();
+  for (const kv of consumers?.entries ?? []) {
+    const record = decodeConsumer(kv.text());
+    const lease = kv.key.slice(keys.consumers.length);
+    if (record?.stopping === false && !excluded.includes(record.id ?? lease)) leases.add(lease);
+  }
+  const free = idle?.entries.filter((kv) => leases.has(kv.lease)).sort((a, b) => a.modRevision - b.modRevision);
+  return { count: leases.size, freeSlot: free?.[0] };
+}
+
+/** Moves `job` from the slot `from` into `freeSlot`. Returns false if either slot has changed, or the store is full. */
+export async function transfer(
+  worker: Worker,
+  { keys, deps }: QueueStore,
+  job: StoredJob,
+  from: KeyValue,
+  freeSlot: KeyValue,
+): Promise<boolean> {
+  const target = keys.active + freeSlot.text();
+  const txn = deps
+    .txn()
+    .if(cmp(from.key).modRevision.equals(from.modRevision), cmp(freeSlot.key).exists(), cmp(target).absent())
+    .then(del(from.key), del(freeSlot.key), put(target, encodeJob(job)));
+  return (await commitUnlessFull(worker, txn))?.ok === true;
+}
+
+/** Commits an optional write. Returns undefined on a full store, where waiting would keep the queue from draining. */
+export function commitUnlessFull<Result>(
+  worker: Worker,
+  txn: { commit(options: CallOptions): Promise<Result> },
+): Promise<Result | undefined> {
+  return worker.send(async (options) => {
+    try {
+      return await txn.commit(options);
+    } catch (error) {
+      if (isQuorateError(error, 'NO_SPACE')) return undefined;
+      throw error;
+    }
+  }, worker.lease.signal);
+}
