@@ -1,9 +1,5 @@
-/**
- * Implements the `Idempotency-Key` header with `client.once`. The function that `once` runs calls the route's handler,
- * and returns the response that the route's `onSend` hook receives. That hook delays the response until it is stored.
- */
-import { finished } from 'node:stream/promises';
-import type { FastifyReply, FastifyRequest, onSendHookHandler, RouteOptions } from 'fastify';
+/** Implements the `Idempotency-Key` header with `client.once`, whose result is the response of the route's handler. */
+import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import { createDeferred } from '#common/deferred.js';
 import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
@@ -11,8 +7,15 @@ import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
-import { identifyCaller, computeDigest, HttpError, formatRoute, setRetryAfter, unavailable } from './http.js';
-import { restore, responseStatus, type StoredResponse, captureResponse } from './stored-response.js';
+import type { Grant } from '../../recipes/locks/grant.js';
+import { computeDigest, computeSortedDigest } from '../digest.js';
+import { HttpError } from '../http-error.js';
+import { type Recording, runHandler } from './handler-run.js';
+import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.js';
+import { addPayloadHooks } from './payload-hooks.js';
+import { normalizeHeaders } from './raw-response.js';
+import { replay } from './replay.js';
+import { type ResponseContext, type StoredResponse, toRecord } from './stored-response.js';
 
 /** The route option `config.quorate.idempotency`. */
 export interface IdempotencyOptions {
@@ -26,16 +29,22 @@ export interface IdempotencyOptions {
   readonly timeout?: number;
   /** Returns the JSON data that must be equal in a repeated request, besides its URL. Default: `request.body`. */
   readonly fingerprint?: (request: FastifyRequest) => unknown;
+  /** Whether `Set-Cookie` is stored and replayed. Anyone who can read the record can use the cookies. Default: false. */
+  readonly replayCookies?: boolean;
 }
 
-/** The value under an idempotency key. It has no `response` if that could not be stored. */
-interface Outcome {
+interface Fingerprints {
+  /** Depends on the order of fields. It is the only fingerprint that 0.2.0 writes and compares. */
   readonly fingerprint: string;
-  readonly response?: StoredResponse | undefined;
+  readonly sortedFingerprint?: string;
 }
 
-/** The `onSend` hook of one request. It calls `send` with the payload to send. */
-type Interceptor = (payload: unknown, send: (payload: unknown) => void) => void;
+/** The value under an idempotency key. It has only the fingerprints if the response could not be stored. */
+interface Outcome extends Fingerprints {
+  readonly response?: StoredResponse;
+  /** Replaces `response` if the route's hooks changed the body. 0.2.0 then sends 409 instead of applying them twice. */
+  readonly rewritten?: StoredResponse;
+}
 
 interface Exchange {
   readonly client: Client;
@@ -54,26 +63,23 @@ const IDEMPOTENCY_OPTIONS: NamesOf<IdempotencyOptions> = {
   ttl: true,
   timeout: true,
   fingerprint: true,
+  replayCookies: true,
 };
 /** Thrown inside `once`, so that it stores nothing and the next request with the key runs the handler. */
 const RETRYABLE = new Error('the response is not stored');
 
-const interceptors = new WeakMap<FastifyReply, Interceptor>();
-
-const onSend: onSendHookHandler = (_request, reply, payload, done) => {
-  const intercept = interceptors.get(reply);
-  interceptors.delete(reply);
-  if (intercept === undefined) return done(null, payload);
-  intercept(payload, (chosen) => done(null, chosen));
-};
-
 /** Wraps the route's handler. A hook would not do, because a later hook may still have to authenticate the caller. */
-export function addIdempotency(client: Client, route: RouteOptions, options: IdempotencyOptions): void {
+export function addIdempotency(
+  app: FastifyInstance,
+  client: Client,
+  route: RouteOptions,
+  options: IdempotencyOptions,
+): void {
   const settings = settingsFrom(options);
   const safe = [route.method].flat().find((method) => method === 'GET' || method === 'HEAD');
   if (safe !== undefined) throw invalidArgument(`idempotency is for methods that change data, not for ${safe}`);
   const { handler } = route;
-  route.onSend = [onSend, ...[route.onSend ?? []].flat()];
+  addPayloadHooks(app, route);
   route.handler = function (request, reply) {
     const callHandler = (): unknown => handler.call(this, request, reply);
     const key = request.headers['idempotency-key'];
@@ -82,8 +88,7 @@ export function addIdempotency(client: Client, route: RouteOptions, options: Ide
       const message = `the request needs an Idempotency-Key header of 1 to ${KEY_LENGTH_MAX} characters`;
       throw new HttpError('QUORATE_IDEMPOTENCY_KEY_INVALID', message);
     }
-    serve({ client, settings, request, reply, callHandler }, key).catch((error: unknown) => sendError(reply, error));
-    return undefined;
+    return serve({ client, settings, request, reply, callHandler }, key);
   };
 }
 
@@ -96,96 +101,74 @@ function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions>
   checkMs('timeout', timeout);
   if (typeof required !== 'boolean') throw invalid('idempotency.required must be true or false', required);
   if (typeof fingerprint !== 'function') throw invalid('idempotency.fingerprint must be a function', fingerprint);
-  return { scope, required, ttl: ttlOf(options) ?? TTL_MS, timeout, fingerprint };
+  const { replayCookies = false } = options;
+  if (typeof replayCookies !== 'boolean')
+    throw invalid('idempotency.replayCookies must be true or false', replayCookies);
+  return { scope, required, ttl: ttlOf(options) ?? TTL_MS, timeout, fingerprint, replayCookies };
 }
 
-async function serve(exchange: Exchange, key: string): Promise<void> {
-  const { client, settings, request, reply } = exchange;
-  const { ttl, timeout } = settings;
+/** Replays the stored response, or settles like the handler, so that Fastify treats its result and errors as usual. */
+async function serve(exchange: Exchange, key: string): Promise<unknown> {
+  const { client, settings, request, reply, callHandler } = exchange;
+  const { ttl, timeout, replayCookies } = settings;
   const id = computeDigest(formatRoute(request), identifyCaller('idempotency.scope', settings.scope, request), key);
-  const fingerprint = computeDigest(request.url, await settings.fingerprint(request));
-  let hasRun = false;
-  const stored = createDeferred<void>();
-  const run = async (): Promise<Outcome> => {
+  const data: unknown = await settings.fingerprint(request);
+  const fingerprints = {
+    fingerprint: computeDigest(request.url, data),
+    sortedFingerprint: computeSortedDigest(request.url, data),
+  };
+  const accepted = String(request.headers['accept-encoding'] ?? '');
+  const context = { before: normalizeHeaders(reply.getHeaders()), accepted, replayCookies };
+  const locked = createDeferred<undefined>();
+  const recorded = createDeferred<Recording>();
+  const run = async (lock: Grant): Promise<Outcome> => {
     // Fastify's `handlerTimeout` may have responded while this request waited.
     if (reply.sent) throw RETRYABLE;
-    hasRun = true;
-    return { fingerprint, response: await runHandler(exchange, stored.promise) };
+    Object.assign(request, { quorateLock: lock });
+    locked.resolve(undefined);
+    return { ...fingerprints, ...responseFields(request, await recorded.promise, context) };
   };
-  let outcome: Outcome;
+  const stored = client.once(`http/${id}`, run, { ttl, timeout });
+  let earlier: Outcome | undefined;
   try {
-    outcome = await client.once(`http/${id}`, run, { ttl, timeout });
+    earlier = await Promise.race([locked.promise, stored]);
   } catch (error) {
-    if (error === RETRYABLE) return;
-    if (hasRun)
-      return request.log.error({ err: error }, 'the response may not be stored: a retry can run the handler again');
+    if (reply.sent) return undefined;
     if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || client.state !== 'connected') throw unavailable(reply, error);
     setRetryAfter(reply);
     throw new HttpError('QUORATE_IDEMPOTENCY_IN_PROGRESS', 'a request with this Idempotency-Key is still in progress');
-  } finally {
-    stored.resolve();
   }
-  if (!hasRun) replay(reply, outcome, fingerprint);
+  if (earlier !== undefined) {
+    if (!reply.sent) replay(reply, responseToReplay(earlier, fingerprints), context);
+    return reply;
+  }
+  stored.catch((error: unknown) => {
+    if (error === RETRYABLE) return;
+    request.log.error({ err: error }, 'the response may not be stored: a retry can run the handler again');
+  });
+  const wait = (work: Promise<unknown>): Promise<unknown> => waitAtMost(client.clock, timeout, work);
+  const { result, recording } = runHandler({ reply, callHandler, wait, stored });
+  recorded.resolve(recording);
+  return result;
 }
 
-function replay(reply: FastifyReply, { fingerprint, response }: Outcome, expected: string): void {
-  if (fingerprint !== expected) {
+function responseFields(
+  request: FastifyRequest,
+  recording: Recording,
+  context: ResponseContext,
+): Pick<Outcome, 'response' | 'rewritten'> {
+  if (recording.isRetryable) throw RETRYABLE;
+  const response = recording.response && toRecord(recording.response, context);
+  if (response !== undefined) return recording.isRewritten ? { rewritten: response } : { response };
+  request.log.warn('the response is too large, incomplete or missing: a retry gets 409');
+  return {};
+}
+
+function responseToReplay(outcome: Outcome, expected: Required<Fingerprints>): StoredResponse {
+  if (outcome.fingerprint !== expected.fingerprint && outcome.sortedFingerprint !== expected.sortedFingerprint) {
     throw new HttpError('QUORATE_IDEMPOTENCY_KEY_REUSED', 'this Idempotency-Key was used for a different request');
   }
-  if (response === undefined) {
-    throw new HttpError('QUORATE_IDEMPOTENCY_NO_REPLAY', 'the request was processed, but its response was not stored');
-  }
-  // The application's own `onSend` hooks run first, and have already transformed the stored body once.
-  interceptors.set(reply, (_payload, send) => send(restore(reply, response)));
-  void reply.send(restore(reply, response));
-}
-
-/** Calls the handler, and returns its response if that can be stored. The response is sent once `stored` resolves. */
-async function runHandler(exchange: Exchange, stored: Promise<void>): Promise<StoredResponse | undefined> {
-  const { client, settings, request, reply } = exchange;
-  const responded = createDeferred<void>();
-  let seen: { readonly isRetryable: boolean; readonly response: StoredResponse | undefined } | undefined;
-  interceptors.set(reply, (payload, send) => {
-    const status = responseStatus(reply, payload);
-    seen = { isRetryable: status >= 500 || status === 429, response: captureResponse(reply, payload) };
-    responded.resolve();
-    if (seen.isRetryable) return send(payload);
-    waitAtMost(client.clock, settings.timeout, stored)
-      .then(() => (reply.sent ? undefined : send(payload)))
-      .catch((error: unknown) => sendError(reply, error));
-  });
-  const handled = callAndSend(exchange, () => seen !== undefined || reply.sent);
-  // A closed connection alone does not end the work: the caller's retry needs the response of this run.
-  await Promise.race([responded.promise, Promise.allSettled([handled, finished(reply.raw)])]);
-  if (!reply.sent) await waitAtMost(client.clock, settings.timeout, responded.promise);
-  if (seen?.isRetryable ?? reply.statusCode >= 500) {
-    // After a `handlerTimeout` the handler is still running, and a retry must wait for it.
-    await handled;
-    throw RETRYABLE;
-  }
-  if (seen?.response === undefined)
-    request.log.warn('the response is a stream, too large or missing: a retry gets 409');
-  return seen?.response;
-}
-
-/** Calls the handler and sends its result, as Fastify does. Fastify itself would take a delayed response for none. */
-async function callAndSend({ request, reply, callHandler }: Exchange, hasResponded: () => boolean): Promise<void> {
-  try {
-    const returned = callHandler();
-    const result: unknown = await returned;
-    // An async handler that returns nothing sends an empty response. But `return reply` also resolves with nothing when
-    // the connection closes, and such a handler may still send its response.
-    const isEmpty = returned !== undefined && !reply.raw.headersSent && !request.socket.destroyed;
-    if (!hasResponded() && (result !== undefined || isEmpty)) void reply.send(result);
-  } catch (error) {
-    if (hasResponded()) request.log.error({ err: error }, 'the handler failed after it had responded');
-    else sendError(reply, error);
-  }
-}
-
-/** Passes `error` to the application's error handler. `reply.send` would treat any other value as a response body. */
-function sendError(reply: FastifyReply, error: unknown): void {
-  void reply.send(
-    error instanceof Error ? error : new Error('the handler threw a value that is no Error', { cause: error }),
-  );
+  const response = outcome.response ?? outcome.rewritten;
+  if (response !== undefined) return response;
+  throw new HttpError('QUORATE_IDEMPOTENCY_NO_REPLAY', 'the request was processed, but its response was not stored');
 }

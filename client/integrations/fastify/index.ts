@@ -1,5 +1,6 @@
 /** The entry point `quorate/fastify`. It needs Fastify 5 or later. */
 import type { Client } from '../../client.js';
+import type { Grant } from '../../recipes/locks/grant.js';
 import type { QuorateRouteConfig } from './plugin.js';
 
 export type { ClientSource } from '../client-source.js';
@@ -11,6 +12,13 @@ declare module 'fastify' {
   interface FastifyInstance {
     /** The client of the `fastifyQuorate` plugin. */
     readonly quorate: Client;
+  }
+  interface FastifyRequest {
+    /**
+     * The lock of the request's idempotency key, with its fencing `token` and `signal`. It is held from the start of the
+     * handler until the response is stored. Null before the handler, in a replay, and without an idempotency key.
+     */
+    readonly quorateLock: Grant | null;
   }
   interface FastifyContextConfig {
     /** The idempotency key and rate limit of this route. */

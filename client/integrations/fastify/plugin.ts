@@ -6,7 +6,7 @@ import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names
 import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import { addIdempotency, type IdempotencyOptions } from './idempotency.js';
-import { addRateLimit, type RateLimitOptions } from './rate-limit.js';
+import { addRateLimit, type RateCheck, type RateLimitOptions } from './rate-limit.js';
 
 /** Options of {@link fastifyQuorate}. An unknown option fails the startup with INVALID_ARGUMENT. */
 export interface FastifyQuorateOptions extends ClientSource {
@@ -22,7 +22,7 @@ export interface QuorateRouteConfig {
   readonly rateLimit?: RateLimitOptions;
 }
 
-/** Marks the config of a route to which the plugin has added its hooks. */
+/** Marks the config of a route to which the plugin has added its hooks. The value is its `onRequest` check, if any. */
 const APPLIED = Symbol('quorate applied');
 
 /**
@@ -56,10 +56,18 @@ async function register(app: FastifyInstance, options: FastifyQuorateOptions): P
   const client = await clientFrom('fastifyQuorate', source, adaptLogger(app.log));
   if (client !== source.client) app.addHook('onClose', () => client.close());
   app.decorate('quorate', client);
-  app.addHook('onRoute', (route) => applyConfig(client, route));
-  // Fastify calls `onRoute` only for later routes. An earlier route must not run without the protection it declares.
-  app.addHook('onRequest', ({ routeOptions: { config } }, _reply, done) => {
-    if (propertyOf(config, 'quorate') === undefined || APPLIED in config) return done();
+  app.decorateRequest('quorateLock', null);
+  app.addHook('onRoute', function (route) {
+    applyConfig(this, client, route);
+  });
+  app.addHook('onRequest', (request, reply, done) => {
+    const { config } = request.routeOptions;
+    if (propertyOf(config, 'quorate') === undefined) return done();
+    if (APPLIED in config) {
+      const check = config[APPLIED] as RateCheck | undefined;
+      return check === undefined ? done() : void check(request, reply).then(() => done(), done);
+    }
+    // Fastify calls `onRoute` only for later routes. An earlier route must not run without the protection it declares.
     done(invalidArgument('this route was declared too early: await app.register(fastifyQuorate) first'));
   });
   if (readiness === undefined) return;
@@ -69,7 +77,7 @@ async function register(app: FastifyInstance, options: FastifyQuorateOptions): P
   });
 }
 
-function applyConfig(client: Client, route: RouteOptions): void {
+function applyConfig(app: FastifyInstance, client: Client, route: RouteOptions): void {
   const config = propertyOf(route.config, 'quorate') as QuorateRouteConfig | undefined;
   if (config === undefined) return;
   try {
@@ -77,13 +85,13 @@ function applyConfig(client: Client, route: RouteOptions): void {
     checkOptions(DEFAULT_POLICY, 'config.quorate', config, { idempotency: true, rateLimit: true }, rejectAll);
     if (!client.isExactlyOnce)
       throw new QuorateError('UNSUPPORTED', { detail: 'config.quorate does not work on etcd' });
-    if (config.rateLimit !== undefined) addRateLimit(client, route, config.rateLimit);
-    if (config.idempotency !== undefined) addIdempotency(client, route, config.idempotency);
+    const check = config.rateLimit === undefined ? undefined : addRateLimit(client, route, config.rateLimit);
+    if (config.idempotency !== undefined) addIdempotency(app, client, route, config.idempotency);
+    route.config = Object.assign({}, route.config, { [APPLIED]: check });
   } catch (cause) {
     if (!isQuorateError(cause)) throw cause;
     throw new QuorateError(cause.code, { detail: `${String(route.method)} ${route.url}: ${cause.detail}`, cause });
   }
-  route.config = Object.assign({ [APPLIED]: true }, route.config);
 }
 
 /** Adapts pino, which takes the details of a message first, and treats later arguments as values for `%s`. */

@@ -3,11 +3,19 @@ import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
-import { identifyCaller, computeDigest, HttpError, formatRoute, setRetryAfter, unavailable } from './http.js';
+import { computeDigest } from '../digest.js';
+import { HttpError } from '../http-error.js';
+import { identifyCaller, formatRoute, setRetryAfter, unavailable } from './http.js';
+import { callerNetwork } from './network.js';
 
 /** The route option `config.quorate.rateLimit`. Each caller may send `limit` requests per `window` ms. */
 export interface RateLimitOptions extends RateLimiterOptions {
-  /** Identifies the caller. It runs after the route's `preHandler` hooks. Default: `request.ip`. */
+  /**
+   * When a request is counted. `onRequest` is before the route's hooks and all hooks that were added after the plugin,
+   * so it also limits failed logins. `preHandler` is just before the handler. Default: `preHandler`.
+   */
+  readonly hook?: 'onRequest' | 'preHandler';
+  /** Identifies the caller. Default: the IPv4 address or the IPv6 /64 network of `request.ip`. */
   readonly scope?: (request: FastifyRequest) => string;
   /** Routes with the same name share one limit, and need the same `limit` and `window`. Default: a limit per route. */
   readonly name?: string;
@@ -17,22 +25,26 @@ export interface RateLimitOptions extends RateLimiterOptions {
   readonly whenUnavailable?: 'reject' | 'allow';
 }
 
+/** Counts a request, and rejects if the request must be refused. */
+export type RateCheck = (request: FastifyRequest, reply: FastifyReply) => Promise<void>;
+
 const TIMEOUT_MS = 1_000;
 const RATE_LIMIT_OPTIONS: NamesOf<RateLimitOptions> = {
   limit: true,
   window: true,
+  hook: true,
   scope: true,
   name: true,
   timeout: true,
   whenUnavailable: true,
 };
 
-/** Adds the rate limit as the route's last `preHandler` hook. */
-export function addRateLimit(client: Client, route: RouteOptions, options: RateLimitOptions): void {
+/** Adds the rate limit as the route's last `preHandler` hook, or returns it for the plugin's `onRequest` hook. */
+export function addRateLimit(client: Client, route: RouteOptions, options: RateLimitOptions): RateCheck | undefined {
   if (typeof options !== 'object' || options === null) throw invalid('rateLimit needs { limit, window }', options);
   checkOptions(DEFAULT_POLICY, 'rateLimit', options, RATE_LIMIT_OPTIONS, rejectAll);
   const { limit, window, name, timeout = TIMEOUT_MS, whenUnavailable = 'reject' } = options;
-  const { scope = (request: FastifyRequest): string => request.ip } = options;
+  const { scope = (request: FastifyRequest): string => callerNetwork(request.ip), hook = 'preHandler' } = options;
   // Creating a limiter validates `limit` and `window`, and sends nothing.
   client.rateLimiter('http', { limit, window });
   checkMs('timeout', timeout);
@@ -41,6 +53,7 @@ export function addRateLimit(client: Client, route: RouteOptions, options: RateL
   if (whenUnavailable !== 'reject' && whenUnavailable !== 'allow') {
     throw invalid("whenUnavailable must be 'reject' or 'allow'", whenUnavailable);
   }
+  if (hook !== 'onRequest' && hook !== 'preHandler') throw invalid("hook must be 'onRequest' or 'preHandler'", hook);
   const check = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
     const id = computeDigest(name ?? formatRoute(request), identifyCaller('rateLimit.scope', scope, request));
     let decision: RateDecision;
@@ -54,5 +67,8 @@ export function addRateLimit(client: Client, route: RouteOptions, options: RateL
     setRetryAfter(reply, decision.retryAfter);
     throw new HttpError('QUORATE_RATE_LIMITED', `the limit is ${limit} requests per ${window} ms`);
   };
+  // An `onRequest` hook of the route would run after the application's hooks, which often authenticate.
+  if (hook === 'onRequest') return check;
   route.preHandler = [...[route.preHandler ?? []].flat(), check];
+  return undefined;
 }

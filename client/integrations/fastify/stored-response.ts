@@ -1,37 +1,100 @@
 /** Converts between a response and the JSON record that is stored under its idempotency key. */
-import type { FastifyReply } from 'fastify';
+import { isUtf8 } from 'node:buffer';
+import zlib from 'node:zlib';
+
+export type HeaderValues = Readonly<Record<string, number | string | string[] | undefined>>;
+
+/** A response as Node.js receives it, after all hooks. */
+export interface RawResponse {
+  readonly status: number;
+  readonly headers: HeaderValues;
+  readonly body: Buffer;
+  readonly trailers?: HeaderValues | undefined;
+}
 
 export interface StoredResponse {
   readonly status: number;
-  readonly headers: Readonly<Record<string, string>>;
+  readonly headers: HeaderValues;
   /** In base64. Absent if the response had no body. */
   readonly body?: string;
+  /** Absent in records of 0.2.0, which have the body from before the route's `onSend` hooks. */
+  readonly final?: {
+    /** The headers that were set before the handler ran, but were not sent. */
+    readonly removed: readonly string[];
+    /** The `Accept-Encoding` header of the first request. */
+    readonly accepted: string;
+    readonly trailers?: HeaderValues | undefined;
+  };
+}
+
+/** The parts of a response that depend on the request, and not on the handler. */
+export interface ResponseContext {
+  /** The response headers from before the handler, such as a request ID. Each replay gets new ones. */
+  readonly before: HeaderValues;
+  /** The request's `Accept-Encoding` header. */
+  readonly accepted: string;
+  readonly replayCookies: boolean;
 }
 
 /** The largest body that is stored. Every member keeps each stored body in memory until it expires. */
-const BODY_BYTES_MAX = 65_536;
-/** The headers that belong to the result. Others, such as `set-cookie`, belong to one exchange. */
-const HEADERS = ['content-type', 'content-encoding', 'location'] as const;
+export const BODY_BYTES_MAX = 65_536;
+/** The longest JSON text of the stored headers and trailers. */
+const HEADERS_LENGTH_MAX = 65_536;
+/** Bounds the time for which decompressing a stored body blocks the event loop. */
+const DECODED_BYTES_MAX = 4 * 1_024 * 1_024;
+/** A replay takes these headers only from the record. */
+export const RESULT_HEADERS: readonly string[] = ['content-type', 'content-encoding', 'location'];
+const TRANSPORT_HEADER = /^(:status|connection|content-length|date|keep-alive|trailer|transfer-encoding)$/;
+const BINARY_TYPE = /^(application\/octet-stream|audio\/|image\/(?!svg)|video\/)/;
+const DECODERS = new Map<unknown, typeof zlib.gunzipSync | undefined>([
+  ['gzip', zlib.gunzipSync],
+  ['deflate', zlib.inflateSync],
+  ['br', zlib.brotliDecompressSync],
+  // Node.js 20 has no Zstandard.
+  ['zstd', Reflect.get(zlib, 'zstdDecompressSync') as typeof zlib.gunzipSync | undefined],
+]);
 
-/** Returns the status that Fastify will send. The status of a `Response` object is applied only after the hooks. */
-export function responseStatus(reply: FastifyReply, payload: unknown): number {
-  return payload instanceof Response ? payload.status : reply.statusCode;
+/** Returns the record of a response, or undefined if its headers are too large. */
+export function toRecord(sent: RawResponse, context: ResponseContext): StoredResponse | undefined {
+  const { before, accepted, replayCookies } = context;
+  const { status, body, trailers } = sent;
+  const kept = Object.entries(sent.headers).filter(([name, value]) => {
+    if (TRANSPORT_HEADER.test(name) || (name === 'set-cookie' && !replayCookies)) return false;
+    return RESULT_HEADERS.includes(name) || String(value) !== String(before[name]);
+  });
+  const headers = Object.fromEntries(
+    kept.map(([name, value]) => [name, Array.isArray(value) ? value.map(String) : String(value)]),
+  );
+  if (JSON.stringify([headers, trailers]).length > HEADERS_LENGTH_MAX) return undefined;
+  const removed = Object.keys(before).filter((name) => sent.headers[name] === undefined);
+  const final = { removed, accepted, trailers };
+  return { status, headers, ...(body.length > 0 && { body: body.toString('base64') }), final };
 }
 
-/** Returns the record of a serialized response, or undefined if its body is a stream or too large. */
-export function captureResponse(reply: FastifyReply, payload: unknown): StoredResponse | undefined {
-  const present = HEADERS.filter((name) => reply.hasHeader(name));
-  const headers = Object.fromEntries(present.map((name) => [name, String(reply.getHeader(name))]));
-  const head = { status: reply.statusCode, headers };
-  if (payload === undefined || payload === null) return head;
-  if (typeof payload !== 'string' && !Buffer.isBuffer(payload)) return undefined;
-  if (Buffer.byteLength(payload) > BODY_BYTES_MAX) return undefined;
-  return { ...head, body: Buffer.from(payload).toString('base64') };
+/** Returns the response to a repeated request. It is decompressed if that request accepts other encodings. */
+export function fromRecord(stored: StoredResponse, { before, accepted }: ResponseContext): RawResponse {
+  const { status, final } = stored;
+  const fresh = Object.entries(before).filter(([name]) => final !== undefined && !final.removed.includes(name));
+  const headers = { ...Object.fromEntries(fresh), ...stored.headers, 'idempotent-replayed': 'true' };
+  const response = { status, headers, body: Buffer.from(stored.body ?? '', 'base64'), trailers: final?.trailers };
+  return final === undefined || final.accepted === accepted ? response : decompress(response);
 }
 
-/** Sets the stored status and headers on `reply`, and returns the stored body. */
-export function restore(reply: FastifyReply, { status, headers, body }: StoredResponse): Buffer | null {
-  for (const name of HEADERS) void reply.removeHeader(name);
-  void reply.code(status).headers({ ...headers, 'idempotent-replayed': 'true' });
-  return body === undefined ? null : Buffer.from(body, 'base64');
+/** Removes the content encoding. A response that cannot be decompressed is returned unchanged. */
+export function decompress(response: RawResponse): RawResponse {
+  const { 'content-encoding': encoding, ...headers } = response.headers;
+  const decode = DECODERS.get(encoding);
+  if (decode === undefined) return response;
+  try {
+    return { ...response, headers, body: decode(response.body, { maxOutputLength: DECODED_BYTES_MAX }) };
+  } catch {
+    return response;
+  }
+}
+
+/** Returns the body for `onSend` hooks, which expect JSON and other text as a string. */
+export function toPayload({ headers, body }: RawResponse): string | Buffer | undefined {
+  const type = headers['content-type'];
+  if (body.length === 0 && type === undefined) return undefined;
+  return isUtf8(body) && !BINARY_TYPE.test(String(type)) ? body.toString() : body;
 }

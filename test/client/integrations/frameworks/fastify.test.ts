@@ -2,7 +2,6 @@
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { Readable } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
 import {
   fastify,
   type FastifyInstance,
@@ -24,6 +23,7 @@ import { startServer } from '../../../../server/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { startWithClients, waitFor } from '../../fixture.js';
 import { connectSettings } from '../../fixture-internals.js';
+import { driveCluster } from './drive.js';
 
 let cluster: TestCluster;
 let client: Client;
@@ -63,17 +63,8 @@ function inject(app: FastifyInstance, { headers, ...options }: InjectOptions = {
   return app.inject({ method: 'POST', url: '/orders/1', headers: Object.fromEntries(all), ...options });
 }
 
-/** Like `cluster.advanceUntil`, but in small steps, because Fastify also needs the real event loop. */
-async function drive<Result>(work: Promise<Result>, timeLimit = 30_000): Promise<Result> {
-  const deadline = cluster.now + timeLimit;
-  const settled = Promise.allSettled([work]).then(() => true);
-  while (!(await Promise.race([settled, setImmediate(false)]))) {
-    if (cluster.now >= deadline) throw new Error(`still pending after ${timeLimit} virtual ms`);
-    await cluster.advance(2);
-  }
-  return work;
-}
-
+const drive = <Result>(work: Promise<Result>, timeLimit?: number): Promise<Result> =>
+  driveCluster(cluster, work, timeLimit);
 const send = (app: FastifyInstance, options?: InjectOptions): Promise<Response> => drive(inject(app, options));
 const refusalOf = (response: Response): unknown => [
   response.statusCode,
@@ -141,6 +132,8 @@ describe('the Fastify plugin', () => {
     [{ idempotent: true }, 'config.quorate has no option "idempotent"'],
     [{ idempotency: true }, 'idempotency.scope must be a function'],
     [{ idempotency: { scope, ttl: -1 } }, 'ttl must be above 0'],
+    [{ idempotency: { scope, replayCookies: 1 } }, 'idempotency.replayCookies must be true or false'],
+    [{ rateLimit: { limit: 1, window: 100, hook: 'onSend' } }, "hook must be 'onRequest' or 'preHandler'"],
     [{ rateLimit: { max: 1 } }, 'rateLimit has no option "max"'],
     [{ rateLimit: { limit: 1, window: '1 minute' } }, 'window must be a whole number'],
     [{ rateLimit: { limit: 1, window: 100, whenUnavailable: 'skip' } }, "whenUnavailable must be 'reject' or 'allow'"],
@@ -203,6 +196,26 @@ describe('a Fastify route with idempotency keys', () => {
     expect((await send(app, { body: { cents: 1 } })).json()).toEqual({ run: 1 });
   });
 
+  it('ignores the order of JSON fields, but not of array elements', async () => {
+    const app = await idempotent();
+    await send(app, { body: { a: [1, { b: 2, c: 3 }], d: null } });
+    expect((await send(app, { body: { d: null, a: [1, { c: 3, b: 2 }] } })).json()).toEqual({ run: 1 });
+    expect((await send(app, { body: { a: [{ b: 2, c: 3 }, 1], d: null } })).statusCode).toBe(422);
+  });
+
+  it('gives the handler a lock whose fencing token grows with each attempt', async () => {
+    const app = await idempotent(
+      async ({ quorateLock }, reply) => {
+        quorateLock?.assertHeld();
+        return reply.code(503).send({ token: quorateLock?.token ?? null });
+      },
+      { required: false },
+    );
+    const first = (await send(app)).json().token;
+    expect((await send(app)).json().token).toBeGreaterThan(first);
+    expect((await send(app, { headers: { 'idempotency-key': undefined } })).json()).toEqual({ token: null });
+  });
+
   it('accepts a retry with a different body if the custom `fingerprint` function returns the same value', async () => {
     const app = await idempotent(count, { fingerprint: () => 'same' });
     await send(app, { body: { sentAt: 1 } });
@@ -258,9 +271,9 @@ describe('a Fastify route with idempotency keys', () => {
   });
 
   it.each<[string, RouteHandlerMethod]>([
-    ['a stream', async () => Readable.from(['text'])],
+    ['a stream above 64 KiB', async () => Readable.from(['x'.repeat(65_536), 'x'])],
     ['a body above 64 KiB', async () => 'x'.repeat(65_537)],
-    ['a hijacked response', (_, reply) => void reply.hijack().raw.end('text')],
+    ['headers above 64 KiB', (_, reply) => reply.header('link', 'x'.repeat(65_537)).send('text')],
   ])(
     'responds with 409 to a retry if the original response could not be stored for replay (%s)',
     async (_, handler) => {
@@ -302,7 +315,9 @@ describe('a Fastify route with idempotency keys', () => {
       cluster.kill('m1');
       return 'charged';
     });
+    const start = cluster.now;
     expect((await drive(inject(app), 11_000)).body).toBe('charged');
+    expect(cluster.now - start, 'the response waits for the attempt to store it').toBeGreaterThan(5_000);
     await cluster.advance(60_000);
     expect(logged).toEqual(['the response may not be stored: a retry can run the handler again']);
   });
@@ -373,6 +388,38 @@ describe('a Fastify rate limit', () => {
     expect([await status('/a'), await status('/a', { method: 'HEAD' }), await status('/a?x')]).toEqual([200, 429, 429]);
     expect([await status('/a', { remoteAddress: '127.0.0.2' }), await status('/b')]).toEqual([200, 200]);
     expect([await status('/c'), await status('/d')]).toEqual([200, 429]);
+  });
+
+  it.each([
+    ['2001:db8::1', '2001:0DB8:0:0:ffff::2', 429],
+    ['2001:db8::1', '2001:db8:0:1::1', 200],
+    ['2001::1:2:3:4:5', '2001:0:0:1::', 429],
+    ['fe80::1%eth0', 'fe80::2', 429],
+    ['::ffff:192.0.2.1', '192.0.2.1', 429],
+    ['::ffff:192.0.2.1', '::ffff:192.0.2.2', 200],
+    ['64:ff9b::192.0.2.1', '64:ff9b::192.0.2.2', 200],
+  ])('after %s has reached the limit, responds to %s with %i', async (first, second, status) => {
+    const app = addRoute(await create({ client }), { rateLimit: { limit: 1, window: 60_000 } });
+    expect((await send(app, { remoteAddress: first })).statusCode).toBe(200);
+    expect((await send(app, { remoteAddress: second })).statusCode).toBe(status);
+  });
+
+  it.each([
+    ['application', 'onRequest'],
+    ['application', 'preHandler'],
+    ['route', 'onRequest'],
+    ['route', 'preHandler'],
+  ])("with hook 'onRequest', limits the password checks in the %s's %s hook", async (owner, hook) => {
+    const app = await create({ client });
+    const authenticate = async (): Promise<void> => {
+      runs += 1;
+      throw Object.assign(new Error('wrong password'), { statusCode: 401 });
+    };
+    if (owner === 'application') app.addHook(hook as 'onRequest', authenticate);
+    const quorate = { rateLimit: { limit: 2, window: 60_000, hook: 'onRequest' } } as const;
+    app.post('/orders/:id', { config: { quorate }, ...(owner === 'route' && { [hook]: authenticate }) }, count);
+    const responses = await drive(Promise.all(Array.from({ length: 50 }, () => inject(app))));
+    expect([runs, responses.filter(({ statusCode }) => statusCode === 429).length]).toEqual([2, 48]);
   });
 
   it("responds with 503 during a cluster outage, unless whenUnavailable is 'allow'", async () => {

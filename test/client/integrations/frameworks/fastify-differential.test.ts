@@ -1,0 +1,200 @@
+/** Compares idempotent routes with the same routes without the plugin, and replays with first responses, over HTTP. */
+import { once } from 'node:events';
+import { type IncomingMessage, request as httpRequest } from 'node:http';
+import { connect as connectHttp2 } from 'node:http2';
+import { PassThrough, Readable } from 'node:stream';
+import { buffer, text } from 'node:stream/consumers';
+import { fastify, type FastifyInstance, type RouteHandlerMethod } from 'fastify';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { type Client, connect } from '../../../../client/index.js';
+import { fastifyQuorate, type IdempotencyOptions } from '../../../../client/integrations/fastify/index.js';
+import { startServer } from '../../../../server/index.js';
+import { CARD, compress, continuingHandlers, handlers, mask, type Setup, setups } from './fastify-cases.js';
+
+let member: Awaited<ReturnType<typeof startServer>>;
+let client: Client;
+let apps = 0;
+let runs = 0;
+
+beforeAll(async () => {
+  member = await startServer({ dataDir: ':memory:' });
+  client = await connect(member);
+});
+afterAll(() => client.close().then(() => member.stop()));
+
+/** Serves a route for each handler. Without `options`, the application does not have the plugin. */
+async function listen(
+  setup: Setup,
+  routes: Record<string, RouteHandlerMethod>,
+  options?: Partial<IdempotencyOptions>,
+  app: FastifyInstance = fastify({ forceCloseConnections: true }),
+): Promise<FastifyInstance> {
+  const caller = String((apps += 1));
+  await setup.before?.(app);
+  if (options !== undefined) await app.register(fastifyQuorate, { client });
+  await setup.after?.(app);
+  app.addHook('preHandler', async ({ headers, socket }) => {
+    if (headers['x-disconnect'] !== undefined && !socket.destroyed) await once(socket.destroy(), 'close');
+  });
+  const config = { quorate: { idempotency: { scope: () => caller, timeout: 60_000, ...options } } };
+  for (const [name, handler] of Object.entries(routes)) {
+    app.post(toPath(name), { ...setup.route, config }, function (request, reply) {
+      runs += 1;
+      app.server.emit('handler');
+      return handler.call(this, request, reply);
+    });
+  }
+  await app.listen({ host: '127.0.0.1', port: 0 });
+  return app;
+}
+
+const toPath = (name: string): string => `/${name.replaceAll(' ', '-')}`;
+
+async function post(app: FastifyInstance, name = 'route', extra: Record<string, string> = {}) {
+  const request = httpRequest(app.listeningOrigin + toPath(name), {
+    method: 'POST',
+    agent: false,
+    headers: { 'idempotency-key': 'k', 'accept-encoding': 'gzip', ...extra },
+  });
+  const [response] = (await once(request.end(), 'response')) as [IncomingMessage];
+  const body = (await buffer(response)).toString('latin1');
+  const { date: _, 'content-length': length, 'transfer-encoding': chunked, ...rest } = response.headers;
+  const { 'idempotent-replayed': replayed, ...headers } = rest;
+  const content = { status: response.statusCode ?? 0, headers, body, trailers: response.trailers };
+  return { content, framing: { length, chunked }, replayed };
+}
+
+/** Sends a request whose connection closes before the handler runs. */
+async function abandon(app: FastifyInstance, name = 'route', key = 'k'): Promise<void> {
+  const started = once(app.server, 'handler');
+  await expect(post(app, name, { 'idempotency-key': key, 'x-disconnect': '1' })).rejects.toThrow(/hang up|ECONNRESET/);
+  await started;
+}
+
+describe.each(Object.entries(setups))('an idempotent route with %s', (title, setup) => {
+  const routes = { ...handlers, ...(title === 'no hooks' && continuingHandlers) };
+  const names = Object.keys(routes).filter((name) => !setup.broken?.test(name));
+  let plain: FastifyInstance;
+  let idempotent: FastifyInstance;
+  beforeAll(async () => {
+    plain = await listen(setup, routes);
+    idempotent = await listen(setup, routes, { replayCookies: true });
+  });
+  afterAll(() => Promise.all([plain.close(), idempotent.close()]));
+
+  it.each(names)('responds and replays like a plain route if the handler %s', async (name) => {
+    const expected = await post(plain, name);
+    runs = 0;
+    expect(await post(idempotent, name)).toEqual(expected);
+    const { content, replayed } = await post(idempotent, name);
+    expect(content).toEqual(expected.content);
+    expect([runs, replayed]).toEqual(content.status >= 500 ? [2, undefined] : [1, 'true']);
+  });
+
+  // On a closed connection, Fastify produces no response in the excluded cases.
+  const responding = names.filter(
+    (name) => title !== 'a failing onSend' && !/resolves with nothing|fails at once/.test(name),
+  );
+  it.each(responding)('sends the plain response to a retry after a disconnect if the handler %s', async (name) => {
+    const { content } = await post(plain, name);
+    runs = 0;
+    await abandon(idempotent, name, 'abandoned');
+    expect((await post(idempotent, name, { 'idempotency-key': 'abandoned' })).content).toEqual(content);
+    expect(runs).toBe(content.status >= 500 ? 2 : 1);
+  });
+});
+
+describe('a repeated request', () => {
+  async function start(setup: Setup, route: RouteHandlerMethod, options = {}): Promise<FastifyInstance> {
+    const app = await listen(setup, { route }, options);
+    onTestFinished(() => app.close());
+    runs = 0;
+    return app;
+  }
+
+  it('gets the masked body even if the hook depends on state that the handler sets', async () => {
+    const secret = new WeakSet<object>();
+    const onSend: typeof mask = async (request, reply, payload) =>
+      secret.has(request as object) ? mask(request, reply, payload) : payload;
+    const app = await start({ route: { onSend } }, (request) => {
+      secret.add(request);
+      return CARD;
+    });
+    expect([(await post(app)).content.body, (await post(app)).content.body]).toEqual(['****4444', '****4444']);
+  });
+
+  it("runs the hooks, and gets its own request ID and cookies but not the handler's cookies", async () => {
+    const payloads: unknown[] = [];
+    const route: Setup['route'] = {
+      onRequest: async ({ id }, reply) => void reply.header('x-request-id', id),
+      onSend: async ({ id }, reply, payload) => {
+        payloads.push(payload);
+        void reply.header('set-cookie', `seen=${id}`);
+      },
+      onResponse: async (_, reply) => void payloads.push(reply.statusCode),
+    };
+    const app = await start({ route, after: compress }, (_, reply) =>
+      reply.code(201).header('set-cookie', 'a=1').send('text'),
+    );
+    await post(app);
+    expect((await post(app)).content.headers).toMatchObject({ 'x-request-id': 'req-2', 'set-cookie': ['seen=req-2'] });
+    expect(payloads).toEqual(['text', 201, 'text', 201]);
+  });
+
+  it.each(['gzip', 'deflate', 'br'])('gets a decompressed body if it no longer accepts %s', async (encoding) => {
+    const app = await start({ after: compress }, () => 'text');
+    expect((await post(app, 'route', { 'accept-encoding': encoding })).content.headers['content-encoding']).toBe(
+      encoding,
+    );
+    const { headers, body } = (await post(app, 'route', { 'accept-encoding': 'identity' })).content;
+    expect([headers['content-encoding'], body, runs]).toEqual([undefined, 'text', 1]);
+  });
+
+  it('gets the stream that an async handler sent without returning reply', async () => {
+    const app = await start({}, async (_, reply) => void reply.send(Readable.from(['text'])));
+    expect([(await post(app)).content.body, (await post(app)).content.body, runs]).toEqual(['text', 'text', 1]);
+  });
+
+  it('gets the stored response over HTTP/2', async () => {
+    const server = fastify({ http2: true }) as unknown as FastifyInstance;
+    const app = await listen({}, { route: ({ id }) => Readable.from([id]) }, {}, server);
+    const session = connectHttp2(app.listeningOrigin);
+    onTestFinished(async () => {
+      session.destroy();
+      await app.close();
+    });
+    const send = (): Promise<string> =>
+      text(session.request({ ':method': 'POST', ':path': '/route', 'idempotency-key': 'k' }).end());
+    expect([await send(), await send()]).toEqual(['req-1', 'req-1']);
+  });
+
+  const untilNoReplay = (app: FastifyInstance): Promise<void> =>
+    expect.poll(async () => (await post(app)).content.body, { timeout: 30_000 }).toContain('IDEMPOTENCY_NO_REPLAY');
+
+  it.each<[string, RouteHandlerMethod]>([
+    ['resolves with nothing', async () => undefined],
+    ['returns reply and never sends', async (_, reply) => reply],
+    ['returns an endless stream', async () => new PassThrough()],
+  ])('gets 409 after a disconnect if the handler %s', async (_, handler) => {
+    const app = await start({}, handler, { timeout: 1_000 });
+    await abandon(app);
+    await untilNoReplay(app);
+    expect(runs).toBe(1);
+  });
+
+  it('gets 409 instead of a truncated body if the first stream failed halfway', async () => {
+    const stream = new PassThrough();
+    stream.write('half');
+    const app = await start(
+      {},
+      (_, reply) => {
+        void reply.send(stream);
+        stream.once('data', () => stream.destroy(new Error('disk error')));
+      },
+      { timeout: 1_000 },
+    );
+    await expect(post(app)).rejects.toThrow(/aborted|hang up|ECONNRESET/);
+    await untilNoReplay(app);
+    expect(runs).toBe(1);
+  });
+});
