@@ -19,6 +19,7 @@ export const entryPoints: readonly EntryPoint[] = [
   { subpath: './otel', module: 'client/integrations/otel/index', formerly: 'client/otel/index' },
   { subpath: './nestjs', module: 'client/integrations/nestjs/index', formerly: 'client/nestjs/index' },
   { subpath: './fastify', module: 'client/integrations/fastify/index', formerly: 'client/fastify/index' },
+  { subpath: './rate-limit', module: 'client/integrations/rate-limit/index' },
   { subpath: './renewer', module: 'client/calls/renewer/renewer', formerly: 'client/worker/renewer', isWorker: true },
   { subpath: './server', module: 'server/index' },
   { subpath: './testing', module: 'testing/index' },

@@ -107,7 +107,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
 
   beforeAll(async () => {
     await unpackPackage(await pack(project), project);
-    for (const name of ['@nestjs', '@types', 'express', 'fastify']) {
+    for (const name of ['@fastify', '@nestjs', '@types', 'express', 'express-rate-limit', 'fastify']) {
       await symlink(join(root, 'node_modules', name), join(project, 'node_modules', name));
     }
     // Most NestJS projects are CommonJS. The guide's program is an ES module.
@@ -191,6 +191,11 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     );
     expect(receipts.size).toBe(1);
     expect(all.flatMap((program) => outputOf(program).match(/charges: /g) ?? [])).toHaveLength(1);
+  });
+
+  it.each([0, 1])('runs example %i of the guide to rate limit stores', async (index) => {
+    await write(`store-${index}.js`, blocksOf('rate-limit-stores', 'frameworks')[index]);
+    expect(await node(`store-${index}.js`)).toEqual({ stdout: '99\n', stderr: '' });
   });
 
   it.each([

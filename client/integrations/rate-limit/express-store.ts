@@ -1,0 +1,64 @@
+import type { Client } from '../../client.js';
+import { invalidArgument } from '../../core/quorate-error.js';
+import type { RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
+import { HitCounter, type RateLimitStoreOptions, unsupported } from './hit-counter.js';
+
+/** The `store` option of `express-rate-limit`, which calls these methods. */
+export interface ExpressRateLimitStore {
+  /** The store's name, by which the middleware distinguishes several limits on one request. */
+  readonly prefix: string;
+  /** Receives the options of the middleware. */
+  init(settings: {
+    readonly limit: unknown;
+    readonly windowMs: number;
+    readonly skipFailedRequests?: boolean;
+    readonly skipSuccessfulRequests?: boolean;
+  }): void;
+  /** Counts one request. */
+  increment(key: string): Promise<{ totalHits: number; resetTime: Date }>;
+  /** Throws UNSUPPORTED, because a permit cannot be returned. */
+  decrement(key: string): void;
+  /** Throws UNSUPPORTED, because other processes cache the state of the window. */
+  resetKey(key: string): void;
+}
+
+type Settings = Parameters<ExpressRateLimitStore['init']>[0];
+
+/**
+ * Returns a store for one `express-rate-limit` middleware. With `skipFailedRequests`, `skipSuccessfulRequests` or a
+ * function as `limit`, the store's initialization and every request fail with UNSUPPORTED.
+ *
+ * @throws INVALID_ARGUMENT for an invalid option, or UNSUPPORTED on etcd.
+ */
+export function expressRateLimitStore(client: Client, options: RateLimitStoreOptions): ExpressRateLimitStore {
+  const counter = new HitCounter('expressRateLimitStore', client, options);
+  let received: Settings | undefined;
+  let users = 0;
+  return {
+    prefix: `${options.name}/`,
+    init(settings) {
+      received = settings;
+      users += 1;
+      counter.check(limiterOptions(received, users));
+    },
+    async increment(key) {
+      // The middleware only logs an error of `init`, so each request checks the settings again.
+      const { current, ttl } = await counter.hit([key], limiterOptions(received, users));
+      return { totalHits: current, resetTime: new Date(Date.now() + ttl) };
+    },
+    decrement() {
+      throw unsupported('decrement');
+    },
+    resetKey() {
+      throw unsupported('resetKey');
+    },
+  };
+}
+
+function limiterOptions(settings: Settings | undefined, users: number): RateLimiterOptions {
+  if (settings === undefined || users > 1) throw invalidArgument(`a store belongs to 1 middleware, not to ${users}`);
+  if (settings.skipFailedRequests) throw unsupported('skipFailedRequests');
+  if (settings.skipSuccessfulRequests) throw unsupported('skipSuccessfulRequests');
+  if (typeof settings.limit === 'function') throw unsupported('a function as limit');
+  return { limit: settings.limit as number, window: settings.windowMs };
+}

@@ -1,0 +1,4 @@
+/** The entry point `quorate/rate-limit`: stores for rate limit middleware. It imports no framework. */
+export { expressRateLimitStore, type ExpressRateLimitStore } from './express-store.js';
+export { fastifyRateLimitStore, type FastifyRateLimitStore } from './fastify-store.js';
+export type { RateLimitStoreOptions } from './hit-counter.js';
