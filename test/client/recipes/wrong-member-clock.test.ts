@@ -68,7 +68,7 @@ it("a new schedule follows a single member's corrected wall clock, while a rate 
   stepClock(cluster, -HOUR);
   expect(await (await cluster.connect('b')).rateLimiter('r', RATE).take()).toMatchObject({ ok: false });
   let runs = 0;
-  client.cron('c', { rule: '* * * * *' }, () => void (runs += 1));
+  client.cron('c', { rule: '* * * * *', timezone: 'UTC' }, () => void (runs += 1));
   await cluster.advance(70_000);
   expect(runs).toBe(1);
 });
