@@ -167,6 +167,7 @@ function checkOp(op: TxnOp): void {
       return checkBytes('value', op.value);
     case 'add':
     case 'enqueue':
+    case 'rerun':
     case 'claim':
     case 'getOne':
       return checkKey(op.key);

@@ -31,7 +31,7 @@ interface SentTxn {
   readonly failure: readonly SentOp[];
 }
 
-const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'claim']);
+const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'rerun', 'claim']);
 
 /** Resolves with undefined if a lock in `guards` is no longer held. */
 export function sendTxn(deps: TxnDeps, txn: SentTxn, options: CallOptions): Promise<TxnResponse> {

@@ -47,7 +47,7 @@ export type TxnOp =
   | { readonly kind: 'fence'; readonly key: Bytes; readonly token: number }
   | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
   | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> }
-  | { readonly kind: 'enqueue'; readonly key: string; readonly fields: EnqueueFields }
+  | { readonly kind: 'enqueue' | 'rerun'; readonly key: string; readonly fields: EnqueueFields }
   | { readonly kind: 'claim'; readonly key: string; readonly fields: ClaimFields }
   /** `name` is the lock's name in the cluster, which includes the namespace of its holder. */
   | { readonly kind: 'release'; readonly name: Buffer; readonly attempt: string };
@@ -59,7 +59,7 @@ type ClaimFields = Readonly<
 >;
 
 /** The operations that the generated code encodes. */
-type GeneratedOp = Extract<TxnOp, { kind: 'add' | 'enqueue' | 'claim' }>;
+type GeneratedOp = Extract<TxnOp, { kind: 'add' | 'enqueue' | 'rerun' | 'claim' }>;
 
 export interface AddFields extends Pick<PutFields, 'lease'> {
   readonly min?: number | undefined;
@@ -173,6 +173,7 @@ const opFields = {
   enqueue: 1003,
   claim: 1004,
   release: 1005,
+  rerun: 1006,
 } as const;
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
@@ -215,8 +216,8 @@ function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnO
 
 function encoded(namespace: Namespace, op: GeneratedOp): Uint8Array {
   const key = bufferFrom(boundsOf(namespace, op.key).key);
-  if (op.kind === 'enqueue') return EnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
   if (op.kind === 'claim') return ClaimRequest.encode({ prefix: key, ...op.fields }).finish();
+  if (op.kind !== 'add') return EnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
   const { min, max, lease, reportBounds } = op.options;
   return AddRequest.encode({
     key,

@@ -1,9 +1,10 @@
-/** `queues list`, `queues show`, `queues dead`, `queues retry`, `queues discard` and `queues remove`. */
+/** The `queues` commands, which show work queues and change their jobs. */
 import {
   type ActiveJob,
   type DeadLetterRepair,
   type QueueConsumer,
   type QueueInfo,
+  queueOf,
   queues,
   readDeadLetters,
   readQueueDetails,
@@ -91,6 +92,19 @@ function repairCommand(repair: DeadLetterRepair, verb: string): Command {
     if (call.opts.has('all') === (call.args[1] !== undefined)) throw usageError('give either an ID or --all');
     return command(call);
   };
+}
+
+export const release: Command = jobCommand('release', 'released', 'active job');
+export const cancel: Command = jobCommand('cancel', 'canceled', 'job');
+
+function jobCommand(method: 'release' | 'cancel', verb: string, noun: string): Command {
+  return namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {
+    const queue = await queueOf(scope, name);
+    if (!(await queue[method](id))) {
+      throw new Failure('notFound', `the queue ${JSON.stringify(name)} has no ${noun} ${JSON.stringify(id)}`);
+    }
+    return doneView(oneLine(`${verb} the job ${id} of ${name}`), { [verb]: id });
+  });
 }
 
 export const remove: Command = namedCommand(queues, async ({ name, stats }, scope) => {

@@ -53,7 +53,7 @@ export const queues: Recipe<QueueInfo> = {
   },
 };
 
-async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
+export async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
   return (await scope.client()).queue(name, { value: ANY_JOB });
 }
 

@@ -8,7 +8,8 @@
  *   3   users and roles: ChangeAuthCommand, and the caller of every command; members with https peer URLs
  *   4   alarms: ChangeAlarmCommand
  *   5   the transaction operations `add`, `append`, `enqueue` and `claim`, and the comparison `count`
- *   6   writes that use the reserve during a NOSPACE alarm; a closed session is freed at once; the operation `release`
+ *   6   writes that use the reserve during a NOSPACE alarm; a closed session is freed at once; the operations `release`
+ *       and `rerun`
  */
 export const FEATURE_LEVEL = 6;
 

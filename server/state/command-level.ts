@@ -3,6 +3,7 @@ import { commandFacts } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
 import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
 import { lookUpOpKind } from './txn/op-kinds.js';
+import { RERUN_LEVEL } from './txn/queue.js';
 
 /** Members of older releases reject https peer URLs as invalid. */
 const SECURE_PEERS_LEVEL = 3;
@@ -16,6 +17,7 @@ export function levelOf(command: Command): number {
 }
 
 function levelOfOp(op: TxnOp): number {
+  if (op.kind === 'enqueue' && op.isRerun === true) return RERUN_LEVEL;
   if (op.kind !== 'txn') return lookUpOpKind(op).level;
   let level = op.compares.some(({ target }) => target === 'count') ? COUNT_COMPARE_LEVEL : 0;
   for (const branch of [op.success, op.failure]) for (const inner of branch) level = Math.max(level, levelOfOp(inner));

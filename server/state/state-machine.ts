@@ -85,7 +85,6 @@ export class StateMachine {
   #compaction: Compaction;
   /** Prepared large deletions. Each is garbage collected with its command, even if that is never applied. */
   #deletions = new WeakMap<Command, PreparedDeletion>();
-  #level: number;
   /** The size of the discarded data, which stands in for the state that is loaded in its place. */
   #discardedHeapBytes = 0;
 
@@ -97,7 +96,7 @@ export class StateMachine {
     this.#auth = auth;
     this.#alarms = alarms;
     this.#compaction = new Compaction(store);
-    this.#level = level;
+    store.level = level;
   }
 
   /** Returns a state machine with an empty store at revision 1. */
@@ -179,7 +178,7 @@ export class StateMachine {
 
   /** The cluster's feature level, like etcd's cluster version. Every member supports all commands up to it. */
   get level(): number {
-    return this.#level;
+    return this.#store.level;
   }
 
   get leases(): LeaseView {
@@ -287,7 +286,7 @@ export class StateMachine {
       case 'void':
         return this.#refused(refuse('UNKNOWN_COMMAND', 'a void write of no session'));
       case 'raiseLevel':
-        this.#level = Math.max(this.#level, command.level);
+        this.#store.level = Math.max(this.#store.level, command.level);
         return this.#applied({ kind: 'raiseLevel' }, { events: [], writes: [] });
       default:
         return this.#refused(unknownKind(command));
@@ -493,7 +492,7 @@ export class StateMachine {
   }
 
   #applyClusterTime(command: ClusterTimeCommand, entryTerm: number): Applied {
-    const { expired, writes } = this.#sessions.advance(command, entryTerm, this.#level >= FREED_ON_CLOSE_LEVEL);
+    const { expired, writes } = this.#sessions.advance(command, entryTerm, this.level >= FREED_ON_CLOSE_LEVEL);
     const grants = this.#store.grants.advance(this.#sessions.timeMs);
     const changes = { events: [], writes: [...writes, ...grants.writes], grantNames: grants.names };
     return this.#applied({ kind: 'clusterTime', expired }, changes);
@@ -506,7 +505,7 @@ export class StateMachine {
       const unauthenticated = this.authorize(caller, { kind: 'anyUser' });
       return this.#refused(unauthenticated ?? refuse('SESSION_EXPIRED', `session ${stamp.session}`));
     }
-    const admission = this.#sessions.admit(stamp, this.#userIdOf(caller), this.#level >= FREED_ON_CLOSE_LEVEL);
+    const admission = this.#sessions.admit(stamp, this.#userIdOf(caller), this.level >= FREED_ON_CLOSE_LEVEL);
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
     const { outcome, revision, events, writes, grantNames } = this.#applyOfSession(command, entryIndex, caller);

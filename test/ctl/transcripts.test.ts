@@ -385,6 +385,8 @@ it('quoratectl queues commands match their output snapshot', async () => {
   await text.all('queues retry mail a{}');
   await text.all('queues discard mail b{}');
   await text.all('queues retry mail nothing');
+  await text.all('queues release mail nothing');
+  await text.all('queues cancel mail nothing');
   await text.one('queues discard mail');
   await text.one('queues discard mail c1 --all');
   await text.one('queues retry mail --all');

@@ -143,6 +143,20 @@ it('quoratectl queues retry --all terminates even if the retried jobs are dead-l
   expect((await client.kv.get('queue/mail/depth'))?.text()).toBe('0');
 });
 
+it('quoratectl queues release restarts a hung job, and queues cancel deletes it', async () => {
+  const queue = client.queue('mail', { value });
+  const signals: AbortSignal[] = [];
+  void queue.process(({ signal }) => new Promise(() => void signals.push(signal)));
+  for (const data of ['first', 'rerun']) await queue.add(data, { id: 'a', rerun: true });
+  const areAborted = () => signals.map(({ aborted }) => aborted);
+  await expect.poll(areAborted).toEqual([false]);
+  expect(await json('queues release mail a')).toEqual({ released: 'a' });
+  await expect.poll(areAborted).toEqual([true, false]);
+  expect(await json('queues cancel mail a')).toEqual({ canceled: 'a' });
+  await expect.poll(areAborted).toEqual([true, true]);
+  expect((await ctl('queues cancel mail a')).code).toBe(3);
+});
+
 it('quoratectl queues remove deletes the jobs of a queue without stopping its running consumer', async () => {
   const queue = client.queue('mail', { value });
   const started: Job<string>[] = [];

@@ -109,6 +109,7 @@ const extensions = [
   'message etcdserverpb.ClaimRequest 6 done bool',
   'message etcdserverpb.ClaimRequest 7 id bytes',
   'message etcdserverpb.RequestOp 1005 request_release etcdserverpb.ReleaseRequest in request',
+  'message etcdserverpb.RequestOp 1006 request_rerun etcdserverpb.EnqueueRequest in request',
   'message etcdserverpb.ReleaseRequest 1 name bytes',
   'message etcdserverpb.ReleaseRequest 2 attempt string',
 ];

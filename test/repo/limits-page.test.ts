@@ -150,7 +150,10 @@ const expected: Record<string, () => number[]> = {
   'Size of a job': () => [constant('recipes/queue/records', 'PAYLOAD_BYTES_MAX', 'client')],
   'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
   'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],
-  'Lost consumers per job': () => [constant('recipes/queue/queue-upkeep', 'LOSSES_MAX', 'client')],
+  'Lost consumers per job': () => [
+    constant('recipes/queue/queue-upkeep', 'LOSSES_MAX', 'client'),
+    constant('recipes/queue/queue-upkeep', 'SHARED_LOSSES_MAX', 'client'),
+  ],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
   "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],
 };

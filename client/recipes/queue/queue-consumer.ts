@@ -26,6 +26,8 @@ interface Arrival {
 const GROUP_DIVISOR = 4;
 /** How long a separated group waits for the consumer's running jobs, which may never end. */
 const DRAIN_MS_MAX = 30_000;
+/** Bounds how long a group has the consumer to itself, because a hung job also loses a consumer with every deploy. */
+const SEPARATION_MS_PER_LOSS = 30_000;
 /** The longest time for which a slot stays closed after it has deferred a job. */
 const SLOT_PAUSE_MS_MAX = 1_000;
 /** The slots that one transaction withdraws. Its response can hold a job for each. */
@@ -203,7 +205,13 @@ export class QueueConsumer<Value> {
     // Acknowledgements that were in flight may have taken more jobs.
     const group = await this.#keepOneGroup();
     worker.signal.throwIfAborted();
-    await Promise.all(group.map((arrival) => this.#start(arrival)));
+    const groupEnded = Promise.all(group.map((arrival) => this.#start(arrival)));
+    await waitAtMost(
+      worker.deps.clock,
+      SEPARATION_MS_PER_LOSS * (group[0]?.job.losses ?? 1),
+      groupEnded,
+      worker.signal,
+    );
     this.#isSeparating = false;
     this.#opening = worker.spawn(this.#open(this.#slots));
     this.#changes.notify();

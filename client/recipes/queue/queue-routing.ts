@@ -43,7 +43,7 @@ export async function findCandidates(
   return { count: leases.size, freeSlot: free?.[0] };
 }
 
-/** Moves `job` from the slot `from` into `freeSlot`. Returns false if either slot has changed, or the store is full. */
+/** Moves `job` from the slot `from` into `freeSlot`. Returns false if the job is still in `from`. */
 export async function transfer(
   worker: Worker,
   { keys, deps }: QueueStore,
@@ -55,8 +55,11 @@ export async function transfer(
   const txn = deps
     .txn()
     .if(cmp(from.key).modRevision.equals(from.modRevision), cmp(freeSlot.key).exists(), cmp(target).absent())
-    .then(del(from.key), del(freeSlot.key), put(target, encodeJob(job)));
-  return (await commitUnlessFull(worker, txn))?.ok === true;
+    .then(del(from.key), del(freeSlot.key), put(target, encodeJob(job)))
+    // A request with an unknown outcome may have moved the job already.
+    .else(get(from.key));
+  const result = await commitUnlessFull(worker, txn);
+  return result !== undefined && (result.ok || result.results[0]?.modRevision !== from.modRevision);
 }
 
 /** Commits an optional write. Returns undefined on a full store, where waiting would keep the queue from draining. */

@@ -50,14 +50,14 @@ export class QueueStore {
   }
 
   /** Returns the operation that adds a new job. */
-  add(job: StoredJob, place: string, isUnique: boolean, maxDepth: number): Op<AddResult> {
+  add(job: StoredJob, place: string, isUnique: boolean, maxDepth: number, kind: 'enqueue' | 'rerun'): Op<AddResult> {
     const fields = {
       value: encodeJob(job),
       place: bufferFrom(place),
       id: isUnique ? bufferFrom(job.id) : EMPTY,
       maxDepth,
     };
-    return new Op({ kind: 'enqueue', key: this.prefix, fields }, undefined, (result) => this.#trace('added', result));
+    return new Op({ kind, key: this.prefix, fields }, undefined, (result) => this.#trace('added', result));
   }
 
   /** Returns the operation that stores a job again, or makes it a dead letter if it has an `error`. */

@@ -3,9 +3,9 @@ import { addition, cmp, del, get, type Op } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
+import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
-import { QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -40,6 +40,11 @@ export interface JobOptions {
   readonly id?: string;
   /** How many milliseconds the job waits before it joins the end of the queue. Default: 0. */
   readonly delay?: number;
+  /**
+   * If the queue has a job with this `id`, the new job runs after it instead of being dropped. Only the newest such job
+   * is kept, and it replaces a dead letter. Needs `id` and feature level 6, and excludes `delay`. Default: false.
+   */
+  readonly rerun?: boolean;
 }
 
 /** Options of {@link Queue.process}. */
@@ -83,7 +88,7 @@ export interface DeadLetter {
 }
 
 const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
-const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, delay: true };
+const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, delay: true, rerun: true };
 const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   concurrency: true,
   attempts: true,
@@ -119,9 +124,9 @@ export class Queue<Input, Output = Input> {
   }
 
   /**
-   * Adds a job, and returns its ID. `added` is false if the queue already has a job with that `id`.
+   * Adds a job, and returns its ID. `added` is false if the job was dropped because of a duplicate `id`.
    *
-   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE for a job above 256 KiB.
+   * @throws QUEUE_FULL, INVALID_VALUE, REQUEST_TOO_LARGE above 256 KiB, or UNSUPPORTED for `rerun` on older members.
    */
   async add(
     job: Input,
@@ -293,9 +298,12 @@ export class Queue<Input, Output = Input> {
     reading: CallOptions,
   ): Promise<{ readonly id: string; readonly op: Op<AddResult> }> {
     const store = this.#store;
-    const { id = randomId(store.deps.random, 3), delay = 0 } = options;
+    const { id = randomId(store.deps.random, 3), delay = 0, rerun = false } = options;
     if (options.id !== undefined) checkName('the ID of a job', id);
     checkInteger('delay', delay, 0, DELAY_MS_MAX);
+    if (typeof rerun !== 'boolean') throw invalid('rerun must be true or false', rerun);
+    if (rerun && (options.id === undefined || delay > 0))
+      throw invalidArgument('rerun needs an id, and cannot be combined with a delay');
     // Other consumers may read the job with another schema or codec.
     const warn = (error: QuorateError): void => warnOrThrow(store.deps, 'queue value', error);
     const payload = bufferFrom(await this.#values.encode(job, this.#hasConsumer ? undefined : warn));
@@ -306,6 +314,15 @@ export class Queue<Input, Output = Input> {
     // Any response carries the member's time.
     if (delay > 0 && store.deps.memberTime() === undefined) await store.deps.kv.get(store.prefix, reading);
     const stored = { id, failures: 0, losses: 0, payload };
-    return { id, op: store.add(stored, store.placeAfter(delay), options.id !== undefined, this.#maxDepth) };
+    return {
+      id,
+      op: store.add(
+        stored,
+        store.placeAfter(delay),
+        options.id !== undefined,
+        this.#maxDepth,
+        rerun ? 'rerun' : 'enqueue',
+      ),
+    };
   }
 }

@@ -208,6 +208,9 @@ export interface RequestOp {
     | //
     /** Quorate extension: releases a lock of the Coordination service. Its response is a PutResponse. */
     { $case: "requestRelease"; value: ReleaseRequest }
+    | //
+    /** Quorate extension: like request_enqueue, but a job with the ID of an unfinished job runs after that job. */
+    { $case: "requestRerun"; value: EnqueueRequest }
     | undefined;
 }
 
@@ -1262,6 +1265,9 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestRelease":
         ReleaseRequest.encode(message.request.value, writer.uint32(8042).fork()).join();
         break;
+      case "requestRerun":
+        EnqueueRequest.encode(message.request.value, writer.uint32(8050).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1362,6 +1368,14 @@ export const RequestOp: MessageFns<RequestOp> = {
             message.request = { $case: "requestRelease", value: ReleaseRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 1006: {
+            if (tag !== 8050) {
+              break;
+            }
+
+            message.request = { $case: "requestRerun", value: EnqueueRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1440,6 +1454,12 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestRelease": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "requestRelease", value: ReleaseRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestRerun": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestRerun", value: EnqueueRequest.fromPartial(object.request.value) };
         }
         break;
       }

@@ -86,7 +86,7 @@ function opToWire(op: TxnOp): wire.TxnOp {
         place: bytesFrom(op.place),
         id: bytesFrom(op.id),
       };
-      return { op: { $case: 'enqueue', value: { ...texts, maxDepth: op.maxDepth } } };
+      return { op: { $case: 'enqueue', value: { ...texts, maxDepth: op.maxDepth, rerun: op.isRerun === true } } };
     }
     case 'claim': {
       const { slot, lease, token, isDone: done } = op;

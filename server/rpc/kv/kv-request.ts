@@ -161,6 +161,8 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
       return appendFromWire(request.value);
     case 'requestEnqueue':
       return enqueueFromWire(request.value);
+    case 'requestRerun':
+      return enqueueFromWire({ ...request.value, rerun: true });
     case 'requestClaim':
       return claimFromWire(request.value);
     case 'requestRelease':

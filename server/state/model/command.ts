@@ -120,6 +120,8 @@ export interface EnqueueOp {
   readonly place: ByteString;
   readonly id: ByteString;
   readonly maxDepth: number;
+  /** Keeps a job with the ID of an unfinished job, to run after that job. */
+  readonly isRerun?: boolean;
 }
 
 /** Ends the attempt in a consumer's slot, and takes the next job. See ClaimRequest in proto/etcd/kv.proto. */

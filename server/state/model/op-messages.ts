@@ -21,7 +21,7 @@ export function appendFromWire({ prefix, value, lease }: Message<'prefix' | 'val
 }
 
 export function enqueueFromWire(
-  message: Message<'prefix' | 'value' | 'place' | 'id', { maxDepth: number }>,
+  message: Message<'prefix' | 'value' | 'place' | 'id', { maxDepth: number; rerun?: boolean }>,
 ): EnqueueOp {
   const { prefix, value, place, id, maxDepth } = message;
   return {
@@ -31,6 +31,7 @@ export function enqueueFromWire(
     place: byteStringFrom(place),
     id: byteStringFrom(id),
     maxDepth,
+    ...(message.rerun === true && { isRerun: true }),
   };
 }
 

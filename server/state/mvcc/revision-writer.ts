@@ -51,6 +51,9 @@ export class RevisionWriter {
     this.#begin = store.revision;
   }
 
+  get level(): number {
+    return this.#store.level;
+  }
   get events(): readonly Event[] {
     return this.#events;
   }

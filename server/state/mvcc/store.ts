@@ -30,6 +30,8 @@ export class Store {
   readonly pins = new Pins();
   readonly leases = new LeaseTable();
   readonly grants = new GrantTable();
+  /** The cluster's feature level, which the state machine sets. */
+  level = 0;
   #liveKeys = new SortedKeys<KeyHistory>();
   #revision: number;
   #compactedRevision: number;

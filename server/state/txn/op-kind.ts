@@ -30,7 +30,7 @@ export interface OpKind<Op> {
   /** Validates the operation against the store, before any operation of the transaction runs. */
   validate?(op: Op, view: OpView): Refusal | undefined;
   /** Counts the operation's writes toward the limits of one request. */
-  measure?(op: Op, size: WriteSize): Refusal | undefined;
+  measure?(op: Op, size: WriteSize, store: Store): Refusal | undefined;
   /** Runs the operation. It must not fail, because a transaction has no rollback. */
   execute(op: Op, writer: RevisionWriter): TxnOpResult;
 }

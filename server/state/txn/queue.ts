@@ -4,7 +4,8 @@
  *   ready/POSITION            a job that waits for a consumer
  *   idle/SLOT/CONSUMER        a consumer's free slot, on its lease. The value is CONSUMER/SLOT
  *   active/CONSUMER/SLOT      a job that a consumer runs. Its modRevision is the fencing token of the attempt
- *   ids/ID, depth             the IDs and the number of the unfinished jobs
+ *   ids/ID, depth             the IDs and the number of the unfinished jobs. The value of an ID is empty, or its rerun:
+ *                             the job that takes over the ID when the current job completes or dies
  *
  * `enqueue` gives a job to a free slot, and `claim` gives a slot the oldest job, so jobs and free slots never wait at the
  * same time. Clients can write any of these keys, so both operations must accept every state.
@@ -32,6 +33,8 @@ const WRITE_BYTES_MAX = 2 * NAME_BYTES_MAX;
 /** The most keys that an operation inspects to find a job or a free slot. Only keys written by hand are skipped. */
 const INSPECTED_KEYS_MAX = 64;
 const READY = 'ready/';
+const DEAD_PLACE = /^dead\/([^/]+)\/$/;
+export const RERUN_LEVEL = 6;
 const DEPTH = /^\d{1,15}$/;
 
 const COMMON = {
@@ -55,22 +58,24 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
     const depth = depthOf(view, op.key) + view.countRepeats(op.key);
     return depth < op.maxDepth ? undefined : refuse('QUEUE_FULL', `${depth} jobs, and the limit is ${op.maxDepth}`);
   },
-  measure: (op, size) => measure(op.key, op.value.length, size),
+  measure: (op, size, store) =>
+    measure(op.key, op.value.length, size) ??
+    // A later operation of the same transaction can copy a new rerun.
+    measureRerun(op.key, op.isRerun === true ? op.value : rerunOf(store, op.key, dyingIdOf(op)), size),
   execute(op, writer) {
     const { key: prefix, value, id, place } = op;
     if (op.maxDepth > 0) {
-      if (isDuplicate(writer, op)) return depthResult(writer, prefix, false);
+      if (isDuplicate(writer, op)) {
+        if (op.isRerun === true) addRerun(writer, op);
+        return depthResult(writer, prefix, op.isRerun === true);
+      }
       if (id !== '') writer.set(`${prefix}ids/${id}`, '', 0n);
       writer.set(`${prefix}depth`, String(depthOf(writer, prefix) + 1), 0n);
     }
-    const isFree = (kv: KeyValue): boolean =>
-      kv.key.length + kv.value.length <= prefix.length + 2 * WRITE_BYTES_MAX &&
-      writer.live(`${prefix}active/${kv.value}`) === undefined;
-    const slot = place.startsWith(READY)
-      ? writer.find(prefixKeyRange(`${prefix}idle/`), isFree, INSPECTED_KEYS_MAX)
-      : undefined;
-    if (slot !== undefined) writer.delete(slot.key);
-    writer.set(prefix + (slot === undefined ? place + formatPosition(writer.next) : `active/${slot.value}`), value, 0n);
+    const dyingId = dyingIdOf(op);
+    const rerun = rerunOf(writer, prefix, dyingId);
+    if (rerun === undefined) dispatch(writer, prefix, place, value);
+    else startRerun(writer, prefix, dyingId, rerun);
     return depthResult(writer, prefix, true);
   },
 };
@@ -93,13 +98,18 @@ export const CLAIM: OpKind<ClaimOp> = {
     const isCurrent = noLease === undefined && view.live(slotKeys(op).active)?.modRevision === op.token;
     return isCurrent ? undefined : refuse('FENCED', `the attempt with token ${op.token} has ended`);
   },
-  measure: (op, size) => measure(op.key, JOB_BYTES_MAX, size) ?? size.attach(slotKeys(op).idle, op.lease),
+  measure: (op, size, store) =>
+    measure(op.key, JOB_BYTES_MAX, size) ??
+    measureRerun(op.key, rerunOf(store, op.key, op.id), size) ??
+    size.attach(slotKeys(op).idle, op.lease),
   execute(op, writer) {
     const { key: prefix, lease } = op;
     const { name, active, idle } = slotKeys(op);
     // The slot is in use already, or an earlier operation of the transaction has ended the attempt.
     if ((writer.live(active)?.modRevision ?? 0) !== op.token) return depthResult(writer, prefix, false);
-    if (op.token > 0 && op.isDone) {
+    const completes = op.token > 0 && op.isDone;
+    const rerun = completes ? rerunOf(writer, prefix, op.id) : undefined;
+    if (completes && rerun === undefined) {
       writer.delete(`${prefix}ids/${op.id}`);
       writer.set(`${prefix}depth`, String(Math.max(0, depthOf(writer, prefix) - 1)), 0n);
     }
@@ -113,9 +123,57 @@ export const CLAIM: OpKind<ClaimOp> = {
       writer.delete(job.key);
       writer.set(active, job.value, 0n);
     }
+    if (rerun !== undefined) startRerun(writer, prefix, op.id, rerun);
     return depthResult(writer, prefix, true);
   },
 };
+
+/** Stores a job at `place`, or in a free slot if the job is ready. */
+function dispatch(writer: RevisionWriter, prefix: ByteString, place: ByteString, value: ByteString): void {
+  const isFree = (kv: KeyValue): boolean =>
+    kv.key.length + kv.value.length <= prefix.length + 2 * WRITE_BYTES_MAX &&
+    writer.live(`${prefix}active/${kv.value}`) === undefined;
+  const slot = place.startsWith(READY)
+    ? writer.find(prefixKeyRange(`${prefix}idle/`), isFree, INSPECTED_KEYS_MAX)
+    : undefined;
+  if (slot !== undefined) writer.delete(slot.key);
+  writer.set(prefix + (slot === undefined ? place + formatPosition(writer.next) : `active/${slot.value}`), value, 0n);
+}
+
+/** Returns the ID of the job that `op` makes a dead letter, or an empty string. */
+function dyingIdOf({ place, maxDepth }: EnqueueOp): ByteString {
+  return maxDepth === 0 ? (DEAD_PLACE.exec(place)?.[1] ?? '') : '';
+}
+
+function rerunOf(
+  keys: Pick<RevisionWriter, 'live' | 'level'>,
+  prefix: ByteString,
+  id: ByteString,
+): ByteString | undefined {
+  if (keys.level < RERUN_LEVEL || id === '') return undefined;
+  const value = keys.live(`${prefix}ids/${id}`)?.value ?? '';
+  return value === '' || value.length > JOB_BYTES_MAX ? undefined : value;
+}
+
+/** A dead letter never completes, so its rerun replaces it at once. */
+function addRerun(writer: RevisionWriter, { key: prefix, id, value }: EnqueueOp): void {
+  const fits = (kv: KeyValue): boolean => kv.key.length <= prefix.length + WRITE_BYTES_MAX;
+  const dead = writer.find(prefixKeyRange(`${prefix}dead/${id}/`), fits, 1);
+  if (dead === undefined) writer.set(`${prefix}ids/${id}`, value, 0n);
+  else {
+    writer.delete(dead.key);
+    startRerun(writer, prefix, id, value);
+  }
+}
+
+function startRerun(writer: RevisionWriter, prefix: ByteString, id: ByteString, value: ByteString): void {
+  writer.set(`${prefix}ids/${id}`, '', 0n);
+  dispatch(writer, prefix, READY, value);
+}
+
+function measureRerun(prefix: ByteString, rerun: ByteString | undefined, size: WriteSize): Refusal | undefined {
+  return rerun === undefined ? undefined : measure(prefix, rerun.length, size);
+}
 
 /** Rejects a transaction that also writes a key of one of its queues, because that write could not be validated. */
 export function checkBesideQueues(ops: readonly PlainOp[], writtenKeys: readonly ByteString[]): Refusal | undefined {

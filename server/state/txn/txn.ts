@@ -166,7 +166,7 @@ function validateWrites(store: Store, ops: readonly PlainOp[]): Refusal | undefi
 function validateSize(store: Store, ops: readonly PlainOp[], prepared?: PreparedKeys): Refusal | undefined {
   const size = new WriteSize(store, prepared);
   for (const op of ops) {
-    const refusal = lookUpOpKind(op).measure?.(op, size);
+    const refusal = lookUpOpKind(op).measure?.(op, size, store);
     if (refusal !== undefined) return refusal;
   }
   return undefined;

@@ -95,6 +95,7 @@ function mayDo(caller: Caller, { request }: RequestOp, leaseState: LeaseState): 
       return mayPut(caller, { ...request.value, prevKv: true }, leaseState);
     case 'requestAppend':
     case 'requestEnqueue':
+    case 'requestRerun':
     case 'requestClaim': {
       const prefix = text(request.value.prefix);
       const span = {

@@ -37,6 +37,19 @@ describe('the job queue operations enqueue and claim', () => {
     expect(contents(store)).toEqual(['depth=0', 'idle/0000/a=a/0000']);
   });
 
+  it('start the rerun of a completed job only from feature level 6', () => {
+    const rerun = txn([enqueue('2', { id: 'x', isRerun: true })]);
+    expect(levelOf(rerun)).toBe(6);
+    const after = (...commands: readonly Command[]): string[] => {
+      const store = storeWith(enqueue('1', { id: 'x' }), claim('a'));
+      for (const command of commands) store.apply(command);
+      store.apply(txn([ack(store, 'a', { id: 'x' })]));
+      return contents(store);
+    };
+    expect(after(put('q/ids/x', '2'))).toEqual(['depth=0', 'idle/0000/a=a/0000']);
+    expect(after({ kind: 'raiseLevel', level: 6 }, rerun)).toEqual(['active/a/0000=2', 'depth=1', 'ids/x=']);
+  });
+
   it('give every consumer one job before any gets a second, and do not assign delayed jobs', () => {
     const slots = [claim('a'), claim('a', { slot: 1 }), claim('b')];
     const store = storeWith(...slots, enqueue('1'), enqueue('2'), enqueue('3', { place: 'delayed/9/' }));

@@ -398,6 +398,8 @@ export interface EnqueueCommand {
   id: Buffer;
   /** A new job fails the transaction if the queue has this many jobs. 0 moves a job that the queue already counts. */
   maxDepth: number;
+  /** Keeps a job with the ID of an unfinished job, to run after that job. Needs feature level 6. */
+  rerun: boolean;
 }
 
 /** Ends the attempt in a consumer's slot, and gives the slot the oldest job or marks it as free. */
@@ -2084,7 +2086,14 @@ export const ReleaseCommand: MessageFns<ReleaseCommand> = {
 };
 
 function createBaseEnqueueCommand(): EnqueueCommand {
-  return { prefix: Buffer.alloc(0), value: Buffer.alloc(0), place: Buffer.alloc(0), id: Buffer.alloc(0), maxDepth: 0 };
+  return {
+    prefix: Buffer.alloc(0),
+    value: Buffer.alloc(0),
+    place: Buffer.alloc(0),
+    id: Buffer.alloc(0),
+    maxDepth: 0,
+    rerun: false,
+  };
 }
 
 export const EnqueueCommand: MessageFns<EnqueueCommand> = {
@@ -2103,6 +2112,9 @@ export const EnqueueCommand: MessageFns<EnqueueCommand> = {
     }
     if (message.maxDepth !== 0) {
       writer.uint32(40).uint32(message.maxDepth);
+    }
+    if (message.rerun !== false) {
+      writer.uint32(48).bool(message.rerun);
     }
     return writer;
   },
@@ -2160,6 +2172,14 @@ export const EnqueueCommand: MessageFns<EnqueueCommand> = {
             message.maxDepth = reader.uint32();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.rerun = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2182,6 +2202,7 @@ export const EnqueueCommand: MessageFns<EnqueueCommand> = {
     message.place = object.place ?? Buffer.alloc(0);
     message.id = object.id ?? Buffer.alloc(0);
     message.maxDepth = object.maxDepth ?? 0;
+    message.rerun = object.rerun ?? false;
     return message;
   },
 };

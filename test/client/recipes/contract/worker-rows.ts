@@ -25,6 +25,8 @@ export const workerRows = {
     create: (client, name, extra) => client.queue(name, { value: numberSchema, ...extra }),
     calls: {
       'queue.add': (client) => (options) => queue(client).add(1, options),
+      'queue.release': (client) => (options) => queue(client).release('a', options),
+      'queue.cancel': (client) => (options) => queue(client).cancel('a', options),
       'queue.stats': (client) => (options) => queue(client).stats(options),
       'queue.deadLetters': (client) => (options) => queue(client).deadLetters(options).next(),
       'queue.retryDeadLetter': (client) => (options) => queue(client).retryDeadLetter('a', options),

@@ -75,6 +75,34 @@ describe('a job that crashes its process', () => {
     expect((await queueOf(other).deadLetters().next()).value).toMatchObject({ id: '1', attempts: 10 });
   });
 
+  it('has its consumer to itself for only 30 s per loss if it hangs instead', async () => {
+    const { cluster, client } = await startWithClients();
+    await client.kv.put('queue/jobs/ready/+', '{"id":"a","failures":0,"losses":2}\n1');
+    await queueOf(client).add(2);
+    const runs: number[] = [];
+    void queueOf(client).process(({ value }) => runs.push(value) && never(), { concurrency: 4 });
+    await cluster.advance(59_000);
+    expect(runs).toEqual([1]);
+    await cluster.advance(2_000);
+    expect(runs).toEqual([1, 2]);
+  });
+
+  it.each([
+    [1, 9, 1],
+    [2, 9, 0],
+    [2, 19, 2],
+  ])(
+    'is judged by its neighbours: %i lost jobs with %i earlier losses leave %i dead letters',
+    async (jobs, losses, dead) => {
+      const { cluster, client } = await startWithClients();
+      for (let slot = 0; slot < jobs; slot += 1)
+        await client.kv.put(`queue/jobs/active/gone/000${slot}`, `{"id":"${slot}","failures":0,"losses":${losses}}\n1`);
+      void queueOf(client).process(() => undefined);
+      await cluster.advance(1_000);
+      expect(await queueOf(client).stats()).toMatchObject({ ...EMPTY, dead });
+    },
+  );
+
   it('waits only 30 s for a hung job of its next consumer, which then opens its slots again', async () => {
     const { cluster, client } = await startWithClients();
     await queueOf(client).add(1);

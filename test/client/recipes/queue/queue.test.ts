@@ -71,6 +71,26 @@ describe('a job queue', () => {
     expect(await added()).toBe(true);
   });
 
+  it.each(['completes', 'dies', 'is dead'])('runs the newest `rerun` once after a job that %s', async (fate) => {
+    const { cluster, client, sleep } = await startWithClients();
+    const queue = queueOf(client, 1);
+    const steps: number[] = [];
+    const run = async ({ value }: Job<number>) => {
+      steps.push(value);
+      await sleep(1_000);
+      steps.push(-value);
+      if (value === 1 && fate !== 'completes') throw new Error('no');
+    };
+    void queue.process(run, { concurrency: 4, attempts: 1 });
+    await queue.add(1, { id: 'a', rerun: true });
+    if (fate === 'is dead') await cluster.advance(2_000);
+    else await queue.add(2, { id: 'a', rerun: true });
+    expect(await queue.add(3, { id: 'a', rerun: true })).toEqual({ id: 'a', added: true });
+    await cluster.advance(5_000);
+    expect([steps, await queue.stats()]).toMatchObject([[1, -1, 3, -3], EMPTY]);
+    expect(await queue.add(4, { id: 'a' })).toMatchObject({ added: true });
+  });
+
   it('runs delayed jobs when they are due, even if they were added in a different order', async () => {
     const { cluster, client, other } = await startWithClients();
     const start = cluster.now;
@@ -226,6 +246,8 @@ describe('a job queue', () => {
     expect(() => client.queue('a', {} as never)).toThrow('Standard Schema');
     await expect(queueOf(client).add(1, { priority: 1 } as never)).rejects.toThrow('no option "priority"');
     await expect(queueOf(client).add(1, { delay: -1 })).rejects.toThrow('delay must be');
+    await expect(queueOf(client).add(1, { rerun: true })).rejects.toThrow('rerun needs an id');
+    await expect(queueOf(client).process(never, { jobTimeout: 0 })).rejects.toThrow('jobTimeout must be');
     await expect(queueOf(client).process(never, { concurrency: 1_001 })).rejects.toThrow('from 1 to 1000, not 1001');
   });
 });
