@@ -50,8 +50,8 @@ export interface AttemptDeps<Value> {
 }
 
 const BACKOFF_MS_MAX = 3_600_000;
-/** After this many deferrals, which take over ten minutes, a retry no longer waits for another consumer. */
-const RETRY_DEFERRALS_MAX = 50;
+/** After this many deferrals, which take about a minute, only the last attempt still waits for another consumer. */
+const RETRY_DEFERRALS_MAX = 15;
 /** How long the response to a transaction with `ackOp` may arrive after its watch event. */
 const ACK_RESPONSE_MS = 5_000;
 
@@ -162,8 +162,8 @@ export class Attempt<Value> {
     const { count, freeSlot } = await findCandidates(worker, store, [...failedOn, ...rejectedBy]);
     if (await this.#transfer(this.#job, freeSlot)) return true;
     // One attempt is reserved for each consumer that has not tried the job.
-    const hasSpareAttempt = Math.max(1, settings.attempts - failures) > count;
-    if (hasSpareAttempt || deferrals >= RETRY_DEFERRALS_MAX) return false;
+    const reserved = deferrals < RETRY_DEFERRALS_MAX ? count : Math.min(count, 1);
+    if (Math.max(1, settings.attempts - failures) > reserved) return false;
     await this.#defer(this.#job);
     return true;
   }
@@ -181,7 +181,8 @@ export class Attempt<Value> {
     }
     const { unreadableMs = 0 } = job;
     if (unreadableMs >= settings.schemaTimeout) return this.#fail(message, 'invalid');
-    await this.#defer({ ...job, unreadableMs: unreadableMs + deferralMs(job) });
+    const delay = deferralMs(job, worker.deps.random);
+    await this.#defer({ ...job, unreadableMs: unreadableMs + delay }, delay);
   }
 
   async #transfer(job: StoredJob, freeSlot: KeyValue | undefined): Promise<boolean> {
@@ -190,11 +191,11 @@ export class Attempt<Value> {
     return transfer(this.#deps.worker, this.#deps.store, job, this.#kv, freeSlot);
   }
 
-  async #defer(job: StoredJob): Promise<void> {
+  async #defer(job: StoredJob, delay = deferralMs(job, this.#deps.worker.deps.random)): Promise<void> {
     const { store } = this.#deps;
     this.isDeferred = true;
     const deferred = { ...job, deferrals: (job.deferrals ?? 0) + 1 };
-    await this.#end(this.#endOp(false), store.move(deferred, store.placeAfter(deferralMs(job))));
+    await this.#end(this.#endOp(false), store.move(deferred, store.placeAfter(delay)));
   }
 
   /** A lack of space makes no dead letter, because a NOSPACE alarm would otherwise turn a whole backlog into dead letters. */

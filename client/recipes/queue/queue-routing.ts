@@ -2,6 +2,7 @@
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError } from '../../core/quorate-error.js';
+import type { Random } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Worker } from '../runtime/worker.js';
 import type { QueueStore } from './queue-store.js';
@@ -18,9 +19,11 @@ const IDLE_SLOTS_READ_MAX = 256;
 const DEFERRAL_STEP_MS = 1_000;
 const DEFERRAL_MS_MAX = 15_000;
 
-/** Returns how long a job waits when no suitable consumer has a free slot. */
-export function deferralMs({ deferrals = 0 }: StoredJob): number {
-  return Math.min((deferrals + 1) * DEFERRAL_STEP_MS, DEFERRAL_MS_MAX);
+/** Returns how long a job waits when no suitable consumer has a free slot. Jitter keeps jobs from returning in bursts. */
+export function deferralMs({ deferrals = 0 }: StoredJob, random: Random): number {
+  return (
+    DEFERRAL_STEP_MS + random.below(Math.min((deferrals + 1) * DEFERRAL_STEP_MS, DEFERRAL_MS_MAX - DEFERRAL_STEP_MS))
+  );
 }
 
 /** Reads the consumers that are not stopping, and whose IDs are not in `excluded`. */

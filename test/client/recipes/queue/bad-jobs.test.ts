@@ -39,16 +39,19 @@ describe('a queue with several consumers', () => {
     expect(await queueOf(other).stats()).toMatchObject(EMPTY);
   });
 
-  it('reserves only the last attempt for a busy consumer, and not for ever', async () => {
+  it('reserves only the last attempt for a busy consumer, until that consumer is gone', async () => {
     const { cluster, client, other } = await startWithClients();
     for (const value of [1, 2]) await queueOf(other).add(value);
     void queueOf(other).process(never);
     await cluster.advance(100);
     const attempts: number[] = [];
-    void queueOf(client).process(({ attempt }) => attempts.push(attempt) && fail(), { attempts: 3 });
-    await cluster.advance(600_000);
+    void queueOf(client).process(({ attempt, value }) => value === 2 && attempts.push(attempt) && fail(), {
+      attempts: 3,
+    });
+    await cluster.advance(200_000);
     expect(attempts).toEqual([1, 2]);
-    await cluster.advance(100_000);
+    await cluster.kill(other);
+    await cluster.advance(30_000);
     expect(attempts).toEqual([1, 2, 3]);
   });
 });
