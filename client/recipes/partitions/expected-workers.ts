@@ -8,12 +8,21 @@ import type { WorkerRecord } from './records.js';
 /** The running workers, from the newest to the oldest. */
 export type Workers = ReadonlyMap<LeaseId, WorkerRecord>;
 
-/** Returns the expected number of workers for a worker that has just joined. */
+/** How long extra workers count as a surge, not as a scale-up. It is the default progress deadline of a Deployment. */
+const SURGE_MS_MAX = 600_000;
+
+/** Returns how long `running` workers must run without a join or leave, until they are the expected number. */
+export function stableAfterMs(expected: number, running: number, rebalanceDelay: number): number {
+  if (running === expected) return Infinity;
+  return running > expected && expected > 0 ? Math.max(rebalanceDelay, SURGE_MS_MAX) : rebalanceDelay;
+}
+
+/** Returns the expected number of workers for a worker that has just joined, or 0 if the set is new. */
 export function inheritExpected(workers: Workers, owners: ReadonlyMap<number, unknown>, count: number): number {
   const stored = [...workers.values()].findLast(({ expected }) => expected !== undefined)?.expected;
   if (stored !== undefined) return stored;
   // Workers of 0.2.0 store no number. The average share of the owners gives an estimate.
-  return owners.size === 0 ? 1 : Math.round((new Set(owners.values()).size * count) / owners.size);
+  return owners.size === 0 ? 0 : Math.round((new Set(owners.values()).size * count) / owners.size);
 }
 
 /** Returns how many partitions a worker may own by claiming before its `rebalanceDelay` has passed. */

@@ -11,7 +11,7 @@ import { checkInteger, checkMs } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
-import { earlyLimit, inheritExpected, type Workers } from './expected-workers.js';
+import { earlyLimit, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
 import { planFor } from './partition-plan.js';
 import { decodeWorker, encodeWorker, ownerKey, PARTITIONS_MAX, partitionsPrefix, WORKERS } from './records.js';
 import {
@@ -176,7 +176,7 @@ class PartitionWorker {
     const expected = workers.get(lease.id)?.expected;
     if (expected === undefined) return this.#storeExpected(copy, inheritExpected(workers, owners, count));
     const stableInMs =
-      expected === workers.size ? Infinity : this.#membership.changedAt + rebalanceDelay - deps.clock.now();
+      this.#membership.changedAt + stableAfterMs(expected, workers.size, rebalanceDelay) - deps.clock.now();
     if (stableInMs <= 0) return this.#storeExpected(copy, workers.size);
     return Math.min(stableInMs, (await this.#rebalance(copy, workers, owners)) ?? Infinity);
   }

@@ -6,7 +6,7 @@ export interface WorkerRecord {
   readonly name: string | undefined;
   /** The number of partitions. */
   readonly count: number;
-  /** How many workers ran when none had last joined or left for `rebalanceDelay`. Absent without a delay, and in 0.2.0. */
+  /** The last stable number of workers, or 0 in a new set. Absent without `rebalanceDelay`, and in 0.2.0. */
   readonly expected?: number | undefined;
 }
 
@@ -36,6 +36,6 @@ export function encodeWorker({ name, count, expected }: WorkerRecord): string {
 export function decodeWorker(text: string): WorkerRecord | undefined {
   const { name, count, expected } = parseJsonObject(text);
   const isCount = typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
-  const hasExpected = typeof expected === 'number' && Number.isInteger(expected) && expected >= 1;
+  const hasExpected = typeof expected === 'number' && Number.isInteger(expected) && expected >= 0;
   return isCount ? { name: stringOrUndefined(name), count, ...(hasExpected && { expected }) } : undefined;
 }

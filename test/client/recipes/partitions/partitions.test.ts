@@ -113,13 +113,27 @@ describe('work partitions (shards that client.partitions assigns to workers)', (
     expect([await countCommands(cluster, 30_000), seen.overlaps]).toEqual([0, 0]);
   });
 
+  it.each([1, 3])(
+    'move at once when a surge beside %i workers has lasted longer than `rebalanceDelay`',
+    async (size) => {
+      const { other, join, shares, startsIn } = await openWorkers({ count: 12, rebalanceDelay: 10_000 });
+      const [oldest] = Array.from({ length: size }, () => join(other));
+      await startsIn(25_000);
+      join(other);
+      await startsIn(60_000);
+      oldest?.stop();
+      await startsIn(300);
+      expect(shares().reduce((a, b) => a + b)).toBe(12);
+    },
+  );
+
   it('return to a restarting worker after a scale-up, and move after `rebalanceDelay` if it stays away', async () => {
     const { other, join, shares, startsIn } = await openWorkers({ count: 7, rebalanceDelay: 10_000 });
     const indexesOf = (owned: Set<Partition>) => new Set([...owned].map(({ index }) => index));
     const first = join(other);
     await startsIn(15_000);
     for (let added = 0; added < 4; added += 1) join(other);
-    await startsIn(15_000);
+    await startsIn(605_000);
     const before = indexesOf(first.owned);
     first.stop();
     expect(await startsIn(9_000)).toBe(0);
