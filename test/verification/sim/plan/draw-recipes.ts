@@ -1,6 +1,7 @@
 /** Turns the plans of two ranges of seeds into short runs that have only clients of the recipes. */
 import { between, pick, streamOf } from '../../../../testing/virtual/draws.js';
 import { isFullStoreSeed } from './draw-full-store.js';
+import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
 import type { Plan } from './plan-types.js';
 
 export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;
@@ -14,6 +15,12 @@ const FAULTY_MS = { from: 8_000, to: 20_000 } as const;
 
 export function isDisconnectSeed(seed: number): boolean {
   return seed >= DISCONNECT_SEEDS_FROM && seed < WORK_SEEDS_FROM;
+}
+
+/** Returns the workload of a seed that checks the progress of partitions or of a queue. */
+export function progressWorkloadOf(seed: number): 'surge' | 'bad jobs' | undefined {
+  if (seed < WRONG_CLOCK_SEEDS.from || seed >= WRONG_CLOCK_SEEDS.to) return undefined;
+  return ([undefined, 'surge', 'bad jobs', 'bad jobs'] as const)[seed % 4];
 }
 
 export function isWorkSeed(seed: number): boolean {

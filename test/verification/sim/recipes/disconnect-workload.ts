@@ -4,7 +4,8 @@
  */
 import { isQuorateError } from '../../../../client/index.js';
 import { between, chance, pick } from '../workload/draw.js';
-import type { MakeWorkload, SdkDeps, Target, WorkloadDeps } from '../world/workload-deps.js';
+import type { MakeWorkload, SdkDeps, Target } from '../world/workload-deps.js';
+import { sleep } from './deployment.js';
 import { CheckedLease } from './disconnect-checks.js';
 import { KeepaliveProxy } from './keepalive-proxy.js';
 import { type Process, ProcessPool } from './process-pool.js';
@@ -23,9 +24,6 @@ const NOTICE_LATE_MS_MAX = 4_000;
 const SETTLE_MS = 20_000;
 /** In the quiet phase, the time from a kill until all bound leases have ended. */
 const HANDOVER_MS_MAX = 3_000;
-
-const sleep = (clock: WorkloadDeps['clock'], ms: number): Promise<void> =>
-  new Promise((resolve) => clock.setTimer(resolve, ms));
 
 export const makeDisconnectWorkload: MakeWorkload = (plan, deps) => {
   const sdk: SdkDeps = {

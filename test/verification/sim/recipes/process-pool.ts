@@ -80,23 +80,27 @@ export class ProcessPool<One extends Process> {
   }
 
   async #begin(random: Random): Promise<One> {
-    const [deps, findings] = [this.#deps, this.findings];
-    const log = (message: string): void => deps.trace(`a recipe client logs: ${message}`);
-    const wallAheadMs = pick(random, [0, 700, -700, 86_400_000]);
-    const connected = await connectSdk({
-      deps,
-      findings,
-      process: { isDriftBounded: true, ...(this.#hasTrueWallClocks && { wallAheadMs }) },
-      optionsOf: () => ({ logger: { debug: log, info: log, warn: log, error: log } }),
-    });
-    const process = this.#make({
-      deps,
-      findings,
-      tally: this.#tally,
-      ...connected,
-      random: seededRandom(random.below(2 ** 32)),
-    });
-    this.running.set(process, connected.process.addresses);
+    const shared = { deps: this.#deps, findings: this.findings, tally: this.#tally };
+    const args = await connectProcess(shared, random, this.#hasTrueWallClocks);
+    const process = this.#make(args);
+    this.running.set(process, args.process.addresses);
     return process;
   }
+}
+
+/** Starts a process whose client logs to the trace. */
+export async function connectProcess(
+  { deps, findings, tally }: Pick<ProcessArgs, 'deps' | 'findings' | 'tally'>,
+  random: Random,
+  hasTrueWallClock: boolean,
+): Promise<ProcessArgs> {
+  const log = (message: string): void => deps.trace(`a recipe client logs: ${message}`);
+  const wallAheadMs = pick(random, [0, 700, -700, 86_400_000]);
+  const connected = await connectSdk({
+    deps,
+    findings,
+    process: { isDriftBounded: true, ...(hasTrueWallClock && { wallAheadMs }) },
+    optionsOf: () => ({ logger: { debug: log, info: log, warn: log, error: log } }),
+  });
+  return { deps, findings, tally, ...connected, random: seededRandom(random.below(2 ** 32)) };
 }

@@ -4,17 +4,19 @@
  * compare what the processes saw with the log.
  */
 import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
-import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
+import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM, progressWorkloadOf } from '../plan/draw-recipes.js';
 import type { Plan } from '../plan/plan-types.js';
 import { isLimiterSeed } from '../plan/draw-member-clocks.js';
 import { between, pick, pickSome } from '../workload/draw.js';
 import type { MakeWorkload, Workload, WorkloadDeps } from '../world/workload-deps.js';
+import { makeBadJobWorkload } from './bad-job-workload.js';
 import { makeDisconnectWorkload } from './disconnect-workload.js';
 import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
 import { type Process, ProcessPool } from './process-pool.js';
 import { RecipeChecks } from './recipe-checks.js';
 import { makeLimiterWorkload } from './recipe-limiter-workload.js';
 import { ACTIONS, type Mix, type ProcessArgs, RecipeProcess } from './recipe-process.js';
+import { makeSurgeWorkload } from './surge-workload.js';
 import { DEPTH_MAX, WorkChecks } from './work-checks.js';
 import { drawWorkMix, WorkProcess } from './work-process.js';
 
@@ -22,6 +24,8 @@ const LIVES_MS = [5_000, 15_000, 60_000] as const;
 
 export const makeRecipeWorkload: MakeWorkload = (plan, deps) => {
   if (isDisconnectSeed(plan.seed)) return makeDisconnectWorkload(plan, deps);
+  const progress = progressWorkloadOf(plan.seed);
+  if (progress !== undefined) return (progress === 'surge' ? makeSurgeWorkload : makeBadJobWorkload)(plan, deps);
   const store = drawFullStore(plan.seed);
   if (store !== undefined) return fullStore(plan, deps, store);
   if (isLimiterSeed(plan.seed)) return makeLimiterWorkload(plan, deps);

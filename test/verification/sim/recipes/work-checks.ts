@@ -85,7 +85,7 @@ export class WorkChecks {
 
   /** Returns the jobs that are still in the queue, other than dead letters. */
   unfinishedJobs(): string | undefined {
-    const left = [...this.#stateAt('queue/q/')].filter(([key]) => JOB_KEY.test(key) && !key.includes('/dead/'));
+    const left = [...this.stateAt('queue/q/')].filter(([key]) => JOB_KEY.test(key) && !key.includes('/dead/'));
     return left.length === 0 ? undefined : `the queue still has ${left.map(([key]) => key).join()}`;
   }
 
@@ -97,7 +97,7 @@ export class WorkChecks {
       return void this.#snapshots.get(token)?.push(...batch.entries.map((kv) => `${kv.key}=${kv.text()}`));
     let [got, wanted] = [
       this.#snapshots.get(token),
-      [...this.#stateAt(FED, batch.revision)].map((kv) => kv.join('=')).sort(),
+      [...this.stateAt(FED, batch.revision)].map((kv) => kv.join('=')).sort(),
     ];
     if (batch.kind === 'events') {
       const revisions = batch.events.map((event) => (event.kind === 'put' ? event.kv.modRevision : event.revision));
@@ -105,7 +105,7 @@ export class WorkChecks {
       got = batch.events.map(
         (event, at) => `${event.kind} ${event.kind === 'put' ? event.kv.key : event.key}@${revisions[at]}`,
       );
-      wanted = this.#eventsOf(FED)
+      wanted = this.eventsOf(FED)
         .filter(({ revision }) => revision.main >= from && revision.main <= batch.revision)
         .map(({ type, kv, revision }) => `${type} ${kv.key}@${revision.main}`);
     }
@@ -118,19 +118,19 @@ export class WorkChecks {
   }
 
   unfedEvents(): string | undefined {
-    const last = this.#eventsOf(FED).at(-1)?.revision.main ?? 1;
+    const last = this.eventsOf(FED).at(-1)?.revision.main ?? 1;
     return this.#fedTo >= last ? undefined : `the feed is at revision ${this.#fedTo}, and the log at ${last}`;
   }
 
   judge(): void {
-    for (const { kv, type, prevKv } of this.#eventsOf('partitions/p/owners/'))
+    for (const { kv, type, prevKv } of this.eventsOf('partitions/p/owners/'))
       if (type === 'put' && prevKv !== undefined)
         this.#findings.add('work-two-owners', `${kv.key} was taken from its owner`);
-    for (const { kv } of this.#eventsOf('done/'))
+    for (const { kv } of this.eventsOf('done/'))
       if (kv.version > 1) this.#findings.add('work-job-twice', `the transaction that acknowledges ${kv.key} ran twice`);
     this.#judgeJobs();
     let cursor = 0;
-    for (const { kv } of this.#eventsOf('feed/f/cursor')) {
+    for (const { kv } of this.eventsOf('feed/f/cursor')) {
       const { revision, synced } = JSON.parse(kv.value) as { revision: number; synced: boolean };
       if (synced && revision < cursor)
         this.#findings.add('work-feed-cursor', `the cursor went from ${cursor} to ${revision}`);
@@ -140,8 +140,8 @@ export class WorkChecks {
 
   #judgeJobs(): void {
     const idOf = (stored: string): number => Number(stored.slice(stored.indexOf('\n') + 1));
-    const logged = this.#eventsOf('queue/q/').filter(({ type, kv }) => type === 'put' && JOB_KEY.test(kv.key));
-    const state = this.#stateAt('queue/q/');
+    const logged = this.eventsOf('queue/q/').filter(({ type, kv }) => type === 'put' && JOB_KEY.test(kv.key));
+    const state = this.stateAt('queue/q/');
     const left = [...state].filter(([key]) => JOB_KEY.test(key)).map(([, stored]) => stored);
     for (const [id, { isAdded, completed, failed }] of this.jobs) {
       const isKept = left.some(
@@ -158,14 +158,14 @@ export class WorkChecks {
           `job ${id} is gone, although it failed ${failed} times and never succeeded`,
         );
     }
-    const depths = this.#eventsOf('queue/q/depth').map(({ kv }) => Number(kv.value));
+    const depths = this.eventsOf('queue/q/depth').map(({ kv }) => Number(kv.value));
     if ((depths.at(-1) ?? 0) !== left.length || Math.max(...depths) > this.#depthMax)
       this.#findings.add('work-queue-depth', `the queue has ${left.length} jobs, and its depth was ${depths.join()}`);
   }
 
-  #stateAt(prefix: string, at = Infinity): ReadonlyMap<string, string> {
+  stateAt(prefix: string, at = Infinity): ReadonlyMap<string, string> {
     const state = new Map<string, string>();
-    for (const { type, kv, revision } of this.#eventsOf(prefix)) {
+    for (const { type, kv, revision } of this.eventsOf(prefix)) {
       if (revision.main > at) break;
       if (type === 'put') state.set(kv.key, kv.value);
       else state.delete(kv.key);
@@ -173,7 +173,7 @@ export class WorkChecks {
     return state;
   }
 
-  #eventsOf(prefix: string): readonly Event[] {
+  eventsOf(prefix: string): readonly Event[] {
     return this.#deps.history().events.filter(({ kv }) => kv.key.startsWith(prefix));
   }
 }
