@@ -50,7 +50,7 @@ describe('a queue with several consumers', () => {
     });
     await cluster.advance(200_000);
     expect(attempts).toEqual([1, 2]);
-    await cluster.kill(other);
+    cluster.kill(other);
     await cluster.advance(30_000);
     expect(attempts).toEqual([1, 2, 3]);
   });
@@ -71,7 +71,7 @@ describe('a job that crashes its process', () => {
       });
       if (life === 10) break;
       await cluster.advanceUntil(crashed);
-      await cluster.kill(consumer);
+      cluster.kill(consumer);
     }
     await cluster.advance(60_000);
     expect(await queueOf(other).stats()).toMatchObject({ ...EMPTY, dead: 1 });
