@@ -323,7 +323,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   receive(from: NodeId, message: PeerMessage): void {
-    if (this.quorumClock.receive(from, message)) return;
+    if (this.#isStopped || this.quorumClock.receive(from, message)) return;
     this.#ticker.beforeMessage(message);
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
