@@ -79,6 +79,7 @@ export class Attempt<Value> {
   async run(): Promise<void> {
     const job = this.#job;
     const { id, decode } = this.#deps.settings;
+    if (!this.#deps.store.knowsTime) await this.#deps.worker.send(this.#deps.store.fetchTime);
     if (job.error !== undefined) return this.#fail(job.error, 'invalid');
     if (job.failedOn?.includes(id) === true && (await this.#passRetryOn())) return;
     let value: Value;

@@ -1,9 +1,11 @@
 /** Builds the transaction operations that add, move and claim the jobs of a queue. */
 import { traceWork } from '../../api/tracing.js';
 import { Op } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
 import { type LeaseId, leaseIdNumber } from '../../core/ids.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
+import { fetchTime, knownTime } from '../runtime/known-time.js';
 import type { WorkDeps } from '../runtime/worker.js';
 import { encodeJob, type QueueKeys, queueKeys, type StoredJob } from './records.js';
 
@@ -34,9 +36,16 @@ export class QueueStore {
     this.prefix = this.keys.prefix;
   }
 
-  /** The members' wall-clock time, on which producers and consumers agree even if their own clocks differ. */
+  /** Whether `now` may be called. If not, retry `fetchTime` until it succeeds. */
+  get knowsTime(): boolean {
+    return this.deps.memberTime() !== undefined;
+  }
+
+  readonly fetchTime = (options: CallOptions): Promise<number> => fetchTime(this.deps, this.prefix, options);
+
+  /** The quorum clock, on which producers and consumers agree even if their own clocks differ. */
   now(): number {
-    return Math.floor(this.deps.memberTime() ?? this.deps.clock.wallTime());
+    return Math.floor(knownTime(this.deps));
   }
 
   /** Returns the place of a job that may run after `delay` milliseconds. */

@@ -51,6 +51,7 @@ export class QueueUpkeep {
     if (revision > this.#recoveredAt) await this.#recover();
     this.#recoveredAt = revision;
     if (this.#firstDelayed === undefined) return undefined;
+    if (!this.#store.knowsTime) await this.#worker.send(this.#store.fetchTime);
     const waitMs = this.#store.dueAt(this.#firstDelayed) - this.#store.now();
     if (waitMs <= 0) await this.#requeueDue(this.#firstDelayed);
     return Math.min(Math.max(0, waitMs), SLEEP_MS_MAX);

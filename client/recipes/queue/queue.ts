@@ -23,6 +23,7 @@ import {
   type WorkDeps,
 } from '../runtime/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
+import { withRetries } from '../runtime/retry.js';
 
 /** Options of `client.queue`. */
 export interface QueueOptions<Input, Output> {
@@ -311,8 +312,8 @@ export class Queue<Input, Output = Input> {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });
     }
-    // Any response carries the member's time.
-    if (delay > 0 && store.deps.memberTime() === undefined) await store.deps.kv.get(store.prefix, reading);
+    if (delay > 0 && !store.knowsTime)
+      await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
     const stored = { id, failures: 0, losses: 0, payload };
     return {
       id,

@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
 import { type Client, connect } from '../../../client/index.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { type TestCluster, testCluster } from '../../../testing/index.js';
@@ -6,6 +7,7 @@ import { connectSettings, internalsOf } from '../fixture-internals.js';
 
 const HOUR = 3_600_000;
 const RATE = { limit: 5, window: 600_000 };
+const JOBS = { value: z.string() };
 
 async function start(members: 1 | 3 = 3): Promise<TestCluster> {
   const cluster = await testCluster({ members });
@@ -34,6 +36,14 @@ async function restartTwo(cluster: TestCluster, offset: number) {
   return third;
 }
 
+/** Starts a consumer, and returns the jobs that it has run so far. */
+function consume(client: Client): readonly unknown[] {
+  const done: unknown[] = [];
+  const consuming = client.queue('q', JOBS).process((job) => void done.push(job.value));
+  consuming.catch((error: unknown) => done.push(error));
+  return done;
+}
+
 describe.each([HOUR, -HOUR])("with one member's clock off by %d ms", (offset) => {
   it('a rate limiter grants its limit once, before and after the wrong leader fails', async () => {
     const cluster = await start();
@@ -47,6 +57,33 @@ describe.each([HOUR, -HOUR])("with one member's clock off by %d ms", (offset) =>
     await cluster.leader.crash();
     await cluster.advance(5_000);
     expect(await take('c')).toBe(false);
+  });
+
+  it('a delayed job runs on time after the wrong leader has failed', async () => {
+    const cluster = await start();
+    stepClock(cluster, offset);
+    await (await cluster.connect('a')).queue('q', JOBS).add('job', { delay: 20_000 });
+    await cluster.leader.crash();
+    const done = consume(await connectAhead(cluster, 'b'));
+    await cluster.advance(15_000);
+    expect(done).toEqual([]);
+    await cluster.advance(6_000);
+    expect(done).toEqual(['job']);
+  });
+
+  it('delayed jobs run on time after a restart of the whole cluster', async () => {
+    const cluster = await start();
+    await (await cluster.connect('a')).queue('q', JOBS).add('before', { delay: 20_000 });
+    const third = await restartTwo(cluster, offset);
+    const client = await connectAhead(cluster, 'b');
+    const done = consume(client);
+    const added = client.queue('q', JOBS).add('after', { delay: 20_000 });
+    await cluster.advance(3_000);
+    await third.restart();
+    await cluster.advanceUntil(added);
+    expect(done).toEqual([]);
+    await cluster.advance(21_000);
+    expect(done).toEqual(['before', 'after']);
   });
 
   it('a rate limiter waits for the time after a restart of the whole cluster', async () => {
@@ -68,7 +105,7 @@ it("a new schedule follows a single member's corrected wall clock, while a rate 
   stepClock(cluster, -HOUR);
   expect(await (await cluster.connect('b')).rateLimiter('r', RATE).take()).toMatchObject({ ok: false });
   let runs = 0;
-  client.cron('c', { rule: '* * * * *', timezone: 'UTC' }, () => void (runs += 1));
+  await client.cron('c', { rule: '* * * * *', timezone: 'UTC' }, () => void (runs += 1));
   await cluster.advance(70_000);
   expect(runs).toBe(1);
 });
