@@ -19,16 +19,21 @@ export function stableAfterMs(expected: number, running: number, rebalanceDelay:
 
 /** Returns the expected number of workers for a worker that has just joined, or 0 if the set is new. */
 export function inheritExpected(workers: Workers, owners: ReadonlyMap<number, unknown>, count: number): number {
-  const stored = [...workers.values()].findLast(({ expected }) => expected !== undefined)?.expected;
-  if (stored !== undefined) return stored;
+  const stored = lowestExpected(workers);
+  if (stored < Infinity) return stored;
   // Workers of 0.2.0 store no number. The average share of the owners gives an estimate.
   return owners.size === 0 ? 0 : Math.round((new Set(owners.values()).size * count) / owners.size);
 }
 
-/** Returns how many partitions a worker may own by claiming before its `rebalanceDelay` has passed. */
-export function earlyLimit(workers: Workers, worker: LeaseId, count: number): number {
-  const expected = workers.get(worker)?.expected;
+/** Returns how many partitions each worker may own by claiming before its `rebalanceDelay` has passed. */
+export function earlyLimits(workers: Workers, count: number): (worker: LeaseId) => number {
+  const expected = lowestExpected(workers);
+  const limit = workers.size >= expected ? count : Math.max(1, Math.floor(count / expected));
   // A worker of 0.2.0 may wait for the whole delay, so the others leave no partitions for it.
-  if (expected === undefined) return 0;
-  return workers.size >= expected ? count : Math.max(1, Math.floor(count / expected));
+  return (worker) => (workers.get(worker)?.expected === undefined ? 0 : limit);
+}
+
+/** A worker that was disconnected can store an outdated number. The lowest number reserves the fewest partitions. */
+function lowestExpected(workers: Workers): number {
+  return [...workers.values()].reduce((lowest, { expected = Infinity }) => Math.min(lowest, expected), Infinity);
 }

@@ -11,7 +11,7 @@ import { checkInteger, checkMs } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
-import { earlyLimit, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
+import { earlyLimits, inheritExpected, stableAfterMs, type Workers } from './expected-workers.js';
 import { planFor } from './partition-plan.js';
 import { decodeWorker, encodeWorker, ownerKey, PARTITIONS_MAX, partitionsPrefix, WORKERS } from './records.js';
 import {
@@ -194,7 +194,7 @@ class PartitionWorker {
     }
     this.#unbalancedAt ??= deps.clock.now();
     if (rebalanceDelay > 0) {
-      const early = planFor(lease.id, ids, owners, count, (id) => earlyLimit(workers, id, count));
+      const early = planFor(lease.id, ids, owners, count, earlyLimits(workers, count));
       if (early.claims.length > 0) return this.#claim(copy, early.claims.slice(0, BATCH_OPS));
     }
     const waitMs = this.#unbalancedAt + rebalanceDelay - deps.clock.now();
