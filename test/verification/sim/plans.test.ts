@@ -4,6 +4,7 @@ import { firstSeed, runs } from '../../harness/seed.js';
 import { runPlan } from './bundled.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { REFUSAL_SEEDS } from './plan/draw-refusals.js';
+import { WRONG_CLOCK_SEEDS } from './plan/draw-member-clocks.js';
 import { DISCONNECT_SEEDS_FROM } from './plan/draw-recipes.js';
 import type { Plan } from './plan/plan-types.js';
 
@@ -71,4 +72,14 @@ it('leases with releaseOnDisconnect pass all checks under half-open connections 
   expect(violation).toBeUndefined();
   for (const name of ['keepalive one-sided closes', 'keepalive late notices', 'handovers checked after a kill'])
     expect(counts[name], name).toBeGreaterThan(0);
+});
+
+it.each([
+  { offset: 1, count: 'surge deploys checked' },
+  { offset: 2, count: 'progress job completed: plain' },
+])('the workload that counts "$count" passes its progress checks', async ({ offset, count }) => {
+  const plan = { ...drawPlan(WRONG_CLOCK_SEEDS.from + offset), voters: 3, spares: 0, faults: {}, faultyMs: 3_000 };
+  const { violation, counts } = await runPlan(plan);
+  expect(violation).toBeUndefined();
+  expect(counts[count]).toBeGreaterThan(0);
 });

@@ -11,6 +11,7 @@ import { LEVEL_MUTANTS } from './level-mutants.js';
 import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
 import type { FocusedMutant, Mutant } from './mutant.js';
 import { NODE_MUTANTS } from './node-mutants.js';
+import { PROGRESS_MUTANTS } from './progress-mutants.js';
 import { RAFT_MUTANTS } from './raft-mutants.js';
 import { RECIPE_MUTANTS } from './recipe-mutants.js';
 import { RELEASE_OP_MUTANTS } from './release-op-mutants.js';
@@ -41,6 +42,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(CRON_MUTANTS, FOCUS.CRON),
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),
+  ...PROGRESS_MUTANTS,
   ...focused(USER_MUTANTS, FOCUS.USERS),
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
   ...focused(FULL_STORE_MUTANTS, FOCUS.FULL_QUOTA),

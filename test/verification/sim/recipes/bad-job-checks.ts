@@ -5,16 +5,25 @@ import type { WorkloadDeps } from '../world/workload-deps.js';
 import type { Deployment } from './deployment.js';
 import { WorkChecks } from './work-checks.js';
 
-export type JobKind = 'plain' | 'poison' | 'hangs once' | 'new schema';
+export type JobKind = 'plain' | 'poison' | 'hangs once' | 'new schema' | 'rerun';
 export type Role = 'healthy' | 'broken' | 'old schema';
 
 export interface JobRecord {
   readonly kind: JobKind;
   /** For a job that was added to a healthy cluster, the true time at which its delay ends. */
   readonly dueAt: number | undefined;
+  /** The broken consumers on which the job has failed. */
+  readonly brokenProcesses: Set<string>;
   isCompleted: boolean;
   /** The attempt whose handler never returns. */
   hung?: Job<number>;
+}
+
+/** The revisions of a job's first and last write, and the error of a dead letter. */
+interface LoggedJob {
+  readonly from: number;
+  readonly to: number;
+  readonly error: string | undefined;
 }
 
 /** The error of a consumer that fails every job. */
@@ -24,6 +33,7 @@ const EARLY_MS_MAX = 400;
 const KEYS = queueKeys('q');
 
 export class BadJobChecks {
+  readonly schemaTimeout: number;
   readonly jobs: JobRecord[] = [];
   /** The role of each consumer, by the name of its process. */
   readonly roles = new Map<string, Role>();
@@ -33,7 +43,8 @@ export class BadJobChecks {
   readonly #deployment: Deployment;
   readonly #log: WorkChecks;
 
-  constructor(deps: WorkloadDeps, deployment: Deployment) {
+  constructor(deps: WorkloadDeps, deployment: Deployment, schemaTimeout: number) {
+    this.schemaTimeout = schemaTimeout;
     this.#deps = deps;
     this.#deployment = deployment;
     this.#log = new WorkChecks(deps, deployment.findings);
@@ -46,7 +57,7 @@ export class BadJobChecks {
   /** Returns the number of a new job. */
   begin(kind: JobKind, delay: number): number {
     const dueAt = this.isClusterHealthy ? this.#deps.clock.now() + delay : undefined;
-    return this.jobs.push({ kind, dueAt, isCompleted: false }) - 1;
+    return this.jobs.push({ kind, dueAt, brokenProcesses: new Set(), isCompleted: false }) - 1;
   }
 
   started({ value }: Job<number>): JobRecord {
@@ -73,34 +84,47 @@ export class BadJobChecks {
   judge(): void {
     const { tally } = this.#deployment;
     if (this.isQueueUnused) tally.add('progress runs without a job');
-    const writes = this.#log.eventsOf(KEYS.prefix).flatMap(({ kv, revision }) => {
-      const job = tryDecodeJob(Buffer.from(kv.value, 'latin1'));
-      return job === undefined ? [] : [{ ...job, key: kv.key, revision: revision.main }];
-    });
-    for (const [number, { kind, dueAt, isCompleted, hung }] of this.jobs.entries()) {
-      const own = writes.filter(({ payload }) => Number(payload.toString()) === number);
-      const last = own.at(-1);
-      if (last === undefined) continue;
+    const logged = this.#loggedJobs();
+    const newestRerun = [...logged.keys()].findLast((number) => this.jobs[number]?.kind === 'rerun');
+    for (const [number, life] of logged) {
+      const record = this.jobs[number] as JobRecord;
+      const { kind, dueAt, isCompleted, hung } = record;
       if (dueAt !== undefined && hung?.signal.aborted === false)
         this.#report('signal', `the hung attempt of job ${number} was not aborted`);
-      if (!last.key.startsWith(KEYS.dead)) {
-        if (isCompleted) tally.add(`progress job completed: ${kind}`);
-        else this.#report('lost', `job ${number} (${kind}) never completed`);
-      } else if (kind === 'poison') tally.add('progress poison jobs dead');
-      else if (
-        dueAt === undefined &&
-        last.error === BROKEN_HOST &&
-        this.#lackedConsumer(own[0]?.revision ?? 0, last.revision)
-      )
-        tally.add('progress jobs dead without a healthy consumer');
-      // This job has failed on a healthy consumer too, and a broken consumer may use all its other attempts.
-      else if (hung !== undefined && [...this.roles.values()].includes('broken')) tally.add('progress hung jobs dead');
-      else this.#report('dead', `job ${number} (${kind}) is a dead letter: ${last.error}`);
+      if (life.error !== undefined) {
+        const cause = this.#allowedDeath(record, life);
+        if (cause === undefined) this.#report('dead', `job ${number} (${kind}) is a dead letter: ${life.error}`);
+        else tally.add(`progress job dead: ${cause}`);
+      } else if (isCompleted) tally.add(`progress job completed: ${kind}`);
+      else if (kind !== 'rerun' || number === newestRerun)
+        this.#report('lost', `job ${number} (${kind}) never completed`);
     }
   }
 
-  /** Returns whether the queue had no healthy consumer at some revision in the range. */
-  #lackedConsumer(from: number, to: number): boolean {
+  /** Returns the jobs in the order in which they entered the log. */
+  #loggedJobs(): ReadonlyMap<number, LoggedJob> {
+    const jobs = new Map<number, LoggedJob>();
+    for (const { kv, revision } of this.#log.eventsOf(KEYS.prefix)) {
+      const job = tryDecodeJob(Buffer.from(kv.value, 'latin1'));
+      if (job === undefined) continue;
+      const number = Number(job.payload.toString());
+      jobs.set(number, { from: jobs.get(number)?.from ?? revision.main, to: revision.main, error: job.error });
+    }
+    return jobs;
+  }
+
+  /** Returns the documented reason for which the job may be a dead letter, if there is one. */
+  #allowedDeath({ kind, dueAt, hung, brokenProcesses }: JobRecord, life: LoggedJob): string | undefined {
+    if (kind === 'poison') return 'poison';
+    if (hung !== undefined && brokenProcesses.size > 0) return 'failed on a healthy and a broken consumer';
+    if (dueAt !== undefined) return undefined;
+    if (brokenProcesses.size > 1) return 'failed on two broken processes';
+    const needsHealthy = life.error === BROKEN_HOST || (kind === 'new schema' && this.schemaTimeout === 0);
+    return needsHealthy && this.#lackedConsumer(life) ? 'no healthy consumer' : undefined;
+  }
+
+  /** Returns whether the queue had no healthy consumer at some time in the job's life. */
+  #lackedConsumer({ from, to }: LoggedJob): boolean {
     const isHealthy = (text: string): boolean => {
       const consumer = decodeConsumer(text);
       return consumer?.stopping === false && this.roles.get(consumer.name ?? '') === 'healthy';

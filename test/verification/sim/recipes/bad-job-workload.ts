@@ -10,12 +10,12 @@ import { BadJobChecks, BROKEN_HOST, type JobKind, type Role } from './bad-job-ch
 import { Deployment, type Pod, sleep } from './deployment.js';
 import { isExpected, numbers } from './recipe-process.js';
 
-const HAZARDS = ['poison job', 'broken consumer', 'hung handler', 'two schemas'] as const;
+const HAZARDS = ['poison job', 'broken consumer', 'hung handler', 'two schemas', 'reruns'] as const;
 export type Hazard = (typeof HAZARDS)[number];
 
 export function drawHazards(seed: number): readonly Hazard[] {
   const random = streamOf(seed, 'queue hazards');
-  return pickSome(random, HAZARDS, pick(random, [1, 1, 2, 4]));
+  return pickSome(random, HAZARDS, pick(random, [1, 1, 2, HAZARDS.length]));
 }
 
 const PROCESS = { ttl: 2_000, attempts: 3, backoff: 100 } as const;
@@ -41,7 +41,7 @@ class BadJobWorkload implements Workload {
     this.#hazards = hazards;
     this.#deps = deps;
     this.#deployment = new Deployment(deps);
-    this.#checks = new BadJobChecks(deps, this.#deployment);
+    this.#checks = new BadJobChecks(deps, this.#deployment, pick(deps.random, [0, 600_000]));
   }
 
   get counts(): Readonly<Record<string, number>> {
@@ -90,6 +90,7 @@ class BadJobWorkload implements Workload {
   #drawKind(): JobKind {
     const { random } = this.#deps;
     if (this.#hazards.includes('hung handler') && chance(random, 15)) return 'hangs once';
+    if (this.#hazards.includes('reruns') && chance(random, 50)) return 'rerun';
     return this.#hazards.includes('two schemas') && chance(random, 50) ? 'new schema' : 'plain';
   }
 
@@ -110,8 +111,9 @@ class BadJobWorkload implements Workload {
     for (; !pod.isEnding; await pod.sleep(random.below(this.#planned.length > 0 ? 300 : 1_500))) {
       const planned = this.#planned[0];
       if (planned === undefined && this.#isQuiet) continue;
-      const delay = pick(random, [0, 0, 700]);
-      await queue.add(this.#checks.begin(planned ?? this.#drawKind(), delay), { delay }).catch((error: unknown) => {
+      const kind = planned ?? this.#drawKind();
+      const options = kind === 'rerun' ? { id: 'document', rerun: true } : { delay: pick(random, [0, 0, 700]) };
+      await queue.add(this.#checks.begin(kind, options.delay ?? 0), options).catch((error: unknown) => {
         if (!isExpected(error)) throw error;
       });
       if (planned !== undefined) this.#planned.shift();
@@ -129,15 +131,19 @@ class BadJobWorkload implements Workload {
     const queue = client.queue('q', { value: { '~standard': { ...numbers['~standard'], validate } } });
     return queue.process((job) => this.#run(pod, role, job), {
       ...PROCESS,
+      schemaTimeout: checks.schemaTimeout,
       concurrency: between(random, 2, 4),
       ...(this.#hazards.includes('hung handler') && { jobTimeout: JOB_TIMEOUT_MS }),
     });
   }
 
   async #run(pod: Pod, role: Role, job: Job<number>): Promise<void> {
-    const { random, tally } = pod.args;
+    const { process, random, tally } = pod.args;
     const record = this.#checks.started(job);
-    if (role === 'broken') throw new Error(BROKEN_HOST);
+    if (role === 'broken') {
+      record.brokenProcesses.add(process.name);
+      throw new Error(BROKEN_HOST);
+    }
     if (record.kind === 'hangs once' && record.hung === undefined) {
       record.hung = job;
       tally.add('progress handlers hung');
