@@ -120,10 +120,13 @@ class BadJobWorkload implements Workload {
     }
   }
 
-  #consume(pod: Pod, role: Role): Promise<void> {
+  async #consume(pod: Pod, role: Role): Promise<void> {
     const { client, process, random } = pod.args;
     const checks = this.#checks;
     checks.roles.set(process.name, role);
+    // Producers get the new schema before the consumers do.
+    if (role === 'healthy' && this.#hazards.join() === 'two schemas' && checks.schemaTimeout > 0)
+      await pod.sleep(4_000);
     const validate = (value: unknown): { value: number } | { issues: { message: string }[] } =>
       role === 'old schema' && checks.jobs[Number(value)]?.kind === 'new schema'
         ? { issues: [{ message: 'unknown field' }] }
