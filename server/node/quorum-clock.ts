@@ -51,6 +51,8 @@ const START_WAIT_MS = 30_000;
 const SLEW_RATE = 0.9;
 /** A larger lead would take weeks or years to slew away, so the time steps back. */
 const LEAD_MS_MAX = 86_400_000;
+/** After a longer gap between updates, the monotonic clock may have jumped, so the member learns the time again. */
+const GAP_MS_MAX = 60_000;
 const UNBOUNDED: Bounds = { floor: -Infinity, ceiling: Infinity };
 
 export class QuorumClock {
@@ -125,6 +127,11 @@ export class QuorumClock {
 
   #update(): Bounds {
     const now = this.#deps.clock.now();
+    if (now - this.#updatedAt > GAP_MS_MAX && this.#peers().length > 0) {
+      this.#time = undefined;
+      this.#disagreesSince = undefined;
+      this.#samples.clear();
+    }
     const bounds = this.#bounds(now);
     this.#time =
       this.#time === undefined

@@ -14,6 +14,8 @@ class Members {
   readonly old = new Set<number>();
   /** The rates of the monotonic clocks. */
   readonly rates: number[] = [];
+  /** How far the monotonic clocks have jumped. */
+  readonly jumps: number[] = [];
   voters: bigint[];
   #now = 0;
 
@@ -55,7 +57,7 @@ class Members {
   }
 
   #nowOf(id: number): number {
-    return this.#now * (this.rates[id] ?? 1);
+    return this.#now * (this.rates[id] ?? 1) + (this.jumps[id] ?? 0);
   }
 }
 
@@ -119,6 +121,17 @@ describe('QuorumClock', () => {
     const members = new Members([offset, offset, offset]).start();
     members.offsets.fill(0);
     expect(members.advance(4_000).errors).toEqual([0, 0, 0]);
+  });
+
+  it.each([0, HOUR])('keeps true time when a monotonic clock jumps an hour and its wall clock %d ms', (offset) => {
+    const members = new Members([0, 0, 0]).start();
+    members.jumps[0] = HOUR;
+    members.offsets[0] = offset;
+    expect(members.advance(2_000).errors).toEqual([0, 0, 0]);
+  });
+
+  it('counts a pause of all members in full', () => {
+    expect(new Members([HOUR, 0, 0]).start().advance(HOUR, HOUR).errors).toEqual([0, 0, 0]);
   });
 
   it('does not accumulate the drift of the monotonic clocks', () => {
