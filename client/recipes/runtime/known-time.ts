@@ -10,12 +10,14 @@ export interface TimeDeps extends Pick<RecipeDeps, 'kv'> {
 export function knownTime({ memberTime }: TimeDeps): number {
   const time = memberTime();
   if (time !== undefined) return time;
-  const detail = 'the member sends no time: it has just started and the clocks disagree, or its release is too old';
+  const detail = 'the member sends no time: it has just started, and the clocks of the members disagree';
   throw new QuorateError('UNAVAILABLE', { detail, outcome: 'notApplied', retryable: true });
 }
 
 /** Reads `key`, because every response carries the time. Rejects like {@link knownTime}, so the caller should retry. */
 export async function fetchTime(deps: TimeDeps, key: string, options: CallOptions): Promise<number> {
   await deps.kv.get(key, options);
+  // A release that never sends the time rejects this addition with UNSUPPORTED. Its bound prevents a write.
+  if (deps.memberTime() === undefined) await deps.kv.add(key, 1, { ...options, max: 0 });
   return knownTime(deps);
 }

@@ -117,3 +117,18 @@ describe.runIf(requirePeer('quorate') && needsHistory())('a client of 0.2.0 and 
     },
   );
 });
+
+describe.runIf(requirePeer('quorate') && needsHistory())('members of the first release, which send no time', () => {
+  it('make a rate limiter and a delayed job reject with UNSUPPORTED', { timeout: 600_000 }, async () => {
+    await withCluster({ program: 'quorate', main: await buildRelease('ab26b6b') }, async ({ members }) => {
+      const client = await connect(members[0]?.spec.endpoint ?? '', OPTIONS);
+      try {
+        const unsupported = { code: 'UNSUPPORTED' };
+        await expect(client.rateLimiter('r', { limit: 1, window: 1_000 }).take()).rejects.toMatchObject(unsupported);
+        await expect(client.queue('q', { value: z.string() }).add('', { delay: 1 })).rejects.toMatchObject(unsupported);
+      } finally {
+        await client.close();
+      }
+    });
+  });
+});
