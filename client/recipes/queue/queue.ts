@@ -63,7 +63,7 @@ export interface ProcessOptions extends WorkerOptions {
   readonly jobTimeout?: number;
   /**
    * How many milliseconds a job that the schemas of all consumers reject waits for a new consumer, before it becomes a
-   * dead letter. Default: 900,000 (15 minutes).
+   * dead letter. A job always waits for running consumers that have not rejected it. Default: 0.
    */
   readonly schemaTimeout?: number;
 }
@@ -99,7 +99,6 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   ...WORKER_OPTIONS,
 };
 const DEPTH_MAX = 100_000;
-const SCHEMA_TIMEOUT_MS = 900_000;
 const CONCURRENCY_MAX = 1_000;
 /** The longest `delay`: about ten years. */
 const DELAY_MS_MAX = 315_000_000_000;
@@ -172,7 +171,7 @@ export class Queue<Input, Output = Input> {
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
     checkInteger('backoff', backoff, 0);
-    const { jobTimeout = Infinity, schemaTimeout = SCHEMA_TIMEOUT_MS } = options;
+    const { jobTimeout = Infinity, schemaTimeout = 0 } = options;
     checkMs('jobTimeout', jobTimeout);
     checkInteger('schemaTimeout', schemaTimeout, 0);
     this.#hasConsumer = true;

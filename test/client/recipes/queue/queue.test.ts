@@ -127,7 +127,7 @@ describe('a job queue', () => {
     const { cluster, client } = await startWithClients();
     await client.kv.put('queue/jobs/ready/!', 'text');
     await client.queue('jobs', { value: z.string() }).add('text', { id: 'a' });
-    void queueOf(client).process(() => expect.unreachable(), { schemaTimeout: 0 });
+    void queueOf(client).process(() => expect.unreachable());
     await cluster.advance(100);
     expect((await deadLettersOf(client)).map(({ error }) => error)).toEqual([
       expect.stringContaining('expected number'),
