@@ -162,6 +162,11 @@ export class Attempt<Value> {
     const { failures, failedOn = [], rejectedBy = [], deferrals = 0 } = this.#job;
     const { count, freeSlot } = await findCandidates(worker, store, [...failedOn, ...rejectedBy]);
     if (await this.#transfer(this.#job, freeSlot)) return true;
+    // Only the consumer of the last failure passes the job on, so the job cannot circulate without running.
+    if (count === 0 && failedOn.length > 1 && failedOn.at(-1) === settings.id) {
+      const others = await findCandidates(worker, store, [settings.id, ...rejectedBy]);
+      return this.#transfer(this.#job, others.freeSlot);
+    }
     // One attempt is reserved for each consumer that has not tried the job.
     const reserved = deferrals < RETRY_DEFERRALS_MAX ? count : Math.min(count, 1);
     if (Math.max(1, settings.attempts - failures) > reserved) return false;

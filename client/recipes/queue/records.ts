@@ -63,9 +63,9 @@ export function slotOf(key: string): number {
   return Number(key.slice(-SLOT_DIGITS));
 }
 
-/** Adds `id` to a job's list of consumers. A full list loses its oldest entry. */
+/** Puts `id` at the end of a job's list of consumers. A full list loses its oldest entry. */
 export function withConsumer(ids: readonly string[] | undefined, id: string): readonly string[] {
-  return [...new Set(ids).add(id)].slice(-REMEMBERED_CONSUMERS_MAX);
+  return [...(ids ?? []).filter((other) => other !== id), id].slice(-REMEMBERED_CONSUMERS_MAX);
 }
 
 export function queueKeys(name: string): QueueKeys {

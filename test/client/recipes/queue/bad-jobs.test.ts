@@ -39,6 +39,17 @@ describe('a queue with several consumers', () => {
     expect(await queueOf(other).stats()).toMatchObject(EMPTY);
   });
 
+  it('retries a job that has failed on every consumer on another consumer than the last', async () => {
+    const { cluster, client } = await startWithClients();
+    const runs: number[] = [];
+    for (const index of [0, 1])
+      void queueOf(client).process(() => runs.push(index) && fail(), { attempts: 8, backoff: 0 });
+    await cluster.advance(100);
+    await queueOf(client).add(1);
+    await cluster.advance(5_000);
+    expect(runs.join('')).toMatch(/^(01010101|10101010)$/);
+  });
+
   it('reserves only the last attempt for a busy consumer, until that consumer is gone', async () => {
     const { cluster, client, other } = await startWithClients();
     for (const value of [1, 2]) await queueOf(other).add(value);
