@@ -397,7 +397,9 @@ export class StateMachine {
   discardData(): void {
     this.#discardedHeapBytes += this.#store.heapBytes + this.#sessions.heapBytes;
     const { timeMs, lastId } = this.#sessions;
-    this.#store = new Store({ revision: this.revision, compactedRevision: this.compactedRevision });
+    const { revision, compactedRevision, level } = this;
+    this.#store = new Store({ revision, compactedRevision });
+    this.#store.level = level;
     this.#compaction = new Compaction(this.#store);
     this.#deletions = new WeakMap();
     this.#sessions = new SessionTable();
