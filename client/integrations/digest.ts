@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { types } from 'node:util';
 
 /** Returns a hash of fixed length, in which no character of one part can act as a separator between parts. */
 export function computeDigest(...parts: readonly unknown[]): string {
@@ -11,7 +12,8 @@ export function computeSortedDigest(...parts: readonly unknown[]): string {
 }
 
 function sortFields(_name: string, value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || types.isBoxedPrimitive(value))
+    return value;
   return Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 }
 

@@ -1,4 +1,5 @@
 import type { FastifyReply } from 'fastify';
+import { HttpError } from '../http-error.js';
 import { beforeRouteHooks } from './payload-hooks.js';
 import { replaceResponse } from './raw-response.js';
 import {
@@ -24,8 +25,24 @@ export function replay(reply: FastifyReply, stored: StoredResponse, context: Res
     void reply.send(restore(reply, response));
     return;
   }
+  const encoding = response.headers['content-encoding'];
+  if (
+    typeof encoding === 'string' &&
+    accepts(stored.final.accepted, encoding) &&
+    !accepts(context.accepted, encoding)
+  ) {
+    const message = `the request was processed, but a replay of its response needs Accept-Encoding: ${encoding}`;
+    throw new HttpError('QUORATE_IDEMPOTENCY_NO_REPLAY', message);
+  }
   replaceResponse(reply, response);
   void reply.removeHeader('set-cookie').send(restore(reply, decompress(response)));
+}
+
+/** Returns whether an `Accept-Encoding` header allows `encoding`. */
+function accepts(header: string, encoding: string): boolean {
+  const entries = header.split(',').map((entry) => entry.toLowerCase().replaceAll(/\s/g, '').split(';q='));
+  const match = entries.find(([name]) => name === encoding) ?? entries.find(([name]) => name === '*');
+  return encoding === 'identity' || (match !== undefined && Number(match[1]) !== 0);
 }
 
 /** Sets the status and headers of `response` on `reply`, and returns its payload. */

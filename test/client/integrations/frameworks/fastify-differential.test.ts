@@ -150,6 +150,25 @@ describe('a repeated request', () => {
     expect([headers['content-encoding'], body, runs]).toEqual([undefined, 'text', 1]);
   });
 
+  it('gets 409 if it does not accept the encoding of a body that is too large to decompress', async () => {
+    const app = await start({ after: compress }, () => 'x'.repeat(5_000_000));
+    const statuses: number[] = [];
+    for (const accepted of ['gzip', 'identity', 'br, gzip;q=0', 'br, gzip;q=0.5', '*'])
+      statuses.push((await post(app, 'route', { 'accept-encoding': accepted })).content.status);
+    expect([statuses, runs]).toEqual([[200, 409, 409, 200, 200], 1]);
+  });
+
+  it('gets 422 if its fingerprint differs only in a Number object', async () => {
+    const app = await listen(
+      {},
+      { route: () => 'text' },
+      { fingerprint: ({ headers }) => Object(Number(headers['x-amount'])) },
+    );
+    onTestFinished(() => app.close());
+    await post(app, 'route', { 'x-amount': '1' });
+    expect((await post(app, 'route', { 'x-amount': '2' })).content.status).toBe(422);
+  });
+
   it('gets the stream that an async handler sent without returning reply', async () => {
     const app = await start({}, async (_, reply) => void reply.send(Readable.from(['text'])));
     expect([(await post(app)).content.body, (await post(app)).content.body, runs]).toEqual(['text', 'text', 1]);
