@@ -1,8 +1,9 @@
+import { addition } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { RecipeDeps } from './range-mirror.js';
 
-export interface TimeDeps extends Pick<RecipeDeps, 'kv'> {
+export interface TimeDeps extends Pick<RecipeDeps, 'kv' | 'txn'> {
   readonly memberTime: () => number | undefined;
 }
 
@@ -18,6 +19,10 @@ export function knownTime({ memberTime }: TimeDeps): number {
 export async function fetchTime(deps: TimeDeps, key: string, options: CallOptions): Promise<number> {
   await deps.kv.get(key, options);
   // A release that never sends the time rejects this addition with UNSUPPORTED. Its bound prevents a write.
-  if (deps.memberTime() === undefined) await deps.kv.add(key, 1, { ...options, max: 0 });
+  if (deps.memberTime() === undefined)
+    await deps
+      .txn()
+      .then(addition(key, 1, { max: 0 }, true))
+      .commit(options);
   return knownTime(deps);
 }
