@@ -3,7 +3,7 @@ import { traceWork } from '../../api/tracing.js';
 import { cmp, get, type Op, put } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { waitAtMost } from '../../calls/waiting.js';
+import { pause, waitAtMost } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
 import { checkInteger, invalid } from '../../core/numbers.js';
 import { checkOptions, rejectAll } from '../../core/option-names.js';
@@ -37,6 +37,7 @@ export interface FeedConsumeOptions extends WorkerOptions {
   /**
    * The most entries or events in a batch. A single revision with more events is delivered whole, as its own batch.
    * Default: no limit. The consumer lowers the size if a function fails because its `batch.commit` is too large.
+   * With this option, a function that fails because its `batch.commit` adds to a full queue is retried.
    */
   readonly batchSize?: number;
 }
@@ -99,6 +100,7 @@ interface ConsumerSpec extends FeedSpec {
 type Ops = readonly Op<unknown>[];
 type Destination = FeedSink | ((batch: FeedBatch) => unknown);
 
+const QUEUE_FULL_PAUSE_MS = 1_000;
 /** How often the cursor of a quiet prefix advances. */
 const PROGRESS_MS = 5_000;
 /** The most restarts that a sink may request while its cursor does not advance. */
@@ -175,7 +177,7 @@ function cursorAfter(batch: WatchBatch): number {
 class FeedConsumer {
   readonly #worker: Worker;
   readonly #grant: Grant;
-  readonly #feed: FeedSpec;
+  readonly #feed: ConsumerSpec;
   readonly #destination: Destination;
   readonly #restarts: Restarts;
   readonly #key: string;
@@ -184,8 +186,8 @@ class FeedConsumer {
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
   #batchSize: number;
-  /** The last error with which `batch.commit` has rejected an oversized transaction. */
-  #oversize: Error | undefined;
+  /** The last error of `batch.commit`, if a smaller batch or a later attempt may succeed. */
+  #refusal: Error | undefined;
 
   constructor(worker: Worker, grant: Grant, feed: ConsumerSpec, destination: Destination, restarts: Restarts) {
     this.#worker = worker;
@@ -262,19 +264,27 @@ class FeedConsumer {
   }
 
   async #deliverInParts(batch: WatchBatch): Promise<void> {
+    const worker = this.#worker;
     let start = 0;
+    let sizeMax = this.#batchSize;
     do {
-      const part = sliceBatch(batch, start, this.#batchSize);
+      const part = sliceBatch(batch, start, sizeMax);
       const size = sizeOf(part);
       try {
         await this.#deliver(part);
         start += size;
       } catch (error) {
-        const isOversize = error instanceof FunctionFailure && this.#oversize && error.cause === this.#oversize;
+        const isRefused = error instanceof FunctionFailure && this.#refusal && error.cause === this.#refusal;
         // A sink must not get events twice, and may have committed before it called `batch.commit`.
-        if (!isOversize || typeof this.#destination !== 'function' || !canSplit(part)) throw error;
-        this.#batchSize = Math.ceil(size / 2);
-        this.#worker.warn(`batch.commit is too large for ${size} changes: retrying with batchSize ${this.#batchSize}`);
+        if (!isRefused || typeof this.#destination !== 'function') throw error;
+        sizeMax = Math.max(1, Math.ceil(size / 2));
+        if (isQuorateError(this.#refusal, 'QUEUE_FULL')) {
+          worker.warn(`batch.commit waits for room in a queue: ${this.#refusal.message}`);
+          await pause(worker.deps.clock, QUEUE_FULL_PAUSE_MS, worker.signal);
+        } else if (canSplit(part)) {
+          this.#batchSize = sizeMax;
+          worker.warn(`batch.commit is too large for ${size} changes: retrying with batchSize ${sizeMax}`);
+        } else throw error;
       }
     } while (start < sizeOf(batch) && !this.#worker.signal.aborted);
   }
@@ -292,8 +302,9 @@ class FeedConsumer {
       accepted = { ops, done: isSink ? this.#prepare(batch, ops) : this.#commit(batch, ops) };
       await accepted.done.catch((error: unknown) => {
         accepted = undefined;
-        this.#oversize = explainOversize(error, batch);
-        throw this.#oversize ?? error;
+        const waitsForRoom = this.#feed.batchSize < Infinity && isQuorateError(error, 'QUEUE_FULL');
+        this.#refusal = waitsForRoom ? error : explainOversize(error, batch);
+        throw this.#refusal ?? error;
       });
     };
     const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };

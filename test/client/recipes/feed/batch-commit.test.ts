@@ -176,3 +176,17 @@ describe('the batch size of a feed', () => {
     expect(String(await errorOf(cluster, feed.consume(never, { batchSize })))).toMatch(/INVALID_ARGUMENT.*batchSize/);
   });
 });
+
+it('a feed with batchSize waits for room in a full queue, and adds each job once', async () => {
+  const { cluster, client, feed, write } = await openFeed();
+  const queue = client.queue('small', { value: z.string(), maxDepth: 15 });
+  await write(60);
+  const enqueue = async (batch: FeedBatch) =>
+    batch.commit(...(await Promise.all(keysOf(batch).map((key) => queue.addOp(key)))));
+  void feed.consume(enqueue, { batchSize: 20 });
+  await cluster.advance(10_000);
+  const done: string[] = [];
+  void queue.process(({ value }) => done.push(value));
+  await cluster.advance(10_000);
+  expect([done.length, new Set(done).size]).toEqual([60, 60]);
+});
