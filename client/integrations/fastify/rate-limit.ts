@@ -68,7 +68,25 @@ export function addRateLimit(client: Client, route: RouteOptions, options: RateL
     throw new HttpError('QUORATE_RATE_LIMITED', `the limit is ${limit} requests per ${window} ms`);
   };
   // An `onRequest` hook of the route would run after the application's hooks, which often authenticate.
-  if (hook === 'onRequest') return check;
+  if (hook === 'onRequest') return warnIfBypassed(route, check);
   route.preHandler = [...[route.preHandler ?? []].flat(), check];
   return undefined;
+}
+
+/** Logs one warning per route if a hook that was added before the plugin refuses a login before `check` has counted it. */
+function warnIfBypassed(route: RouteOptions, check: RateCheck): RateCheck {
+  const counted = new WeakSet<FastifyRequest>();
+  let hasWarned = false;
+  const warn = async (request: FastifyRequest, { statusCode }: FastifyReply): Promise<void> => {
+    if (hasWarned || counted.has(request) || (statusCode !== 401 && statusCode !== 403)) return;
+    hasWarned = true;
+    request.log.warn(
+      'the rate limit did not count a refused login: register fastifyQuorate before the hook that authenticates',
+    );
+  };
+  route.onResponse = [...[route.onResponse ?? []].flat(), warn];
+  return (request, reply) => {
+    counted.add(request);
+    return check(request, reply);
+  };
 }

@@ -422,6 +422,16 @@ describe('a Fastify rate limit', () => {
     expect([runs, responses.filter(({ statusCode }) => statusCode === 429).length]).toEqual([2, 48]);
   });
 
+  it("with hook 'onRequest', warns once if a hook that precedes the plugin refuses logins", async () => {
+    const stream = { write: (line: string): void => void logged.push(JSON.parse(line).msg) };
+    const app = fastify({ logger: { level: 'warn', stream } });
+    app.addHook('onRequest', async (_request, reply) => reply.code(401).send());
+    await app.register(fastifyQuorate, { client });
+    addRoute(app, { rateLimit: { limit: 2, window: 60_000, hook: 'onRequest' } });
+    await drive(Promise.all([inject(app), inject(app)]));
+    expect(logged.filter((line) => line.includes('did not count a refused login'))).toHaveLength(1);
+  });
+
   it("responds with 503 during a cluster outage, unless whenUnavailable is 'allow'", async () => {
     const strict = addRoute(await create({ client }), { rateLimit });
     const lenient = addRoute(await create({ client }), { rateLimit: { ...rateLimit, whenUnavailable: 'allow' } });
