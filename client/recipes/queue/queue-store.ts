@@ -3,6 +3,7 @@ import { traceWork } from '../../api/tracing.js';
 import { Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { type LeaseId, leaseIdNumber } from '../../core/ids.js';
+import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
@@ -23,11 +24,15 @@ export const BACK = 'ready/';
 export const FRONT = 'ready/+';
 const EMPTY = Buffer.alloc(0);
 
+/** How long a producer uses the time that it has fetched. */
+const FRESH_MS = 1_000;
+
 export class QueueStore {
   readonly deps: WorkDeps;
   readonly name: string;
   readonly keys: QueueKeys;
   readonly prefix: string;
+  #fetchedAt: Moment | undefined;
 
   constructor(deps: WorkDeps, name: string) {
     this.deps = deps;
@@ -41,7 +46,16 @@ export class QueueStore {
     return this.deps.memberTime() !== undefined;
   }
 
-  readonly fetchTime = (options: CallOptions): Promise<number> => fetchTime(this.deps, this.prefix, options);
+  /** An older estimate can lag after a suspend or a late response, and a delay that starts from it would end early. */
+  get hasFreshTime(): boolean {
+    return this.#fetchedAt !== undefined && elapsedAtMost(this.#fetchedAt, momentOf(this.deps.clock)) < FRESH_MS;
+  }
+
+  readonly fetchTime = async (options: CallOptions): Promise<void> => {
+    const sent = momentOf(this.deps.clock);
+    await fetchTime(this.deps, this.prefix, options);
+    this.#fetchedAt = sent;
+  };
 
   /** The quorum clock, on which producers and consumers agree even if their own clocks differ. */
   now(): number {

@@ -311,7 +311,7 @@ export class Queue<Input, Output = Input> {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });
     }
-    if (delay > 0 && !store.knowsTime)
+    if (delay > 0 && !store.hasFreshTime)
       await withRetries(store.deps, { ...reading, timeout: reading.timeout ?? store.deps.timeoutMs }, store.fetchTime);
     const stored = { id, failures: 0, losses: 0, payload };
     return {

@@ -114,10 +114,9 @@ export class BadJobChecks {
   }
 
   /** Returns the documented reason for which the job may be a dead letter, if there is one. */
-  #allowedDeath({ kind, dueAt, hung, brokenProcesses }: JobRecord, life: LoggedJob): string | undefined {
+  #allowedDeath({ kind, hung, brokenProcesses }: JobRecord, life: LoggedJob): string | undefined {
     if (kind === 'poison') return 'poison';
     if (hung !== undefined && brokenProcesses.size > 0) return 'failed on a healthy and a broken consumer';
-    if (dueAt !== undefined) return undefined;
     if (brokenProcesses.size > 1) return 'failed on two broken processes';
     const needsHealthy = life.error === BROKEN_HOST || (kind === 'new schema' && this.schemaTimeout === 0);
     return needsHealthy && this.#lackedConsumer(life) ? 'no healthy consumer' : undefined;
