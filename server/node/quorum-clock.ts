@@ -154,10 +154,11 @@ export class QuorumClock {
     if (ceiling - floor <= AGREEMENT_MS) return floor;
     this.#disagreesSince = floor === -Infinity || this.#hasOldVoter() ? undefined : (this.#disagreesSince ?? now);
     if (now - (this.#disagreesSince ?? now) < START_WAIT_MS) return undefined;
-    this.#deps.logger.warn("the members' wall clocks disagree: rate limits and job delays follow the earlier clock", {
+    this.#deps.logger.warn("the members' wall clocks disagree: rate limits and job delays follow the later clock", {
       apartMs: whole(ceiling - floor),
     });
-    return floor;
+    // If one of the clocks is correct, the later one is not behind any time that the cluster sent before its restart.
+    return ceiling;
   }
 
   /** A learner counts its own clock too, so that an outdated list of one voter cannot make that voter a majority. */

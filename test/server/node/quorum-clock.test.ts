@@ -83,11 +83,11 @@ describe.each([HOUR, -HOUR])('QuorumClock with one wall clock that is off by %d 
     expect(members.start([2]).errors).toEqual([0, 0, 0]);
   });
 
-  it('follows the earlier clock if no third member starts within 30 s', () => {
+  it('follows the later clock if no third member starts within 30 s', () => {
     const members = new Members([offset, 0, 0]).start([0, 1]).advance(32_000);
-    const earlier = Math.min(0, offset / 1_000);
-    expect(members.errors).toEqual([earlier, earlier]);
-    expect(members.start([2]).errors).toEqual([0, 0, 0]);
+    const later = Math.max(0, offset / 1_000);
+    expect(members.errors).toEqual([later, later]);
+    expect(members.start([2]).errors).toEqual([later, later, later]);
   });
 
   it('returns its own wall clock until enough members are upgraded', () => {
