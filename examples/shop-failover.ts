@@ -40,7 +40,7 @@ async function scenario(cluster: TestCluster): Promise<void> {
     newestTerm = term;
   };
   for (const name of ['a', 'b', 'c'])
-    cluster.spawn(name, (client, { sleep }) => runShop({ client, sleep, newOrderId, stock, sendReminder, bug }));
+    cluster.spawn(name, (client) => runShop({ client, newOrderId, stock, sendReminder, bug }));
   await cluster.advance(45_000);
 
   await cluster.recover();
@@ -55,8 +55,8 @@ async function scenario(cluster: TestCluster): Promise<void> {
 }
 
 try {
-  await explore({ seeds: Number(seeds) }, scenario);
-  console.log(`${seeds} seeds passed`);
+  const { locksLost } = await explore({ seeds: Number(seeds), virtualGlobals: true }, scenario);
+  console.log(`${seeds} seeds passed, in which ${locksLost} locks were lost`);
 } catch (error) {
   console.log(error instanceof Error ? error.message : error);
   process.exitCode = 1;

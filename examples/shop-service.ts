@@ -1,7 +1,8 @@
 /**
  * A service with three tasks, each of which can be switched to a typical mistake. All mistakes pass tests without faults.
- * shop-failover.ts finds them. The service takes its timer as an argument, so that a test can pass a virtual one.
+ * shop-failover.ts finds them. The service uses ordinary timers, which the test makes virtual.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { add, type Client, cmp, isQuorateError, put } from 'quorate';
 
 export const BUGS = ['unfenced-write', 'blind-retry', 'stale-leader'] as const;
@@ -15,7 +16,6 @@ export interface StockDatabase {
 
 export interface Shop {
   readonly client: Client;
-  readonly sleep: (ms: number) => Promise<void>;
   readonly newOrderId: () => string;
   readonly stock: StockDatabase;
   /** Sends a reminder. The mail server cannot check tokens; `term` only labels the mail. */
@@ -28,7 +28,7 @@ export async function runShop(shop: Shop): Promise<void> {
 }
 
 /** Adds to the stock in another database, under a lock. */
-async function restock({ client, sleep, stock, bug }: Shop): Promise<void> {
+async function restock({ client, stock, bug }: Shop): Promise<void> {
   for (;;) {
     try {
       await client.mutex('stock').run(async (lock) => {
@@ -46,7 +46,7 @@ async function restock({ client, sleep, stock, bug }: Shop): Promise<void> {
 }
 
 /** Stores orders, and counts them. */
-async function takeOrders({ client, sleep, newOrderId, bug }: Shop): Promise<void> {
+async function takeOrders({ client, newOrderId, bug }: Shop): Promise<void> {
   for (let key = `orders/${newOrderId()}`; ; await sleep(2_000)) {
     // BUG: a call that timed out may have been applied, so without the condition a retry counts the order twice.
     const conditions = bug === 'blind-retry' ? [] : [cmp(key).absent()];
@@ -61,7 +61,7 @@ async function takeOrders({ client, sleep, newOrderId, bug }: Shop): Promise<voi
 }
 
 /** Sends reminders in batches, on the leader only. */
-function remind({ client, sleep, sendReminder, bug }: Shop): Promise<void> {
+function remind({ client, sendReminder, bug }: Shop): Promise<void> {
   return client.election('reminders').lead(async (term) => {
     while (!term.stopSignal.aborted) {
       for (let sent = 0; sent < 4; sent += 1) {

@@ -14,6 +14,13 @@ export interface TestClusterOptions {
    * Infinity turns the check off. Default: 2,000.
    */
   readonly stallTimeout?: number;
+  /**
+   * Gives the code inside `spawn` the timers, clocks and random numbers of its simulated process: `setTimeout`,
+   * `setInterval`, `setImmediate`, `node:timers/promises`, `AbortSignal.timeout`, `Date`, `performance.now`,
+   * `process.hrtime`, `process.uptime` and `Math.random`. Other code keeps the real ones, and `close` restores them.
+   * An unhandled rejection of an instance then fails the test. Default: false.
+   */
+  readonly virtualGlobals?: boolean;
 }
 
 /** The options of `connect` that apply to a client of a test cluster. By default, warnings go to the timeline. */
@@ -39,9 +46,12 @@ export interface TestMember {
   restart(): Promise<void>;
 }
 
+/** Real I/O: a promise, or a function that starts it. The function gets real timers, also with `virtualGlobals`. */
+export type Trackable<Result> = PromiseLike<Result> | (() => PromiseLike<Result>);
+
 /**
- * The simulated process around one client. Application code that takes its timers from here stands still while the
- * process is paused, and never continues after it is killed.
+ * The simulated process around one client. Application code that takes its timers from here, or from `virtualGlobals`,
+ * stands still while the process is paused, and never continues after it is killed.
  */
 export interface TestProcess {
   readonly name: string;
@@ -52,7 +62,12 @@ export interface TestProcess {
   /** Like `Math.random`, but determined by the seed. */
   readonly random: () => number;
   /** Like {@link TestCluster.track}, but a paused process gets the result only when it resumes. */
-  readonly track: <Result>(work: PromiseLike<Result>) => Promise<Result>;
+  readonly track: <Result>(work: Trackable<Result>) => Promise<Result>;
+  /**
+   * Calls `work` inside this process, as an incoming request would, so that it gets the process's virtual globals. Waits
+   * while the process is paused. Rejects with KILLED if the process is killed first.
+   */
+  readonly run: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result>;
 }
 
 /** The code of one instance of an application. */
@@ -94,9 +109,9 @@ export interface TestCluster extends AsyncDisposable {
    * The test fails with STALLED if `work` takes over 30 real seconds.
    *
    * @example
-   * const { rows } = await cluster.track(pool.query('SELECT * FROM payouts'));
+   * const { rows } = await cluster.track(() => pool.query('SELECT * FROM payouts'));
    */
-  track<Result>(work: PromiseLike<Result>): Promise<Result>;
+  track<Result>(work: Trackable<Result>): Promise<Result>;
 
   /** Freezes a process, as a long garbage collection does. Its clock keeps running, so time has jumped when it resumes. */
   pause(target: FaultTarget): void;
@@ -141,12 +156,59 @@ export type FaultKind =
   | 'pauseMember'
   | 'partition';
 
+/**
+ * An event of a client at which a fault can start.
+ * - `request`: the client is about to send a request.
+ * - `reply`: the cluster has executed a request, and the reply has not arrived yet.
+ * - `grant`: the client has just received a lock, a permit or leadership.
+ */
+export type FaultEvent = 'request' | 'reply' | 'grant';
+
+/** The `count`-th event of one sort of a client, counting from 1 and across restarts. */
+export interface FaultTrigger {
+  readonly client: string;
+  readonly event: FaultEvent;
+  readonly count: number;
+}
+
+/** One fault of a run of `explore`. */
+export interface Fault {
+  readonly kind: FaultKind;
+  /** The name of the client or member, or the names on one side of a partition. */
+  readonly targets: readonly string[];
+  /** The time until the target resumes, restarts or is reachable again. */
+  readonly duration: number;
+  /** When the fault starts: a value of `cluster.now`, or an event. */
+  readonly at: number | FaultTrigger;
+}
+
+/** What a call of `explore` has tested. The counts are sums over all seeds. */
+export interface ExploreReport {
+  readonly seeds: number;
+  /** The seeds in which no fault hit while a client was at work. */
+  readonly untestedSeeds: number;
+  /** How many faults of each kind had an effect. */
+  readonly faults: Readonly<Record<FaultKind, number>>;
+  /** How often a lock, a semaphore or leadership went to another client than its previous holder. */
+  readonly lockHandovers: number;
+  /** How often a holder lost its lock instead of releasing it. */
+  readonly locksLost: number;
+  /** The reasons why the runs may have tested too little. Each is also emitted as a process warning. */
+  readonly warnings: readonly string[];
+}
+
 /** Options of `explore`. An unknown or invalid option is rejected with INVALID_ARGUMENT. */
-export interface ExploreOptions extends Pick<TestClusterOptions, 'members' | 'startsAt'> {
+export interface ExploreOptions extends Pick<TestClusterOptions, 'members' | 'startsAt' | 'virtualGlobals'> {
   /** How many seeds to run, counting from 1, or a list of seeds. At most 1,000,000. */
   readonly seeds: number | readonly number[];
   /** The kinds of faults to inject. Default: all. */
   readonly faults?: readonly FaultKind[];
+  /** Whether faults also start at the requests, replies and grants of clients, besides every few seconds. Default: true. */
+  readonly eventFaults?: boolean;
+  /** Injects exactly these faults instead of random ones. A `ScenarioError` prints the list. At most 10,000. */
+  readonly replay?: readonly Fault[];
+  /** Whether a failed seed runs again, up to 200 times, to find the faults that the failure needs. Default: true. */
+  readonly shrink?: boolean;
   /** How long the scenario may run for one seed before it fails with TIME_LIMIT. Default: 10 minutes. */
   readonly timeLimit?: number;
 }

@@ -3,24 +3,31 @@ import { invalid } from '../client/core/numbers.js';
 import { messageOf, propertyOf } from '../client/core/quorate-error.js';
 import { type Client, type Clock, connect, type Logger, type Random } from '../client/index.js';
 import { onAbort } from '../client/lib/on-abort.js';
-import type { TestClientOptions, TestProcess } from './api.js';
+import type { TestClientOptions, TestProcess, Trackable } from './api.js';
 import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
+import { TestClusterError } from './errors.js';
+import { currentInstance, type Instance } from './globals/instance.js';
 import type { Scheduler } from './scheduler.js';
 import type { Timeline } from './timeline.js';
 import { streamOf } from './virtual/draws.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
 
-export interface ClientProcessDeps extends Pick<ClientTransportDeps, 'process' | 'memberAt' | 'isCutOff'> {
+export interface ClientProcessDeps
+  extends Pick<ClientTransportDeps, 'process' | 'memberAt' | 'isCutOff' | 'listenerFor'> {
   /** Seeds the random numbers of this process. */
   readonly seed: number;
   /** True for a process from `spawn`, whose calls the test does not await itself. */
   readonly isSpawned: boolean;
+  readonly hasVirtualGlobals: boolean;
+  readonly fail: (error: unknown) => void;
   readonly scheduler: Scheduler;
   readonly timeline: Timeline;
 }
 
-export class ClientProcess implements TestProcess {
+export class ClientProcess implements TestProcess, Instance {
   readonly clock: Clock;
+  readonly startedAt: number;
+  readonly isVirtual: boolean;
   readonly process: SimProcess;
   readonly transport: ClientTransport;
   /** Undefined until the client has connected. */
@@ -30,6 +37,8 @@ export class ClientProcess implements TestProcess {
   readonly #random: Random;
   /** The reject functions of the pending `sleep` calls. */
   readonly #sleeps = new Set<(error: unknown) => void>();
+  /** The reject functions of the pending `run` calls. */
+  readonly #runs = new Set<(error: unknown) => void>();
 
   constructor(
     readonly name: string,
@@ -39,6 +48,8 @@ export class ClientProcess implements TestProcess {
     this.#deps = deps;
     this.#random = streamOf(seed, 'application');
     this.process = process;
+    this.startedAt = process.now();
+    this.isVirtual = deps.hasVirtualGlobals;
     this.transport = new ClientTransport({ ...deps, time: scheduler.time, random: streamOf(seed, 'network') });
     const clock = clockOf(process);
     this.clock = {
@@ -69,8 +80,26 @@ export class ClientProcess implements TestProcess {
 
   readonly random = (): number => this.#random.below(2 ** 32) / 2 ** 32;
 
-  readonly track = <Result>(work: PromiseLike<Result>): Promise<Result> =>
-    this.#deps.scheduler.track(work, (callback) => this.process.run(callback));
+  readonly track = <Result>(work: Trackable<Result>): Promise<Result> =>
+    this.#deps.scheduler.track(startTracked(work), (callback) => this.process.run(callback));
+
+  readonly run = <Result>(work: () => Result | PromiseLike<Result>): Promise<Result> =>
+    new Promise((resolve, reject) => {
+      if (typeof work !== 'function') throw invalid('run needs a function', work);
+      if (this.process.isEnded) throw this.#killedError();
+      this.#runs.add(reject);
+      this.process.run(() => {
+        void (async () => work())()
+          .then(resolve, reject)
+          .finally(() => this.#runs.delete(reject));
+      });
+    });
+
+  readonly setImmediate: Instance['setImmediate'] = (callback, ms) => clockOf(this.process).setTimer(callback, ms);
+
+  readonly crash = (error: unknown): void => {
+    if (!this.process.isEnded) this.#deps.fail(error);
+  };
 
   async connect(addresses: readonly string[], options: TestClientOptions): Promise<Client> {
     const { name, transport } = this;
@@ -87,6 +116,7 @@ export class ClientProcess implements TestProcess {
     this.process.end();
     this.transport.processEnded();
     this.#sleeps.clear();
+    for (const reject of this.#runs) reject(this.#killedError());
     // The code of a spawned process must not run on, not even to handle a rejection.
     if (!this.#deps.isSpawned) this.client?.abandon();
   }
@@ -98,6 +128,10 @@ export class ClientProcess implements TestProcess {
     if (isAwaited) for (const fail of [...this.#sleeps]) fail(error);
   }
 
+  #killedError(): TestClusterError {
+    return new TestClusterError('KILLED', `the process ${JSON.stringify(this.name)} was killed`);
+  }
+
   #timelineLogger(): Logger {
     const ignore = (): void => undefined;
     const log = (message: string, ...[detail]: readonly unknown[]): void => {
@@ -107,4 +141,9 @@ export class ClientProcess implements TestProcess {
     };
     return { debug: ignore, info: ignore, warn: log, error: log };
   }
+}
+
+/** Returns the promise to track. A function runs outside of any instance, so that real I/O gets real timers. */
+export function startTracked<Result>(work: Trackable<Result>): PromiseLike<Result> {
+  return typeof work === 'function' ? currentInstance.run(undefined, work) : work;
 }

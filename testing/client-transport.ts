@@ -3,6 +3,7 @@ import type {
   CallStatus,
   Connection,
   Metadata,
+  Stream,
   StreamHandler,
   Transport,
   UnaryDone,
@@ -12,6 +13,7 @@ import { readKeepAliveResponse } from '../client/wire/lease-wire.js';
 import { serverFrame } from '../client/wire/server-frames.js';
 import type { Random } from '../server/lib/random.js';
 import type { InProcessServer } from '../server/rpc/call/in-process.js';
+import { type EventListener, SessionEvents } from './session-events.js';
 import { ClientStream, type ServedStream, type StreamMember, type StreamOutlet } from './virtual/client-stream.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
 import type { VirtualTime } from './virtual/time.js';
@@ -25,6 +27,8 @@ export interface ClientTransportDeps {
     address: string,
   ) => { readonly process: SimProcess; readonly server: InProcessServer } | undefined;
   readonly isCutOff: (address: string) => boolean;
+  /** Returns the listener for the events of a session stream to `address`, if `explore` needs them. */
+  readonly listenerFor: (address: string) => EventListener | undefined;
 }
 
 const SESSION = '/quorate.v1.Session/Exchange';
@@ -117,8 +121,10 @@ export class ClientTransport implements Transport {
     metadata: Metadata,
     handler: StreamHandler,
     unary: UnaryOptions | undefined,
-  ): ClientStream {
-    const { time, process, random, memberAt, isCutOff } = this.#deps;
+  ): Stream {
+    const { time, process, random, memberAt, isCutOff, listenerFor } = this.#deps;
+    const listener = method === SESSION ? listenerFor(connection.address) : undefined;
+    const events = listener && new SessionEvents(listener);
     const member = (): StreamMember | undefined => {
       const found = memberAt(connection.address);
       if (found === undefined) return undefined;
@@ -127,6 +133,7 @@ export class ClientTransport implements Transport {
       return { process: found.process, open, beforeSend: () => !found.process.isEnded };
     };
     const isLost = (frame?: Buffer): boolean => {
+      if (frame !== undefined) events?.replying(frame);
       const { onReplyLost } = this;
       if (onReplyLost === undefined || frame === undefined) return false;
       if (unary === undefined && (method !== SESSION || serverFrame(frame).kind !== 'replies')) return false;
@@ -137,6 +144,7 @@ export class ClientTransport implements Transport {
     const onMessage = (bytes: Uint8Array): void => {
       if (method === KEEP_ALIVE && readKeepAliveResponse(bytes).epoch !== undefined) this.#bound.add(stream);
       handler.onMessage(bytes);
+      if (events !== undefined) time.after(0, () => events.received(bytes));
     };
     const onEnd = (status: CallStatus): void => {
       this.#streams.delete(stream);
@@ -164,8 +172,21 @@ export class ClientTransport implements Transport {
       },
     );
     this.#streams.set(stream, connection);
-    return stream;
+    return events === undefined ? stream : observed(stream, events, process);
   }
+}
+
+/** Reports each frame before it is sent. If that pauses or kills the process, the frame is sent later or never. */
+function observed(stream: ClientStream, events: SessionEvents, process: SimProcess): Stream {
+  return {
+    send(bytes, done) {
+      events.sending(bytes);
+      process.run(() => stream.send(bytes, done));
+    },
+    pause: () => stream.pause(),
+    resume: () => stream.resume(),
+    cancel: () => stream.cancel(),
+  };
 }
 
 function serveStream(server: InProcessServer, method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {

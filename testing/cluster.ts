@@ -13,18 +13,27 @@ import type {
   TestCluster,
   TestClusterOptions,
   TestMember,
+  Trackable,
 } from './api.js';
-import { ClientProcess } from './client-process.js';
+import { ClientProcess, startTracked } from './client-process.js';
 import { TestClusterError } from './errors.js';
+import { InstanceScope } from './globals/instance-scope.js';
 import { MemberHost } from './member-host.js';
 import { PeerNetwork } from './peer-network.js';
 import { Scheduler } from './scheduler.js';
+import type { ClientEvent } from './session-events.js';
 import { Timeline } from './timeline.js';
 import { pick, streamOf } from './virtual/draws.js';
 import { drive } from './virtual/event-loop.js';
-import { SimProcess, WALL_START } from './virtual/process.js';
+import { type ProcessEvents, SimProcess, WALL_START } from './virtual/process.js';
 
-const OPTIONS: NamesOf<TestClusterOptions> = { members: true, seed: true, startsAt: true, stallTimeout: true };
+const OPTIONS: NamesOf<TestClusterOptions> = {
+  members: true,
+  seed: true,
+  startsAt: true,
+  stallTimeout: true,
+  virtualGlobals: true,
+};
 const CLIENT_OPTIONS: NamesOf<TestClientOptions> = {
   namespace: true,
   auth: true,
@@ -55,6 +64,12 @@ export class VirtualCluster implements TestCluster {
   readonly instances = new Map<string, () => void>();
   /** True while `explore` injects random faults. */
   isFaulty = false;
+  /** Receives the events of the clients. Set by `explore`. */
+  onEvent: ((event: ClientEvent) => void) | undefined;
+  /** The first real timer that an instance has set, with the stack trace of the call. */
+  realTimer: { readonly instance: string; readonly stack: string } | undefined;
+  /** Undefined if instances have real globals and nothing watches their timers. */
+  #scope: InstanceScope | undefined;
   readonly #peers: PeerNetwork;
   readonly #random: Random;
   readonly #wallAheadMs: number;
@@ -63,7 +78,7 @@ export class VirtualCluster implements TestCluster {
   readonly #partitions = new Map<ReadonlySet<string>, () => void>();
 
   /** Creates a cluster, and resolves when it has a leader. */
-  static async start(options: TestClusterOptions): Promise<VirtualCluster> {
+  static async start(options: TestClusterOptions, watchesTimers = false): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(options);
     // An import is real I/O, which must not happen during a run. If node-cron is missing, `client.cron` reports that.
     await Promise.all([loadParser().catch(() => undefined), loadServices()]);
@@ -71,6 +86,12 @@ export class VirtualCluster implements TestCluster {
     pick(cluster.#random, cluster.members).serving?.node.campaign();
     await cluster.advanceUntil(Promise.all(cluster.members.map(async ({ serving }) => serving?.published)));
     await cluster.advance(0);
+    const { virtualGlobals = false } = options;
+    if (!virtualGlobals && !watchesTimers) return cluster;
+    cluster.#scope = new InstanceScope(virtualGlobals, ({ name }, stack) => {
+      // Tracked I/O may use real timers, because virtual time waits for it.
+      if (!cluster.scheduler.isTracking) cluster.realTimer ??= { instance: name, stack };
+    });
     return cluster;
   }
 
@@ -80,6 +101,7 @@ export class VirtualCluster implements TestCluster {
     const { members = 3, seed = 1, startsAt = new Date(WALL_START), stallTimeout = STALL_MS } = options;
     checkInteger('members', members, 1, MEMBERS_MAX);
     checkInteger('seed', seed, 0);
+    checkFlag('virtualGlobals', options.virtualGlobals);
     if (stallTimeout !== Infinity) checkInteger('stallTimeout', stallTimeout, 1, STALL_MS_MAX);
     if (!(startsAt?.getTime?.() >= 0)) throw invalid('startsAt must be a Date from 1970 on', startsAt);
     this.seed = seed;
@@ -134,11 +156,11 @@ export class VirtualCluster implements TestCluster {
     if (typeof main !== 'function') throw invalid('main must be a function', main);
     const start = (): void => {
       const process = this.#startClient(name);
-      this.#connect(process, options, true)
-        .then((client) => main(client, process))
-        .catch((error: unknown) => {
-          if (!process.process.isEnded) this.fail(error);
-        });
+      process.process.run(() => {
+        this.#connect(process, options, true)
+          .then((client) => main(client, process))
+          .catch(process.crash);
+      });
     };
     this.instances.set(name, start);
     start();
@@ -165,8 +187,8 @@ export class VirtualCluster implements TestCluster {
     );
   }
 
-  async track<Result>(work: PromiseLike<Result>): Promise<Result> {
-    return this.scheduler.track(checkedPromise(work), (callback) => callback());
+  async track<Result>(work: Trackable<Result>): Promise<Result> {
+    return this.scheduler.track(checkedPromise(startTracked(work)), (callback) => callback());
   }
 
   pause(target: FaultTarget): void {
@@ -213,11 +235,15 @@ export class VirtualCluster implements TestCluster {
 
   dropNextReply(client: Client | string, options: { readonly isolateFor?: number } = {}): void {
     checkOptions(DEFAULT_POLICY, 'cluster.dropNextReply', options, { isolateFor: true }, rejectAll);
-    const isolateMs = checkedSpan('isolateFor', options.isolateFor ?? 0);
+    this.loseNextReply(client, checkedSpan('isolateFor', options.isolateFor ?? 0));
+  }
+
+  loseNextReply(client: Client | string, isolateMs: number, onLost?: () => void): void {
     const found = this.#find(client);
     if (found instanceof MemberHost) throw invalid('dropNextReply needs a client', found.name);
     found.transport.onReplyLost = () => {
       this.events.add(`a reply to ${found.name} is lost`);
+      onLost?.();
       if (isolateMs > 0) this.scheduler.time.after(isolateMs, this.isolate(found.name));
     };
   }
@@ -277,6 +303,9 @@ export class VirtualCluster implements TestCluster {
         process.end();
         client?.abandon();
       }
+      // Instances that react to the end of their clients must not get real timers.
+      if (this.#scope !== undefined) await drive(() => false);
+      this.#scope?.close();
     }
   }
 
@@ -284,9 +313,9 @@ export class VirtualCluster implements TestCluster {
     return this.close();
   }
 
-  #newProcess(): SimProcess {
+  #newProcess(enter?: ProcessEvents['enter']): SimProcess {
     const clock = { rate: 1000, start: 0, wallAheadMs: this.#wallAheadMs };
-    return new SimProcess(this.scheduler.time, { ran: () => undefined }, clock);
+    return new SimProcess(this.scheduler.time, { ran: () => undefined, enter }, clock);
   }
 
   #checkNewClient(method: string, name: string, options: TestClientOptions): void {
@@ -303,11 +332,18 @@ export class VirtualCluster implements TestCluster {
 
   #startClient(name: string): ClientProcess {
     const memberAt = (address: string): MemberHost | undefined => this.members.find((one) => one.address === address);
-    const process = new ClientProcess(name, {
+    const isSpawned = this.instances.has(name);
+    const scope = isSpawned ? this.#scope : undefined;
+    const { onEvent } = this;
+    const process: ClientProcess = new ClientProcess(name, {
       ...{ scheduler: this.scheduler, timeline: this.events },
       seed: this.#random.below(2 ** 32),
-      isSpawned: this.instances.has(name),
-      process: this.#newProcess(),
+      isSpawned,
+      hasVirtualGlobals: scope?.isVirtual ?? false,
+      fail: (error) => this.fail(error),
+      process: this.#newProcess(scope && ((callback) => scope.enter(process, callback))),
+      listenerFor: (address) =>
+        onEvent && ((event) => onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' })),
       memberAt: (address) => memberAt(address)?.serving,
       isCutOff: (address) =>
         [...this.#partitions.keys()].some((side) => side.has(name) !== side.has(memberAt(address)?.name ?? '')),
@@ -337,6 +373,10 @@ export class VirtualCluster implements TestCluster {
 export function checkedSpan(name: string, ms: number): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= SPAN_MS_MAX) return ms;
   throw invalid(`${name} must be from 0 to ${SPAN_MS_MAX} ms`, ms);
+}
+
+export function checkFlag(name: string, value: unknown): void {
+  if (value !== undefined && typeof value !== 'boolean') throw invalid(`${name} must be true or false`, value);
 }
 
 function checkedPromise<Result>(work: PromiseLike<Result>): PromiseLike<Result> {

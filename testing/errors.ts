@@ -1,4 +1,5 @@
 /** The errors of `quorate/testing`. Invalid arguments are reported as `QuorateError` with INVALID_ARGUMENT instead. */
+import type { Fault } from './api.js';
 
 /**
  * A test cannot continue.
@@ -6,32 +7,48 @@
  * - `TIME_LIMIT`: a promise was still pending at the limit of virtual time.
  * - `NO_LEADER`: `cluster.leader` was read while the cluster had no leader.
  * - `CLOSED`: the cluster was used after `close`.
+ * - `KILLED`: a process was killed before the function that `process.run` gave it had finished.
  */
 export class TestClusterError extends Error {
   override readonly name = 'TestClusterError';
 
   constructor(
-    readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED',
+    readonly code: 'STALLED' | 'TIME_LIMIT' | 'NO_LEADER' | 'CLOSED' | 'KILLED',
     message: string,
   ) {
     super(message);
   }
 }
 
-/** A scenario of `explore` failed. The message shows the seed and the end of the timeline, and `cause` is the failure. */
+interface FailedRun {
+  readonly seed: number;
+  readonly faults: readonly Fault[];
+  readonly timeline: { readonly lines: readonly string[]; summary(): string };
+  readonly cause: unknown;
+  readonly advice: string;
+}
+
+/**
+ * A scenario of `explore` failed. The message shows the seed, the end of the timeline after shrinking, and how to repeat
+ * the run. `cause` is the failure.
+ */
 export class ScenarioError extends Error {
   override readonly name = 'ScenarioError';
+  readonly seed: number;
+  readonly #faults: readonly Fault[];
   readonly #timeline: readonly string[];
 
   /** @internal */
-  constructor(
-    readonly seed: number,
-    timeline: { readonly lines: readonly string[]; summary(): string },
-    cause: unknown,
-  ) {
-    const rerun = `To repeat this run, pass { seeds: [${seed}] } to explore.`;
-    super(`Seed ${seed} failed: ${String(cause)}\n\n${timeline.summary()}\n\n${rerun}`, { cause });
+  constructor({ seed, faults, timeline, cause, advice }: FailedRun) {
+    super(`Seed ${seed} failed: ${String(cause)}\n\n${timeline.summary()}\n\n${advice}`, { cause });
+    this.seed = seed;
+    this.#faults = faults;
     this.#timeline = timeline.lines;
+  }
+
+  /** The faults of the failed run, for the option `replay`. */
+  get faults(): readonly Fault[] {
+    return this.#faults;
   }
 
   /** The whole timeline of the failed run. See `TestCluster.timeline`. */

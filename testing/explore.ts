@@ -1,67 +1,65 @@
-/** Runs a scenario once per seed, each time on a new test cluster with random faults. */
+/** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
 import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
-import type { Random } from '../server/lib/random.js';
-import type { ExploreOptions, FaultKind, TestCluster } from './api.js';
-import { checkedSpan, TIME_LIMIT_MS, VirtualCluster } from './cluster.js';
-import { ScenarioError } from './errors.js';
-import { between, chance, pick, streamOf } from './virtual/draws.js';
+import type { ExploreOptions, ExploreReport, Fault, FaultKind, TestCluster } from './api.js';
+import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
+import { ScenarioError, TestClusterError } from './errors.js';
+import { type EventScope, randomPlan } from './exploration/random-plan.js';
+import { checkReplay, FAULT_KINDS, formatFault, replayPlan } from './exploration/replay.js';
+import { realTimerWarning, ReportBuilder } from './exploration/report.js';
+import { type Run, runScenario, type Setup } from './exploration/run.js';
+import { shrink } from './exploration/shrink.js';
 
-const OPTIONS: NamesOf<ExploreOptions> = { seeds: true, faults: true, timeLimit: true, members: true, startsAt: true };
-const SEEDS_MAX = 1_000_000;
-/** The time from one fault to the next. Faults overlap, because many last longer. */
-const INTERVAL_MS = [1_000, 9_000] as const;
-/** The durations of a fault: below an election timeout, around a call's timeout, and above the default TTL of a lock. */
-const DURATIONS_MS = [
-  [50, 1_000],
-  [1_000, 10_000],
-  [10_000, 20_000],
-] as const;
-
-/** Starts a fault that lasts `ms`, if it has a target. Returns the function that ends it, unless it ends by itself. */
-type Fault = (cluster: VirtualCluster, random: Random, ms: number) => (() => void) | undefined;
-
-const FAULTS: Readonly<Record<FaultKind, Fault>> = {
-  pauseClient: (cluster, random) => pause(cluster, anyClient(cluster, random)),
-  isolateClient(cluster, random) {
-    const name = anyClient(cluster, random);
-    return name === undefined ? undefined : cluster.isolate(name);
-  },
-  dropReply(cluster, random, ms) {
-    const name = anyClient(cluster, random);
-    if (name !== undefined) cluster.dropNextReply(name, { isolateFor: ms });
-    return undefined;
-  },
-  killClient(cluster, random) {
-    const name = anyClient(cluster, random, [...cluster.instances.keys()]);
-    return name === undefined ? undefined : kill(cluster, name);
-  },
-  crashMember: (cluster, random) => kill(cluster, anyMember(cluster, random)),
-  pauseMember: (cluster, random) => pause(cluster, anyMember(cluster, random)),
-  // Some clients stay with the member that is cut off, and can reach only that member.
-  partition: (cluster, random) =>
-    cluster.partition([anyMember(cluster, random), ...liveClients(cluster).filter(() => chance(random, 0.25))]),
+const OPTIONS: NamesOf<ExploreOptions> = {
+  seeds: true,
+  virtualGlobals: true,
+  faults: true,
+  eventFaults: true,
+  replay: true,
+  shrink: true,
+  timeLimit: true,
+  members: true,
+  startsAt: true,
 };
+const SEEDS_MAX = 1_000_000;
+/** A failure message lists at most this many faults. */
+const SHOWN_FAULTS_MAX = 10;
 
-export async function runSeeds(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<void> {
+export async function runSeeds(
+  options: ExploreOptions,
+  scenario: (cluster: TestCluster) => unknown,
+): Promise<ExploreReport> {
+  checkArguments(options, scenario);
+  const { seeds, faults = FAULT_KINDS, eventFaults = true, replay, shrink: shrinks = true, ...rest } = options;
+  const { timeLimit = TIME_LIMIT_MS, ...cluster } = rest;
+  const setup: Setup = { scenario, cluster, timeLimit };
+  const builder = new ReportBuilder();
+  for (const seed of seedsOf(seeds)) {
+    const run =
+      replay === undefined
+        ? await runRandom(setup, seed, faults, eventFaults, builder)
+        : await runScenario(setup, seed, replayPlan(replay));
+    if (run.failure !== undefined) throw await explain(setup, seed, run, shrinks && replay === undefined);
+    builder.add(run);
+    const missed = replay?.find((fault) => !run.hits.includes(fault));
+    if (missed !== undefined) builder.addMissed(seed, missed);
+  }
+  const report = builder.finish(replay === undefined && faults.length > 0);
+  for (const warning of report.warnings) process.emitWarning(`explore: ${warning}`, 'QuorateWarning');
+  return report;
+}
+
+function checkArguments(options: ExploreOptions, scenario: unknown): void {
   if (typeof options !== 'object' || options === null) throw invalid('the options must be an object', options);
   checkOptions(DEFAULT_POLICY, 'explore', options, OPTIONS, rejectAll);
   if (typeof scenario !== 'function') throw invalid('the scenario must be a function', scenario);
-  const { seeds, faults = Object.keys(FAULTS) as FaultKind[], timeLimit = TIME_LIMIT_MS, ...clusterOptions } = options;
+  const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);
-  if (!Array.isArray(faults) || !faults.every((kind) => Object.hasOwn(FAULTS, kind)))
-    throw invalid(`faults must be a list of ${Object.keys(FAULTS).join(', ')}`, faults);
-  for (const seed of seedsOf(seeds)) {
-    const cluster = await VirtualCluster.start({ ...clusterOptions, seed });
-    try {
-      injectFaults(cluster, faults);
-      await cluster.advanceUntil((async () => scenario(cluster))(), { timeLimit });
-      await cluster.close();
-    } catch (error) {
-      await cluster.close().catch(() => undefined);
-      throw new ScenarioError(seed, cluster.events, error);
-    }
-  }
+  checkFlag('eventFaults', options.eventFaults);
+  checkFlag('shrink', options.shrink);
+  if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
+    throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);
+  if (replay !== undefined) checkReplay(replay);
 }
 
 function seedsOf(seeds: ExploreOptions['seeds']): readonly number[] {
@@ -74,52 +72,55 @@ function seedsOf(seeds: ExploreOptions['seeds']): readonly number[] {
   return seeds;
 }
 
-/** Injects one fault after another, until the scenario calls `recover`. */
-function injectFaults(cluster: VirtualCluster, kinds: readonly FaultKind[]): void {
-  const random = streamOf(cluster.seed, 'faults');
-  const later = (ms: number, action: () => void): void => {
-    cluster.scheduler.time.after(ms, () => {
-      if (cluster.isFaulty) action();
-    });
-  };
-  const inject = (): void => {
-    const [from, to] = pick(random, DURATIONS_MS);
-    const ms = between(random, from, to);
-    const end = FAULTS[pick(random, kinds)](cluster, random, ms);
-    if (end !== undefined) later(ms, end);
-    later(between(random, ...INTERVAL_MS), inject);
-  };
-  cluster.isFaulty = kinds.length > 0;
-  later(between(random, ...INTERVAL_MS), inject);
+/**
+ * Runs a seed with random faults. Scenarios prepare their data with calls that handle no errors, and a fault that times
+ * out such a call has found no bug. The seed then runs again, with faults at the events of fewer clients.
+ */
+async function runRandom(
+  setup: Setup,
+  seed: number,
+  kinds: readonly FaultKind[],
+  hasEventFaults: boolean,
+  builder: ReportBuilder,
+): Promise<Run> {
+  const runWith = (scope: EventScope): Promise<Run> => runScenario(setup, seed, randomPlan(kinds, scope));
+  let run = await runWith(hasEventFaults ? 'all' : 'none');
+  for (const scope of ['instances', 'none'] as const) {
+    const { unhandledCode, faults } = run;
+    if (unhandledCode === undefined || faults.every(({ at }) => typeof at === 'number')) break;
+    run = await runWith(scope);
+    // Unless instances still got faults at their events, the code under test has lost them.
+    if (scope === 'none' || !run.hasInstances) builder.addUnhandled(seed, unhandledCode);
+  }
+  return run;
 }
 
-function pause(cluster: VirtualCluster, name: string | undefined): (() => void) | undefined {
-  if (name === undefined) return undefined;
-  cluster.pause(name);
-  return () => cluster.resume(name);
+async function explain(setup: Setup, seed: number, failed: Run, shrinks: boolean): Promise<ScenarioError> {
+  const error = failed.failure?.error;
+  // A stall takes real time in every run.
+  const isShrunk =
+    shrinks && failed.faults.length > 0 && !(error instanceof TestClusterError && error.code === 'STALLED');
+  const smallest = isShrunk ? await shrink(failed, (faults) => runScenario(setup, seed, replayPlan(faults))) : failed;
+  const run = smallest ?? failed;
+  const realTimer = realTimerWarning(run);
+  const advice = [
+    ...(realTimer === undefined ? [] : [`Warning: ${realTimer}.`]),
+    ...(smallest === undefined ? [NOT_REPEATED] : []),
+    howToRepeat(seed, run.faults, failed.faults.length),
+  ];
+  return new ScenarioError({ seed, ...run, cause: run.failure?.error, advice: advice.join('\n\n') });
 }
 
-function kill(cluster: VirtualCluster, name: string): () => void {
-  cluster.kill(name);
-  return () => cluster.restart(name);
-}
+const NOT_REPEATED =
+  'The failure did not occur again with the same faults. The scenario depends on something that the seed does not ' +
+  'control: real time, real random numbers, or state from an earlier run.';
 
-function liveClients({ clients }: VirtualCluster, names = [...clients.keys()]): readonly string[] {
-  return names.filter((name) => {
-    const found = clients.get(name);
-    return found?.process.isEnded === false && found.client?.state !== 'closed';
-  });
-}
-
-/** Picks a client. Half of the time it picks among the lock holders, whose faults matter most. */
-function anyClient(cluster: VirtualCluster, random: Random, names?: string[]): string | undefined {
-  const live = liveClients(cluster, names);
-  const holders = live.filter((name) => cluster.events.isHolder(name));
-  if (live.length === 0) return undefined;
-  return pick(random, holders.length > 0 && chance(random, 0.5) ? holders : live);
-}
-
-/** Picks a member: half of the time the leader. */
-function anyMember(cluster: VirtualCluster, random: Random): string {
-  return ((chance(random, 0.5) ? cluster.findLeader() : undefined) ?? pick(random, cluster.members)).name;
+function howToRepeat(seed: number, faults: readonly Fault[], originalCount: number): string {
+  const original = `pass { seeds: [${seed}] } to explore.`;
+  if (originalCount === 0 || faults.length > SHOWN_FAULTS_MAX) return `To repeat this run, ${original}`;
+  if (faults.length === 0)
+    return `The scenario also fails without any fault. To repeat the run with faults, ${original}`;
+  const count = faults.length < originalCount ? `Shrunk from ${originalCount} faults to ${faults.length}. ` : '';
+  const list = faults.map((fault) => `    ${formatFault(fault)},\n`).join('');
+  return `${count}To repeat this run, add these options to explore:\n\n  seeds: [${seed}],\n  replay: [\n${list}  ],`;
 }

@@ -1,5 +1,5 @@
 /** The public API of `quorate/testing`: a deterministic cluster with faults, for the tests of an application. */
-import type { ExploreOptions, TestCluster, TestClusterOptions } from './api.js';
+import type { ExploreOptions, ExploreReport, TestCluster, TestClusterOptions } from './api.js';
 import { VirtualCluster } from './cluster.js';
 import { runSeeds } from './explore.js';
 
@@ -27,17 +27,18 @@ export function testCluster(options: TestClusterOptions = {}): Promise<TestClust
  * Runs `scenario` once per seed, each time on a new cluster with random faults. Virtual time advances by itself until
  * the scenario ends. The faults end when the scenario calls `cluster.recover()`.
  *
- * @throws ScenarioError, with the seed and the timeline, for the first seed on which the scenario or an instance throws.
+ * @returns How many faults hit and how many locks changed hands, with warnings if the runs tested too little.
+ * @throws ScenarioError, with the seed and the shrunk timeline, for the first seed on which the scenario or an instance throws.
  * @example
  * ```ts
- * await explore({ seeds: 100 }, async (cluster) => {
- *   for (const name of ['a', 'b']) cluster.spawn(name, (client, { sleep }) => runWorker(client, sleep));
+ * await explore({ seeds: 100, virtualGlobals: true }, async (cluster) => {
+ *   for (const name of ['a', 'b']) cluster.spawn(name, (client) => runWorker(client));
  *   await cluster.advance(60_000);
  *   await cluster.recover();
  *   assertNoJobRanTwice();
  * });
  * ```
  */
-export function explore(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<void> {
+export function explore(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<ExploreReport> {
   return runSeeds(options, scenario);
 }

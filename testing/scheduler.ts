@@ -28,6 +28,10 @@ const STALLED =
   'cluster.advance(ms) before the await. If the test awaits real I/O, wrap that in cluster.track(promise). If the ' +
   'test has ended, close the cluster';
 
+const SLOW_IO =
+  `a tracked promise is still pending after ${TRACK_MS_MAX} ms of real time. No virtual timer fires meanwhile. If the ` +
+  'I/O needs timers, pass a function to track, which gives it the real ones';
+
 /** A pending `advance` or `advanceUntil`. */
 interface Wait {
   readonly deadline: number;
@@ -78,6 +82,15 @@ export class Scheduler {
   constructor(stallMs: number, onFailure: (error: unknown, isReported: boolean) => void) {
     this.#stallMs = stallMs;
     this.#onFailure = onFailure;
+  }
+
+  /** True once the cluster has failed or closed. */
+  get isEnded(): boolean {
+    return this.#end !== undefined;
+  }
+  /** True while tracked I/O is pending. */
+  get isTracking(): boolean {
+    return this.#tracked.size > 0;
   }
 
   /** Calls `set`, and treats the event that it schedules as a timer, however short its delay. */
@@ -134,9 +147,10 @@ export class Scheduler {
     this.#onFailure(error, this.#end.isReported);
     if (this.#end.isReported) return;
     // The test may await a promise of its own, which nothing here can reject. Test runners report uncaught exceptions.
-    this.#watchdog = setTimeout(() => {
+    const report = (): never => {
       throw error;
-    }, REPORT_MS);
+    };
+    this.#watchdog = this.#context.runInAsyncScope(() => setTimeout(report, REPORT_MS));
   }
 
   /** Throws the error that ended the cluster, if it has failed or closed. */
@@ -214,8 +228,7 @@ export class Scheduler {
   #idle(): void {
     this.#isDriving = false;
     if (this.#stallMs === Infinity) return;
-    const slowIo = `a tracked promise is still pending after ${TRACK_MS_MAX} ms of real time. No timer fires meanwhile`;
-    const [ms, message] = this.#tracked.size > 0 ? [TRACK_MS_MAX, slowIo] : [this.#stallMs, STALLED];
+    const [ms, message] = this.#tracked.size > 0 ? [TRACK_MS_MAX, SLOW_IO] : [this.#stallMs, STALLED];
     this.#watchdog = setTimeout(() => this.fail(new TestClusterError('STALLED', message)), ms);
   }
 }

@@ -17,6 +17,8 @@ interface Entry {
 }
 
 export class Timeline {
+  /** How many holders have lost a lock instead of releasing it. */
+  locksLost = 0;
   readonly #time: VirtualTime;
   readonly #entries: Entry[] = [];
   readonly #holders = new Map<ByteString, readonly GrantEntry[]>();
@@ -56,7 +58,9 @@ export class Timeline {
     for (const name of names) {
       const before = this.#holders.get(name) ?? [];
       const after = grants.queue(name)?.granted.filter(({ barsUntilMs }) => barsUntilMs === 0) ?? [];
-      for (const { metadata } of without(before, after))
+      const former = without(before, after);
+      if (!isRelease) this.locksLost += former.length;
+      for (const { metadata } of former)
         this.add(`${textOf(metadata)} ${isRelease ? 'releases' : 'loses'} ${textOf(name)}`, isRelease);
       for (const { metadata, token } of without(after, before))
         this.add(`${textOf(metadata)} acquires ${textOf(name)} with token ${token}`, isRelease || before.length === 0);

@@ -2,7 +2,7 @@
 import { createServer } from 'node:http';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { put } from '../../client/index.js';
-import { explore, type ExploreOptions, ScenarioError, type TestCluster, testCluster } from '../../testing/index.js';
+import { type TestCluster, testCluster } from '../../testing/index.js';
 
 const started: TestCluster[] = [];
 async function start(options = {}) {
@@ -297,71 +297,10 @@ describe('cluster.track (which makes a virtual-time test wait for real I/O)', ()
   });
 });
 
-describe('explore() (which runs a test scenario under random faults)', () => {
-  const workers = async (cluster: TestCluster) => {
-    for (const name of ['a', 'b'])
-      cluster.spawn(name, async (client, { sleep, random }) => {
-        for (;;)
-          await client
-            .mutex('m')
-            .run(() => sleep(random() * 2_000))
-            .catch(() => undefined);
-      });
-    await cluster.advance(60_000);
-  };
-  const timelineOf = async (options: ExploreOptions) => {
-    const lines: string[] = [];
-    await explore(options, (cluster) => workers(cluster).then(() => lines.push(...cluster.timeline)));
-    return lines.join('\n');
-  };
-
-  it('produces the same run for the same seed, and injects every kind of fault', async () => {
-    const timeline = await timelineOf({ seeds: 4 });
-    expect(await timelineOf({ seeds: [1, 2, 3, 4] })).toBe(timeline);
-    for (const fault of [
-      '[ab] is paused',
-      ' [ab] is cut off',
-      'reply to',
-      'is killed',
-      'crashes',
-      'm. is paused',
-      'm..* cut off',
-    ])
-      expect(timeline).toMatch(new RegExp(fault));
-  });
-
-  it('injects only the listed kinds of faults', async () => {
-    const timeline = await timelineOf({ seeds: 1, faults: ['killClient'] });
-    expect(timeline).toContain('is killed');
-    expect(timeline).not.toMatch(/paused|cut off|crashes|reply/);
-  });
-
-  it('reports the seed and a short timeline when a scenario fails', async () => {
-    const cause = new Error('two\nlines');
-    const error = await explore({ seeds: [5] }, async (cluster) => {
-      await workers(cluster);
-      cluster.note('\x1b[2Jthe\nend');
-      throw cause;
-    }).catch((reason) => reason);
-    expect(error).toBeInstanceOf(ScenarioError);
-    expect(error).toMatchObject({ seed: 5, cause, message: expect.stringContaining('{ seeds: [5] }') });
-    expect(error.message).toContain(' s   [2Jthe end\n');
-    expect(error.message.split('\n').length).toBeLessThan(50);
-    expect(error.timeline.length).toBeGreaterThan(50);
-  });
-
-  it('fails a scenario that never ends', async () => {
-    const never = explore({ seeds: 1, timeLimit: 5_000 }, () => new Promise(() => undefined));
-    await expect(never).rejects.toMatchObject({ cause: { code: 'TIME_LIMIT' } });
-  });
-});
-
 it.each<[string, (cluster: TestCluster) => unknown]>([
   ['members must be a whole number from 1 to 7, not 8', () => testCluster({ members: 8 })],
   ['has no option "memebers"', () => testCluster({ memebers: 3 } as never)],
   ['startsAt must be a Date', () => testCluster({ startsAt: new Date(Number.NaN) })],
-  ['seeds must be a whole number from 1', () => explore({ seeds: 0 }, () => undefined)],
-  ['faults must be a list of', () => explore({ seeds: 1, faults: ['fire' as never] }, () => undefined)],
   ['has no option "transport"', (cluster) => cluster.connect('a', { transport: {} } as never)],
   ['the name "m1" is in use', (cluster) => cluster.connect('m1')],
   ['no client or member is named "x"', (cluster) => cluster.pause('x')],

@@ -1,6 +1,6 @@
 /** Uses `quorate/testing` from the packed package: the example with planted bugs, determinism, and the test runners. */
 import { execFile } from 'node:child_process';
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -20,6 +20,7 @@ beforeAll(async () => {
   await unpackPackage(await pack(project), project);
   const entryPoints = ['shop-service', 'shop-failover'].map((name) => join(root, `examples/${name}.ts`));
   await build({ entryPoints, outdir: project, format: 'esm' });
+  await copyFile(join(import.meta.dirname, 'failover-services.cjs'), join(project, 'services.cjs'));
 });
 afterAll(() => rm(project, { recursive: true, force: true }));
 
@@ -49,7 +50,10 @@ describe('the fault injection test of the example application', () => {
 
   it('passes if no deliberate bug is enabled', async () => {
     const seeds = runs({ always: 3, exploring: 1_000 });
-    expect(await node(['shop-failover.js', String(seeds)])).toEqual({ code: 0, output: `${seeds} seeds passed\n` });
+    expect(await node(['shop-failover.js', String(seeds)])).toEqual({
+      code: 0,
+      output: expect.stringMatching(`^${seeds} seeds passed, in which [1-9]\\d* locks were lost\n$`),
+    });
   });
 
   it.skipIf(node24 === undefined)(
@@ -60,9 +64,9 @@ describe('the fault injection test of the example application', () => {
       import { createHash } from 'node:crypto';
       import { explore } from 'quorate/testing';
       import { runShop } from './shop-service.js';
-      await explore({ seeds: ${seeds} }, async (cluster) => {
+      await explore({ seeds: ${seeds}, virtualGlobals: true }, async (cluster) => {
         const ports = { newOrderId: () => cluster.now, stock: { read: () => 0, write() {} }, sendReminder() {} };
-        for (const name of 'abc') cluster.spawn(name, (client, { sleep }) => runShop({ client, sleep, ...ports }));
+        for (const name of 'abc') cluster.spawn(name, (client) => runShop({ client, ...ports }));
         await cluster.advance(45_000);
         console.log(createHash('sha256').update(cluster.timeline.join()).digest('hex'));
       });`;
@@ -76,7 +80,7 @@ describe('the fault injection test of the example application', () => {
 });
 
 describe('quorate/testing installed from the npm tarball', () => {
-  /** Two tests that pass, and two that must fail with an explanation. */
+  /** Ten tests that pass, and two that must fail with an explanation. */
   const tests = (fakeTimers: string): string => `
     const start = async (options) => {
       const cluster = await testCluster(options);
@@ -92,6 +96,12 @@ describe('quorate/testing installed from the npm tarball', () => {
       await cluster.advanceUntil(new Promise((resolve) => b.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, resolve)));
       await cluster.close();
     };
+    for (const { name, failure, scenario } of services) test(name, async () => {
+      const options = { seeds: 50, virtualGlobals: true };
+      const error = await explore(options, (cluster) => scenario(cluster, false)).catch((reason) => reason);
+      if (!String(error.cause).includes(failure) || error.faults.length > 3) throw error;
+      await explore({ ...options, seeds: [error.seed], replay: error.faults }, (cluster) => scenario(cluster, true));
+    }, 300_000);
     test('real timers', failover);
     test('fake timers', () => (${fakeTimers}, failover()));
     test('awaits a lock', async () => {
@@ -99,22 +109,25 @@ describe('quorate/testing installed from the npm tarball', () => {
       await b.mutex('m').acquire().finally(() => cluster.close());
     });
     test('awaits its own promise', () => start({ stallTimeout: 300 }).then(() => new Promise(() => {})), ...limit);`;
+  const requires = `const { explore, testCluster } = require('quorate/testing');
+    const services = require('./services.cjs')(require('quorate'));`;
   const explanations = /only virtual time can deliver/g;
 
   it('runs tests and explains stalled ones under node:test', async () => {
-    const imports = `const { mock, test } = require('node:test'), { testCluster } = require('quorate/testing'), limit = [];`;
-    await writeFile(join(project, 'node.test.cjs'), imports + tests('mock.timers.enable()'));
+    const imports = `const { mock, test } = require('node:test'), limit = [];`;
+    await writeFile(join(project, 'node.test.cjs'), requires + imports + tests('mock.timers.enable()'));
     const { output } = await node(['--no-experimental-require-module', '--test-reporter=tap', 'node.test.cjs']);
-    expect(output).toMatch(/# pass 2\n# fail 2\n/);
+    expect(output).toMatch(/# pass 10\n# fail 2\n/);
     expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
   });
 
   // CI covers Vitest with cluster.test.ts.
   it.runIf(needsExplore())('runs tests and explains stalled ones under Vitest', async () => {
-    const imports = `import { testCluster } from 'quorate/testing'; const limit = [3000];`;
+    const imports = `import * as sdk from 'quorate'; import { explore, testCluster } from 'quorate/testing';
+      import servicesOf from './services.cjs'; const services = servicesOf(sdk), limit = [3000];`;
     await writeFile(join(project, 'vi.test.js'), imports + tests('vi.useFakeTimers()'));
     const { output } = await node([join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', 'vi.test.js']);
-    expect(output).toContain('2 failed | 2 passed');
+    expect(output).toContain('2 failed | 10 passed');
     expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
   });
 
@@ -125,12 +138,19 @@ describe('quorate/testing installed from the npm tarball', () => {
       const prefix = join(project, 'jest');
       await mkdir(prefix);
       await promisify(execFile)('npm', ['install', '--no-audit', '--prefix', prefix, JEST], { env: npmEnvironment() });
-      const imports = `const { testCluster } = require('quorate/testing'), limit = [];`;
+      const imports = `${requires} const limit = [];`;
       await writeFile(join(project, 'jest.test.cjs'), imports + tests('jest.useFakeTimers()'));
       for (const enableGlobally of [false, true]) {
         const config = { testMatch: ['<rootDir>/jest.test.cjs'], transform: {}, fakeTimers: { enableGlobally } };
-        const { output } = await node(['jest/node_modules/jest/bin/jest.js', '--config', JSON.stringify(config)]);
-        expect(output).toContain('2 failed, 2 passed');
+        // This service saves `promisify(setTimeout)`, which would be Jest's fake.
+        const skip = enableGlobally ? ['--testNamePattern', '^(?!a transfer)'] : [];
+        const { output } = await node([
+          'jest/node_modules/jest/bin/jest.js',
+          '--config',
+          JSON.stringify(config),
+          ...skip,
+        ]);
+        expect(output).toContain(enableGlobally ? '2 failed, 1 skipped, 9 passed' : '2 failed, 10 passed');
         expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
       }
     },

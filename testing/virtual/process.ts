@@ -14,6 +14,8 @@ const EARLY_MS = 0.01;
 export interface ProcessEvents {
   /** Called after a callback ran inside the process, before the microtasks that it queued. */
   ran(): void;
+  /** Runs a callback of the process, if it needs an async context. */
+  readonly enter?: ((callback: () => void) => void) | undefined;
 }
 
 export interface ProcessClock {
@@ -80,7 +82,8 @@ export class SimProcess implements Clock {
       this.#held.push(callback);
       return;
     }
-    callback();
+    if (this.#events.enter === undefined) callback();
+    else this.#events.enter(callback);
     this.#events.ran();
   }
 

@@ -1,0 +1,282 @@
+import assert from 'node:assert/strict';
+import { runInThisContext } from 'node:vm';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type ExploreOptions, explore, type Fault, ScenarioError, type TestCluster } from '../../testing/index.js';
+
+const failureOf = (...args: Parameters<typeof explore>): Promise<ScenarioError> =>
+  explore(...args).then(
+    () => expect.fail('no seed failed'),
+    (error: ScenarioError) => error,
+  );
+
+/** Runs `scenario` with exactly these faults, and returns the timeline without times and Raft leaders. */
+async function replayed(replay: readonly Fault[], scenario: (cluster: TestCluster) => Promise<unknown>) {
+  let lines: string[] = [];
+  const report = await explore({ seeds: 1, replay, virtualGlobals: true }, async (cluster) => {
+    await scenario(cluster);
+    lines = cluster.timeline.filter((line) => !line.includes('Raft')).map((line) => line.slice(12));
+  });
+  return { report, lines };
+}
+
+describe('explore', () => {
+  const workers = async (cluster: TestCluster) => {
+    for (const name of ['a', 'b'])
+      cluster.spawn(name, async (client, { sleep, random }) => {
+        for (;;)
+          await client
+            .mutex('m')
+            .run(() => sleep(random() * 2_000))
+            .catch(() => undefined);
+      });
+    await cluster.advance(60_000);
+  };
+  const timelineOf = async (options: ExploreOptions) => {
+    const lines: string[] = [];
+    await explore(options, (cluster) => workers(cluster).then(() => lines.push(...cluster.timeline)));
+    return lines.join('\n');
+  };
+
+  it('produces the same run for the same seed, and injects every kind of fault', async () => {
+    const timeline = await timelineOf({ seeds: 6 });
+    expect(await timelineOf({ seeds: [1, 2, 3, 4, 5, 6] })).toBe(timeline);
+    for (const fault of [
+      '[ab] is paused',
+      ' [ab] is cut off',
+      'reply to',
+      'is killed',
+      'crashes',
+      'm. is paused',
+      'm..* cut off',
+    ])
+      expect(timeline).toMatch(new RegExp(fault));
+  });
+
+  it('injects only the listed kinds of faults', async () => {
+    const timeline = await timelineOf({ seeds: 1, faults: ['killClient'] });
+    expect(timeline).toContain('is killed');
+    expect(timeline).not.toMatch(/paused|cut off|crashes|reply/);
+  });
+
+  it('reports the seed and a short timeline when a scenario fails', async () => {
+    const cause = new Error('two\nlines');
+    const error = await explore({ seeds: [5] }, async (cluster) => {
+      await workers(cluster);
+      cluster.note('\x1b[2Jthe\nend');
+      throw cause;
+    }).catch((reason) => reason);
+    expect(error).toBeInstanceOf(ScenarioError);
+    expect(error).toMatchObject({ seed: 5, cause, message: expect.stringContaining('{ seeds: [5] }') });
+    expect(error.message).toContain(' s   [2Jthe end\n');
+    expect(error.message.split('\n').length).toBeLessThan(50);
+    expect(error.timeline.length).toBeGreaterThan(50);
+  });
+
+  it('fails a scenario that never ends', async () => {
+    const never = explore({ seeds: 1, timeLimit: 5_000 }, () => new Promise(() => undefined));
+    await expect(never).rejects.toMatchObject({ cause: { code: 'TIME_LIMIT' } });
+  });
+});
+
+describe('a fault at an event', () => {
+  const fault = (kind: Fault['kind'], event: 'request' | 'reply' | 'grant', count: number): Fault => ({
+    kind,
+    targets: ['a'],
+    duration: 20_000,
+    at: { client: 'a', event, count },
+  });
+  /** Writes two keys, and notes which exist after a second. */
+  const twoPuts = async (cluster: TestCluster) => {
+    const checker = await cluster.connect('checker');
+    cluster.spawn('a', async (client) => {
+      for (const key of ['x', 'y']) await client.kv.put(key, '').then(() => cluster.note(`${key} is acknowledged`));
+    });
+    await cluster.advance(1_000);
+    for (const key of ['x', 'y']) if (await checker.kv.get(key)) cluster.note(`${key} exists`);
+  };
+
+  it.each([
+    ['killClient', 'a is killed'],
+    ['pauseClient', 'a is paused'],
+  ] as const)('keeps a request from being sent: %s', async (kind, line) => {
+    const { lines } = await replayed([fault(kind, 'request', 2)], twoPuts);
+    expect(lines).toEqual(['x is acknowledged', 'a is about to send a put', line, 'x exists']);
+  });
+
+  it.each([
+    ['killClient', ['a is killed']],
+    ['dropReply', ['a reply to a is lost', 'a is cut off']],
+  ] as const)('comes between the commit and the reply: %s', async (kind, effects) => {
+    const { lines } = await replayed([fault(kind, 'reply', 1)], twoPuts);
+    expect(lines).toEqual(['the cluster has executed a put of a', ...effects, 'x exists']);
+  });
+
+  it('comes after the callback of a lock has started, also for a client that waited', async () => {
+    const { lines, report } = await replayed([fault('pauseClient', 'grant', 1)], async (cluster) => {
+      const b = await cluster.connect('b');
+      const lock = await b.mutex('m').acquire();
+      cluster.spawn('a', (client) =>
+        client.mutex('m').run(async () => {
+          cluster.note('a begins');
+          await new Promise((resolve) => setTimeout(resolve, 1));
+          cluster.note('a ends');
+        }),
+      );
+      await cluster.advance(1_000);
+      await lock.release();
+      await b.mutex('m').acquire();
+    });
+    expect(lines.slice(3, 7)).toEqual(['a begins', 'a starts to use mutex/m', 'a is paused', 'a loses mutex/m']);
+    expect(report).toMatchObject({ lockHandovers: 2, locksLost: 1, faults: { pauseClient: 1, killClient: 0 } });
+  });
+
+  it('finds a blind retry in a scenario without instances that takes under a second', async () => {
+    const error = await failureOf({ seeds: 20 }, async (cluster) => {
+      const client = await cluster.connect('app');
+      for (let paid = 0; paid < 10; paid += 1) while (!(await client.kv.add('paid', 1).catch(() => false)));
+      await cluster.recover();
+      assert.equal((await client.kv.get('paid'))?.text(), '10');
+    });
+    expect(error.faults).toHaveLength(1);
+  });
+
+  it('does not fail a setup that handles no errors, and still hits the instances', async () => {
+    let runs = 0;
+    const report = await explore({ seeds: 12, faults: ['dropReply'] }, async (cluster) => {
+      runs += 1;
+      const setup = await cluster.connect('setup');
+      for (const key of 'abc') await setup.kv.put(key, '');
+      await new Promise<void>((resolve) => {
+        cluster.spawn('a', async (client) => {
+          for (const key of 'abcdef') await client.kv.put(key, '').catch(() => undefined);
+          resolve();
+        });
+      });
+    });
+    expect(runs).toBeGreaterThan(12);
+    expect(report).toMatchObject({ seeds: 12, warnings: [] });
+  });
+
+  it('does not start during tracked I/O, in which it could not end', async () => {
+    const { report } = await replayed([fault('pauseClient', 'request', 1)], async (cluster) => {
+      const client = await cluster.connect('a');
+      await cluster.track(client.kv.put('x', ''));
+    });
+    expect(report.faults.pauseClient).toBe(0);
+  });
+});
+
+describe('the warnings of explore', () => {
+  const onePut = async (cluster: TestCluster) => (await cluster.connect('a')).kv.put('x', '');
+
+  it('report seeds without a fault, also as a process warning', async () => {
+    const emitted: string[] = [];
+    const listener = ({ message }: Error) => emitted.push(message);
+    process.on('warning', listener);
+    onTestFinished(() => void process.off('warning', listener));
+    const report = await explore({ seeds: 3, eventFaults: false }, onePut);
+    expect(report).toMatchObject({
+      untestedSeeds: 3,
+      warnings: [expect.stringContaining('3 of 3 seeds tested nothing')],
+    });
+    await expect.poll(() => emitted).toContain(`explore: ${report.warnings[0]}`);
+  });
+
+  it('report seeds whose faults came after the work', async () => {
+    const report = await explore({ seeds: 2, eventFaults: false, faults: ['pauseClient'] }, async (cluster) => {
+      await onePut(cluster);
+      await cluster.advance(20_000);
+    });
+    expect(report.faults.pauseClient).toBeGreaterThan(0);
+    expect(report.warnings).toEqual([expect.stringContaining('tested nothing')]);
+  });
+
+  it('are absent if the test asks for no faults', async () => {
+    expect((await explore({ seeds: 1, faults: [] }, onePut)).warnings).toEqual([]);
+  });
+
+  it('report a scenario without instances that does not handle a timeout', async () => {
+    const { warnings } = await explore({ seeds: 12, faults: ['dropReply'] }, onePut);
+    expect(warnings).toContainEqual(expect.stringContaining('did not handle DEADLINE_EXCEEDED'));
+  });
+
+  it('report a replayed fault that no longer hits', async () => {
+    const { report } = await replayed([{ kind: 'pauseClient', targets: ['gone'], duration: 1, at: 0 }], onePut);
+    expect(report.warnings).toEqual([
+      expect.stringContaining("had no effect: { kind: 'pauseClient', targets: ['gone']"),
+    ]);
+  });
+
+  it('name the instance and the line that set a real timer, also in a failure', async () => {
+    const sleepy = (cluster: TestCluster) =>
+      new Promise((resolve) => cluster.spawn('a', () => void setTimeout(resolve, 5_000)));
+    const text = /"a" waited on a real timer at .*explore\.test\.ts.*virtualGlobals/;
+    const { warnings } = await explore({ seeds: 1, faults: [] }, (cluster) =>
+      Promise.race([sleepy(cluster), cluster.advance(1_000)]),
+    );
+    expect(warnings).toEqual([expect.stringMatching(text)]);
+    expect((await failureOf({ seeds: 1, faults: [], timeLimit: 1_000 }, sleepy)).message).toMatch(text);
+  });
+
+  it('ignore real timers of tracked I/O', async () => {
+    const { warnings } = await explore({ seeds: 1, faults: [] }, async (cluster) => {
+      cluster.spawn('a', (_, { track }) => track(new Promise((resolve) => setTimeout(resolve, 1))));
+      await cluster.advance(1_000);
+    });
+    expect(warnings).toEqual([]);
+  });
+});
+
+describe('shrinking', () => {
+  /** Fails if the instance was killed and a member crashed, and in another place if only a member crashed. */
+  const needsTwo = async (cluster: TestCluster) => {
+    cluster.spawn('a', () => undefined);
+    await cluster.advance(90_000);
+    const has = (text: string) => cluster.timeline.some((line) => line.includes(text));
+    assert(!(has('is killed') && has('crashes')), 'both');
+    assert(!has('crashes'), 'another failure');
+  };
+  const options = { seeds: [1], members: 1, faults: ['killClient', 'crashMember', 'isolateClient'] } as const;
+
+  it('keeps the faults that the same failure needs, and prints options that repeat the run', async () => {
+    const error = await failureOf(options, needsTwo);
+    expect(error.faults.map(({ kind }) => kind).toSorted()).toEqual(['crashMember', 'killClient']);
+    expect(error.message).toMatch(/both\n[^]*Shrunk from \d\d faults to 2/);
+    const printed = runInThisContext(`({${error.message.slice(error.message.indexOf('  seeds: ['))}})`);
+    expect((await failureOf({ ...options, ...printed }, needsTwo)).timeline).toEqual(error.timeline);
+  });
+
+  it('does not run the scenario again with shrink: false', async () => {
+    let runs = 0;
+    const error = await failureOf({ ...options, shrink: false }, (cluster) => ((runs += 1), needsTwo(cluster)));
+    expect([runs, error.faults.length > 2]).toEqual([1, true]);
+  });
+
+  it('reports a failure that needs no fault', async () => {
+    const error = await failureOf(options, (cluster) => cluster.advance(20_000).then(() => assert.fail()));
+    expect(error).toMatchObject({ faults: [], message: expect.stringContaining('also fails without any fault') });
+  });
+
+  it('reports a failure that does not repeat', async () => {
+    let runs = 0;
+    const error = await failureOf(options, (cluster) => cluster.advance(20_000).then(() => assert(runs++ > 0)));
+    expect(error.message).toContain('did not occur again');
+  });
+});
+
+const pause = { kind: 'pauseClient', targets: ['a'], duration: 1, at: 0 };
+it.each([
+  ['seeds must be a whole number from 1', { seeds: 0 }],
+  ['faults must be a list of', { faults: ['fire'] }],
+  ['virtualGlobals must be true or false, not "yes"', { virtualGlobals: 'yes' }],
+  ['shrink must be true or false, not 3', { shrink: 3 }],
+  ['replay must be a list', { replay: pause }],
+  ['not "fire"', { replay: [{ ...pause, kind: 'fire' }] }],
+  ['pauseClient must have one target', { replay: [{ ...pause, targets: ['a', 'b'] }] }],
+  ["a fault's duration must be from 0", { replay: [{ ...pause, duration: -1 }] }],
+  ["a fault's time must be from 0", { replay: [{ ...pause, at: 'now' }] }],
+  ['not "commit"', { replay: [{ ...pause, at: { client: 'a', event: 'commit', count: 1 } }] }],
+])('explore rejects bad input: %s', async (message, options) => {
+  const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };
+  await expect(explore({ seeds: 1, ...options } as never, () => undefined)).rejects.toMatchObject(expected);
+});

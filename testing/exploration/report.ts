@@ -1,0 +1,71 @@
+/** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
+import type { ExploreReport, Fault, FaultKind } from '../api.js';
+import { FAULT_KINDS, formatFault } from './replay.js';
+import type { Run } from './run.js';
+
+export class ReportBuilder {
+  readonly #faults = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<FaultKind, number>;
+  #seeds = 0;
+  #untestedSeeds = 0;
+  #lockHandovers = 0;
+  #locksLost = 0;
+  /** The first warning of each sort. */
+  readonly #warnings = new Map<string, string>();
+
+  /** Counts the passed run of a seed. */
+  add(run: Run): void {
+    this.#seeds += 1;
+    if (!run.isTested) this.#untestedSeeds += 1;
+    for (const { kind } of run.hits) this.#faults[kind] += 1;
+    this.#lockHandovers += run.lockHandovers;
+    this.#locksLost += run.timeline.locksLost;
+    const realTimer = realTimerWarning(run);
+    if (realTimer !== undefined) this.#warn('real timer', realTimer);
+  }
+
+  /** Records that the scenario function did not handle an error of a client, so that the seed ran with fewer faults. */
+  addUnhandled(seed: number, code: string): void {
+    this.#warn(
+      'unhandled',
+      `in seed ${seed}, the scenario did not handle ${code}, so the seed ran again without faults at its requests. ` +
+        'Handle the error, or move the code into cluster.spawn, where the error fails the seed',
+    );
+  }
+
+  addMissed(seed: number, fault: Fault): void {
+    this.#warn('missed', `in seed ${seed}, this fault of replay had no effect: ${formatFault(fault)}`);
+  }
+
+  finish(expectsFaults: boolean): ExploreReport {
+    if (expectsFaults && this.#untestedSeeds * 2 > this.#seeds) {
+      this.#warn(
+        'untested',
+        `${this.#untestedSeeds} of ${this.#seeds} seeds tested nothing, because no fault hit while a client was at ` +
+          'work. Let the scenario wait for its instances, or run more seeds or kinds of faults',
+      );
+    }
+    return {
+      seeds: this.#seeds,
+      untestedSeeds: this.#untestedSeeds,
+      faults: this.#faults,
+      lockHandovers: this.#lockHandovers,
+      locksLost: this.#locksLost,
+      warnings: [...this.#warnings.values()],
+    };
+  }
+
+  #warn(sort: string, text: string): void {
+    if (!this.#warnings.has(sort)) this.#warnings.set(sort, text);
+  }
+}
+
+export function realTimerWarning({ realTimer }: Run): string | undefined {
+  if (realTimer === undefined) return undefined;
+  const place = realTimer.stack
+    .split('\n')
+    .find((line) => /^\s+at /.test(line) && !/\bnode:|<anonymous>\)$/.test(line));
+  return (
+    `the instance ${JSON.stringify(realTimer.instance)} waited on a real timer${place?.replace(/^\s+/, ' ') ?? ''}. ` +
+    'Virtual time does not wait for it, so the code after it may never run. Pass { virtualGlobals: true } to explore'
+  );
+}

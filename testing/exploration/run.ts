@@ -1,0 +1,69 @@
+/** Runs a scenario once, on a new cluster with the faults of a plan. */
+import { isQuorateError } from '../../client/core/quorate-error.js';
+import type { Fault, TestCluster, TestClusterOptions } from '../api.js';
+import { VirtualCluster } from '../cluster.js';
+import { TestClusterError } from '../errors.js';
+import type { Timeline } from '../timeline.js';
+import { drive } from '../virtual/event-loop.js';
+import { type FaultPlan, Injector } from './injector.js';
+
+export interface Setup {
+  readonly scenario: (cluster: TestCluster) => unknown;
+  readonly cluster: TestClusterOptions;
+  readonly timeLimit: number;
+}
+
+export interface Run {
+  /** Undefined if the run passed. */
+  readonly failure: { readonly error: unknown } | undefined;
+  /** The code of an error that a fault can cause in any call, if the scenario function itself rejected with it. */
+  readonly unhandledCode: string | undefined;
+  readonly faults: readonly Fault[];
+  readonly hits: readonly Fault[];
+  readonly lockHandovers: number;
+  readonly isTested: boolean;
+  readonly hasInstances: boolean;
+  readonly realTimer: VirtualCluster['realTimer'];
+  readonly timeline: Timeline;
+  readonly virtualMs: number;
+}
+
+export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): Promise<Run> {
+  const cluster = await VirtualCluster.start({ ...setup.cluster, seed }, true);
+  const injector = new Injector(cluster, plan);
+  let failure: Run['failure'];
+  let unhandledCode: string | undefined;
+  const scenario = async (): Promise<void> => {
+    try {
+      await setup.scenario(cluster);
+    } catch (error) {
+      const isNoLeader = error instanceof TestClusterError && error.code === 'NO_LEADER';
+      if (!cluster.scheduler.isEnded && (isNoLeader || isQuorateError(error))) unhandledCode = error.code;
+      throw error;
+    }
+  };
+  try {
+    await cluster.advanceUntil(scenario(), { timeLimit: setup.timeLimit });
+    // Lets Node.js report the unhandled rejections of the last events, while the cluster can still fail.
+    await drive(() => false);
+    await cluster.close();
+  } catch (error) {
+    failure = { error };
+    await cluster.close().catch(() => undefined);
+  }
+  const { started: faults, hits, lockHandovers, isTested } = injector;
+  const { instances, realTimer, events: timeline, now: virtualMs } = cluster;
+  const hasInstances = instances.size > 0;
+  return {
+    failure,
+    unhandledCode,
+    faults,
+    hits,
+    lockHandovers,
+    isTested,
+    hasInstances,
+    realTimer,
+    timeline,
+    virtualMs,
+  };
+}

@@ -1,0 +1,36 @@
+/** Gives the instances of one cluster their globals. The replacements are shared by all clusters that are open. */
+import { currentInstance, type Instance } from './instance.js';
+import { type RealTimerDeps, watchRealTimers } from './real-timers.js';
+import { replaceGlobals } from './replacements.js';
+
+const openScopes = new Set<InstanceScope>();
+let restoreGlobals: (() => void) | undefined;
+
+export class InstanceScope {
+  readonly #instances = new WeakSet<Instance>();
+  readonly #stopWatching: () => void;
+
+  constructor(
+    readonly isVirtual: boolean,
+    onRealTimer: RealTimerDeps['onRealTimer'],
+  ) {
+    openScopes.add(this);
+    if (isVirtual) restoreGlobals ??= replaceGlobals();
+    this.#stopWatching = watchRealTimers({ isOwn: (instance) => this.#instances.has(instance), onRealTimer });
+  }
+
+  /** Runs `callback`, and all async work that it starts, as code of `instance`. */
+  enter(instance: Instance, callback: () => void): void {
+    this.#instances.add(instance);
+    currentInstance.run(instance, callback);
+  }
+
+  close(): void {
+    if (!openScopes.delete(this)) return;
+    this.#stopWatching();
+    if (openScopes.size === 0) currentInstance.disable();
+    if ([...openScopes].some(({ isVirtual }) => isVirtual)) return;
+    restoreGlobals?.();
+    restoreGlobals = undefined;
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Finds the real timers that instances set. With virtual globals, such a timer comes from a function that the
+ * application saved before the test, as in `const sleep = promisify(setTimeout)`, and is moved to virtual time.
+ */
+import { createHook } from 'node:async_hooks';
+import * as timers from 'node:timers';
+import { currentInstance, type Instance } from './instance.js';
+import { DELAY_MS_MAX, VirtualTimer } from './virtual-timer.js';
+
+/** Captured at import, because a test may install fake timers. */
+const { clearTimeout } = timers;
+
+/** A timer with the fields that Node.js has but does not document. Clearing the timer sets `_onTimeout` to null. */
+interface RealTimer extends NodeJS.Timeout {
+  _idleTimeout?: number;
+  _repeat?: number | null;
+  _timerArgs?: readonly unknown[];
+}
+
+export interface RealTimerDeps {
+  /** Returns whether the instance belongs to this cluster. */
+  readonly isOwn: (instance: Instance) => boolean;
+  /** Receives a timer that stays real, with the stack trace of the call that set it. */
+  readonly onRealTimer: (instance: Instance, stack: string) => void;
+}
+
+/** Starts watching. Returns a function that stops it. */
+export function watchRealTimers({ isOwn, onRealTimer }: RealTimerDeps): () => void {
+  const parked = new Set<RealTimer>();
+  const init = (_id: number, type: string, _triggerId: number, resource: object): void => {
+    const instance = type === 'Timeout' ? currentInstance.getStore() : undefined;
+    if (instance === undefined || !isOwn(instance)) return;
+    const timer = resource as RealTimer;
+    const trace = { stack: '' };
+    Error.captureStackTrace(trace, init);
+    void Promise.resolve().then(() => {
+      // Node.js and test runners unreference their own timers, such as socket timeouts, and these must stay real.
+      if (!timer.hasRef() || !timer._onTimeout) return;
+      if (instance.isVirtual && timer._idleTimeout !== undefined) moveToVirtualTime(instance, timer, parked);
+      else onRealTimer(instance, trace.stack);
+    });
+  };
+  const hook = createHook({ init }).enable();
+  return () => {
+    hook.disable();
+    for (const timer of parked) clearTimeout(timer);
+  };
+}
+
+/** Postpones the real timer beyond any test, and calls its callback from a virtual timer unless it is cleared by then. */
+function moveToVirtualTime(instance: Instance, real: RealTimer, parked: Set<RealTimer>): void {
+  const isInterval = typeof real._repeat === 'number';
+  const virtual: VirtualTimer = new VirtualTimer(
+    instance,
+    isInterval ? 'interval' : 'timeout',
+    real._idleTimeout,
+    () => {
+      const callback: unknown = Reflect.get(real, '_onTimeout');
+      if (typeof callback !== 'function') virtual.close();
+      if (typeof callback !== 'function' || !isInterval) {
+        parked.delete(real);
+        clearTimeout(real);
+        // `refresh` can start a timer again after it has fired.
+        Reflect.set(real, '_onTimeout', callback);
+      }
+      return typeof callback === 'function' ? Reflect.apply(callback, real, real._timerArgs ?? []) : undefined;
+    },
+  );
+  real._idleTimeout = DELAY_MS_MAX;
+  parked.add(real.refresh().unref());
+  real.refresh = () => {
+    virtual.refresh();
+    return real;
+  };
+}

@@ -1,0 +1,151 @@
+/**
+ * Replaces the global timers, clocks and `Math.random` with proxies. A proxy serves an instance from its simulated
+ * process, and passes every other call on to the function that it replaced, which may be a test runner's fake.
+ */
+import { syncBuiltinESMExports } from 'node:module';
+import { performance as nodePerformance } from 'node:perf_hooks';
+import timers, { type TimerOptions } from 'node:timers';
+import timerPromises from 'node:timers/promises';
+import { currentInstance, type Instance, virtualInstance } from './instance.js';
+import { ticks, wait } from './timer-promises.js';
+import { type TimerKind, VirtualTimer } from './virtual-timer.js';
+
+type AnyFunction = (...args: unknown[]) => unknown;
+/** Returns the result of a call by `instance`, or REAL to pass the call on. */
+type Virtual = (instance: Instance, ...args: never[]) => unknown;
+type Replacement = readonly [owner: object, name: string, handler: ProxyHandler<AnyFunction>];
+
+const REAL = Symbol('real');
+
+/** Installs the proxies. Returns a function that restores the previous values. */
+export function replaceGlobals(): () => void {
+  // A function with two names gets one proxy, so that `date.constructor === Date` still holds.
+  const proxies = new Map<unknown, AnyFunction>();
+  const all = [...timerReplacements(), ...clockReplacements(), ...otherReplacements()];
+  const restores = all.map((replacement) => replace(replacement, proxies));
+  syncBuiltinESMExports();
+  return () => {
+    for (const restore of restores.toReversed()) restore();
+    syncBuiltinESMExports();
+  };
+}
+
+function replace([owner, name, handler]: Replacement, proxies: Map<unknown, AnyFunction>): () => void {
+  const original: unknown = Reflect.get(owner, name);
+  if (typeof original !== 'function') return () => undefined;
+  const descriptor = Object.getOwnPropertyDescriptor(owner, name);
+  const value = proxies.get(original) ?? new Proxy(original as AnyFunction, handler);
+  proxies.set(original, value);
+  const enumerable = descriptor?.enumerable ?? false;
+  Object.defineProperty(owner, name, { value, enumerable, writable: true, configurable: true });
+  return () => {
+    // If the test has replaced the proxy in turn, the test restores it.
+    if (Reflect.get(owner, name) !== value) return;
+    if (descriptor === undefined) Reflect.deleteProperty(owner, name);
+    else Object.defineProperty(owner, name, descriptor);
+  };
+}
+
+function calling(virtual: Virtual): ProxyHandler<AnyFunction> {
+  return {
+    apply(original, self, args: never[]) {
+      const instance = virtualInstance();
+      const result = instance === undefined ? REAL : virtual(instance, ...args);
+      return result === REAL ? Reflect.apply(original, self, args) : result;
+    },
+  };
+}
+
+function timerReplacements(): readonly Replacement[] {
+  const set = (kind: TimerKind): ProxyHandler<AnyFunction> =>
+    calling((instance, callback: unknown, ...args: unknown[]) => {
+      // The real function throws the TypeError.
+      if (typeof callback !== 'function') return REAL;
+      const delay = kind === 'immediate' ? undefined : args.shift();
+      const timer: VirtualTimer = new VirtualTimer(instance, kind, delay, () => Reflect.apply(callback, timer, args));
+      return timer;
+    });
+  // Code outside an instance may clear the instance's timer too.
+  const clear: ProxyHandler<AnyFunction> = {
+    apply(original, self, args: unknown[]) {
+      const timer = VirtualTimer.find(args[0], currentInstance.getStore());
+      return timer === undefined ? Reflect.apply(original, self, args) : void timer.close();
+    },
+  };
+  const promised = {
+    setTimeout: (instance: Instance, delay: unknown, value: unknown, options?: TimerOptions) =>
+      wait(instance, 'timeout', delay, value, options),
+    setImmediate: (instance: Instance, value: unknown, options?: TimerOptions) =>
+      wait(instance, 'immediate', undefined, value, options),
+  };
+  return [
+    ...[globalThis, timers].flatMap((owner): Replacement[] => [
+      [owner, 'setTimeout', set('timeout')],
+      [owner, 'setInterval', set('interval')],
+      [owner, 'setImmediate', set('immediate')],
+      [owner, 'clearTimeout', clear],
+      [owner, 'clearInterval', clear],
+      [owner, 'clearImmediate', clear],
+    ]),
+    [timerPromises, 'setTimeout', calling(promised.setTimeout)],
+    [timerPromises, 'setImmediate', calling(promised.setImmediate)],
+    [timerPromises, 'setInterval', calling(ticks)],
+    [
+      timerPromises.scheduler,
+      'wait',
+      calling((instance, delay: unknown, options?: TimerOptions) =>
+        wait(instance, 'timeout', delay, undefined, options),
+      ),
+    ],
+    [timerPromises.scheduler, 'yield', calling((instance) => promised.setImmediate(instance, undefined))],
+    [AbortSignal, 'timeout', calling(timeoutSignal)],
+  ];
+}
+
+function timeoutSignal(instance: Instance, delay: number): AbortSignal | typeof REAL {
+  if (!Number.isInteger(delay) || delay < 0) return REAL;
+  const controller = new AbortController();
+  const reason = new DOMException('The operation was aborted due to timeout', 'TimeoutError');
+  instance.clock.setTimer(() => controller.abort(reason), delay);
+  return controller.signal;
+}
+
+function clockReplacements(): readonly Replacement[] {
+  const wallTime = ({ clock }: Instance): number => Math.floor(clock.wallTime());
+  const uptimeMs = ({ clock, startedAt }: Instance): number => clock.now() - startedAt;
+  const nanoseconds = ({ clock }: Instance): bigint => BigInt(Math.round(clock.now() * 1e6));
+  const hrtime = (instance: Instance, [seconds, nanos]: readonly [number, number] = [0, 0]): number[] => {
+    const elapsed = nanoseconds(instance) - BigInt(seconds) * 1_000_000_000n - BigInt(nanos);
+    return [Number(elapsed / 1_000_000_000n), Number(elapsed % 1_000_000_000n)];
+  };
+  const date: ProxyHandler<AnyFunction> = {
+    ...calling(() => new Date().toString()),
+    construct(original, args, target) {
+      const instance = args.length === 0 ? virtualInstance() : undefined;
+      return Reflect.construct(original, instance === undefined ? args : [wallTime(instance)], target) as object;
+    },
+  };
+  return [
+    [Date, 'now', calling(wallTime)],
+    [Date.prototype, 'constructor', date],
+    [globalThis, 'Date', date],
+    // Fake timers replace only the global object.
+    ...[...new Set([performance, nodePerformance])].map((owner): Replacement => [owner, 'now', calling(uptimeMs)]),
+    [process.hrtime, 'bigint', calling(nanoseconds)],
+    [process, 'hrtime', calling(hrtime)],
+    [process, 'uptime', calling((instance) => uptimeMs(instance) / 1000)],
+  ];
+}
+
+function otherReplacements(): readonly Replacement[] {
+  // Node.js emits this event in the async context of the promise. A listener could not hide it from the test runner.
+  const emit = calling(({ crash }, event: unknown, reason: unknown) => {
+    if (event !== 'unhandledRejection') return REAL;
+    crash(reason);
+    return true;
+  });
+  return [
+    [Math, 'random', calling(({ random }) => random())],
+    [process, 'emit', emit],
+  ];
+}

@@ -1,0 +1,94 @@
+/** Reads the frames of one session stream, and reports the events at which `explore` can place a fault. */
+import { ClientFrame, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import type { FaultEvent } from './api.js';
+
+export interface ClientEvent {
+  readonly client: string;
+  /** The member to which the client is connected. */
+  readonly member: string;
+  readonly event: FaultEvent;
+  /** The kind of request, or the name of the lock for a grant. */
+  readonly subject: string;
+  /** True for the requests that precede a lock, and for their replies. */
+  readonly isLockStep: boolean;
+}
+
+export type EventListener = (event: Omit<ClientEvent, 'client' | 'member'>) => void;
+
+type RequestCase = NonNullable<Request['request']>['$case'];
+
+/** The requests that an application causes. The others are the SDK's keepalives, cancellations and long polls. */
+const REQUEST_NAMES: Readonly<Partial<Record<RequestCase, string>>> = {
+  read: 'read',
+  put: 'put',
+  deleteRange: 'delete',
+  txn: 'transaction',
+  leaseGrant: 'lease grant',
+  leaseRevoke: 'lease revocation',
+  grantAcquire: 'lock request',
+  grantRelease: 'lock release',
+  grantProclaim: 'proclamation',
+};
+
+export class SessionEvents {
+  readonly #listener: EventListener;
+  /** The name of the lock of each pending request that a grant can answer, by request number. */
+  readonly #awaitedLocks = new Map<bigint, string>();
+  /** The locks that a frame in flight grants. */
+  readonly #grants = new WeakMap<Uint8Array, readonly string[]>();
+
+  constructor(listener: EventListener) {
+    this.#listener = listener;
+  }
+
+  /** The client is about to send `bytes`. A batch of requests is one event. */
+  sending(bytes: Uint8Array): void {
+    const { frame } = ClientFrame.decode(bytes);
+    if (frame?.$case !== 'requests') return;
+    for (const { number, request } of frame.value.requests) {
+      const lock = awaitedLock(request);
+      if (lock !== undefined) this.#awaitedLocks.set(number, Buffer.from(lock).toString());
+    }
+    this.#report(
+      'request',
+      frame.value.requests.map(({ request }) => request?.$case),
+    );
+  }
+
+  /** The member is about to send `bytes`. The writes that they acknowledge are committed. */
+  replying(bytes: Uint8Array): void {
+    const { frame } = ServerFrame.decode(bytes);
+    if (frame?.$case !== 'replies') return;
+    const grants: string[] = [];
+    for (const { number, reply } of frame.value.replies) {
+      const lock = this.#awaitedLocks.get(number);
+      this.#awaitedLocks.delete(number);
+      const isGrant = (reply?.$case === 'grantAcquire' || reply?.$case === 'grantAwait') && reply.value.token > 0n;
+      if (isGrant && lock !== undefined) grants.push(lock);
+    }
+    this.#grants.set(bytes, grants);
+    this.#report(
+      'reply',
+      frame.value.replies.map(({ reply }) => (reply?.$case === 'range' ? 'read' : reply?.$case)),
+    );
+  }
+
+  /** The client has received `bytes`, and the application has reacted to them. */
+  received(bytes: Uint8Array): void {
+    for (const lock of this.#grants.get(bytes) ?? [])
+      this.#listener({ event: 'grant', subject: lock, isLockStep: false });
+  }
+
+  #report(event: FaultEvent, cases: readonly (string | undefined)[]): void {
+    const first = cases.find((one = '') => Object.hasOwn(REQUEST_NAMES, one));
+    const subject = REQUEST_NAMES[first as RequestCase];
+    const isLockStep = first === 'leaseGrant' || first === 'grantAcquire';
+    if (subject !== undefined) this.#listener({ event, subject, isLockStep });
+  }
+}
+
+function awaitedLock(request: Request['request']): Uint8Array | undefined {
+  if (request?.$case === 'grantAcquire') return request.value.names[0];
+  if (request?.$case !== 'grantAwait' || request.value.untilLost || request.value.untilWanted) return undefined;
+  return request.value.name;
+}
