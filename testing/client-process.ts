@@ -24,6 +24,9 @@ export interface ClientProcessDeps
   readonly timeline: Timeline;
 }
 
+/** The errors that functions passed to `run` have thrown. */
+const thrownInRun = new WeakSet<object>();
+
 export class ClientProcess implements TestProcess, Instance {
   readonly clock: Clock;
   readonly startedAt: number;
@@ -90,7 +93,10 @@ export class ClientProcess implements TestProcess, Instance {
       this.#runs.add(reject);
       this.process.run(() => {
         void (async () => work())()
-          .then(resolve, reject)
+          .then(resolve, (error: Error) => {
+            thrownInRun.add(Object(error) as object);
+            reject(error);
+          })
           .finally(() => this.#runs.delete(reject));
       });
     });
@@ -141,6 +147,11 @@ export class ClientProcess implements TestProcess, Instance {
     };
     return { debug: ignore, info: ignore, warn: log, error: log };
   }
+}
+
+/** Returns whether the application threw `error` inside `run`, as opposed to the scenario's own code. */
+export function isFromInstance(error: unknown): boolean {
+  return thrownInRun.has(Object(error) as object);
 }
 
 /** Returns the promise to track. A function runs outside of any instance, so that real I/O gets real timers. */

@@ -44,7 +44,7 @@ export async function runSeeds(
     const missed = replay?.find((fault) => !run.hits.includes(fault));
     if (missed !== undefined) builder.addMissed(seed, missed);
   }
-  const report = builder.finish(replay === undefined && faults.length > 0);
+  const report = builder.finish(replay === undefined ? faults : []);
   for (const warning of report.warnings) process.emitWarning(`explore: ${warning}`, 'QuorateWarning');
   return report;
 }

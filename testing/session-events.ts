@@ -11,6 +11,8 @@ export interface ClientEvent {
   readonly subject: string;
   /** True for the requests that precede a lock, and for their replies. */
   readonly isLockStep: boolean;
+  /** The longest TTL of the leases that a request creates. */
+  readonly leaseTtlMs?: number;
 }
 
 export type EventListener = (event: Omit<ClientEvent, 'client' | 'member'>) => void;
@@ -45,13 +47,16 @@ export class SessionEvents {
   sending(bytes: Uint8Array): void {
     const { frame } = ClientFrame.decode(bytes);
     if (frame?.$case !== 'requests') return;
+    let leaseTtlMs = 0;
     for (const { number, request } of frame.value.requests) {
+      if (request?.$case === 'leaseGrant') leaseTtlMs = Math.max(leaseTtlMs, Number(request.value.TTL) * 1_000);
       const lock = awaitedLock(request);
       if (lock !== undefined) this.#awaitedLocks.set(number, Buffer.from(lock).toString());
     }
     this.#report(
       'request',
       frame.value.requests.map(({ request }) => request?.$case),
+      leaseTtlMs,
     );
   }
 
@@ -79,11 +84,11 @@ export class SessionEvents {
       this.#listener({ event: 'grant', subject: lock, isLockStep: false });
   }
 
-  #report(event: FaultEvent, cases: readonly (string | undefined)[]): void {
+  #report(event: FaultEvent, cases: readonly (string | undefined)[], leaseTtlMs = 0): void {
     const first = cases.find((one = '') => Object.hasOwn(REQUEST_NAMES, one));
     const subject = REQUEST_NAMES[first as RequestCase];
     const isLockStep = first === 'leaseGrant' || first === 'grantAcquire';
-    if (subject !== undefined) this.#listener({ event, subject, isLockStep });
+    if (subject !== undefined) this.#listener({ event, subject, isLockStep, leaseTtlMs });
   }
 }
 

@@ -157,6 +157,31 @@ describe('a fault at an event', () => {
     expect(report).toMatchObject({ seeds: 12, warnings: [] });
   });
 
+  it('outlasts a long TTL', async () => {
+    const report = await explore(
+      { seeds: 6, members: 1, faults: ['pauseClient'], virtualGlobals: true },
+      (cluster) =>
+        new Promise((done) =>
+          cluster.spawn('a', async (client, { sleep }) => {
+            await client
+              .mutex('m')
+              .run(() => sleep(1), { ttl: 60_000 })
+              .catch(() => undefined);
+            done(undefined);
+          }),
+        ),
+    );
+    expect(report.locksLost).toBeGreaterThan(0);
+  });
+
+  it('fails a seed if a function in process.run does not handle a timeout', async () => {
+    const error = await failureOf({ seeds: 12, faults: ['dropReply'] }, async (cluster) => {
+      const client = await cluster.connect('a');
+      await cluster.processOf(client).run(() => client.kv.put('x', ''));
+    });
+    expect(error.cause).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+  });
+
   it('does not start during tracked I/O, in which it could not end', async () => {
     const { report } = await replayed([fault('pauseClient', 'request', 1)], async (cluster) => {
       const client = await cluster.connect('a');
@@ -189,6 +214,14 @@ describe('the warnings of explore', () => {
     });
     expect(report.faults.pauseClient).toBeGreaterThan(0);
     expect(report.warnings).toEqual([expect.stringContaining('tested nothing')]);
+  });
+
+  it('report that no lock was ever lost', async () => {
+    const { warnings } = await explore({ seeds: 40, members: 1, faults: ['pauseClient'] }, async (cluster) => {
+      cluster.spawn('a', (client) => client.mutex('m').acquire());
+      await cluster.advance(100);
+    });
+    expect(warnings).toContainEqual(expect.stringMatching(/no lock was lost in \d+ seeds/));
   });
 
   it('are absent if the test asks for no faults', async () => {

@@ -17,6 +17,8 @@ export class Injector {
   readonly hits: Fault[] = [];
   /** How often a lock was granted to another client than its previous holder. */
   lockHandovers = 0;
+  /** True once a client has got a lock. */
+  hasGrants = false;
   /** True if a client sent a request, received a reply or got a lock at or after the first fault. */
   isTested = false;
   readonly #faultsAt: ReturnType<FaultPlan>;
@@ -46,7 +48,7 @@ export class Injector {
   inject(fault: Fault, cause?: string): void {
     const { cluster } = this;
     const { kind, targets, duration } = fault;
-    if (!targets.every((name) => isApplicable(cluster, kind, name))) return;
+    if (!cluster.isFaulty || !targets.every((name) => isApplicable(cluster, kind, name))) return;
     if (cause !== undefined) cluster.events.add(cause);
     this.started.push(fault);
     const [name = ''] = targets;
@@ -75,6 +77,7 @@ export class Injector {
   }
 
   #countHandover(lock: string, client: string): void {
+    this.hasGrants = true;
     const last = this.#lastHolders.get(lock);
     if (last !== undefined && last !== client) this.lockHandovers += 1;
     if (last !== undefined || this.#lastHolders.size < LOCKS_MAX) this.#lastHolders.set(lock, client);

@@ -1,6 +1,6 @@
 /** Draws the faults of a seed: one every few seconds, and others at the requests, replies and grants of the clients. */
 import type { Random } from '../../server/lib/random.js';
-import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
+import type { FaultEvent, FaultKind } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
 import type { FaultPlan, Injector } from './injector.js';
@@ -19,6 +19,9 @@ const LONG_MS: Range = [10_000, 20_000];
 const TIMED_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS];
 /** The SDK hides most short faults, and a short scenario has few events to spend. */
 const EVENT_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS, LONG_MS, LONG_MS, LONG_MS];
+
+/** A long fault at a grant outlasts the TTL of the leases in use, up to this TTL. */
+const OUTLASTED_TTL_MS_MAX = 120_000;
 
 /** The kinds of faults at each event. A kind that is listed twice is drawn twice as often. */
 const EVENT_KINDS: Readonly<Record<FaultEvent, readonly FaultKind[]>> = {
@@ -46,8 +49,10 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope): Faul
     const weights = { ...EVENT_WEIGHTS, [pick(random, ['request', 'reply', 'grant'])]: 1 };
     const isSequential = chance(random, 0.5);
     let busyUntil = 0;
+    let outlastedMs = LONG_MS[0];
     if (kinds.length > 0) injectTimedFaults(injector, kinds, () => !isSequential || cluster.now >= busyUntil);
-    return (at, { member, isLockStep }) => {
+    return (at, { member, isLockStep, leaseTtlMs = 0 }) => {
+      if (leaseTtlMs <= OUTLASTED_TTL_MS_MAX) outlastedMs = Math.max(outlastedMs, leaseTtlMs);
       const isInstance = cluster.instances.has(at.client);
       if (scope === 'none' || (scope === 'instances' && !isInstance) || cluster.now < busyUntil) return [];
       // The length of the scenario is unknown. With this probability, a client's first few events usually get a fault,
@@ -57,7 +62,10 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope): Faul
         (kind) => kinds.includes(kind) && (isInstance || kind !== 'killClient'),
       );
       if (!chance(random, probability) || possible.length === 0) return [];
-      const fault = drawEventFault(cluster, random, pick(random, possible), at, member);
+      const kind = pick(random, possible);
+      const range = pick(random, EVENT_DURATIONS);
+      const duration = drawMs(random, range) + (range === LONG_MS && at.event === 'grant' ? outlastedMs - range[0] : 0);
+      const fault = { kind, targets: eventTargets(cluster, random, kind, at.client, member), duration, at };
       if (fault.targets.includes(at.client)) busyUntil = isSequential ? cluster.now + fault.duration : Infinity;
       return [fault];
     };
@@ -65,17 +73,16 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope): Faul
 }
 
 /** `member` is the member to which the client is connected. */
-function drawEventFault(
+function eventTargets(
   cluster: VirtualCluster,
   random: Random,
   kind: FaultKind,
-  at: FaultTrigger,
+  client: string,
   member: string,
-): Fault {
-  const duration = drawMs(random, pick(random, EVENT_DURATIONS));
-  if (kind === 'partition') return { kind, targets: [member, at.client], duration, at };
-  if (kind !== 'crashMember' && kind !== 'pauseMember') return { kind, targets: [at.client], duration, at };
-  return { kind, targets: [chance(random, 0.5) ? member : anyMember(cluster, random)], duration, at };
+): readonly string[] {
+  if (kind === 'partition') return [member, client];
+  if (kind !== 'crashMember' && kind !== 'pauseMember') return [client];
+  return [chance(random, 0.5) ? member : anyMember(cluster, random)];
 }
 
 function injectTimedFaults(injector: Injector, kinds: readonly FaultKind[], hasRoom: () => boolean): void {

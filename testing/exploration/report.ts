@@ -3,12 +3,16 @@ import type { ExploreReport, Fault, FaultKind } from '../api.js';
 import { FAULT_KINDS, formatFault } from './replay.js';
 import type { Run } from './run.js';
 
+/** With fewer seeds that use locks, it is normal that none is lost. */
+const LOCK_SEEDS_MIN = 30;
+
 export class ReportBuilder {
   readonly #faults = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<FaultKind, number>;
   #seeds = 0;
   #untestedSeeds = 0;
   #lockHandovers = 0;
   #locksLost = 0;
+  #lockSeeds = 0;
   /** The first warning of each sort. */
   readonly #warnings = new Map<string, string>();
 
@@ -17,6 +21,7 @@ export class ReportBuilder {
     this.#seeds += 1;
     if (!run.isTested) this.#untestedSeeds += 1;
     for (const { kind } of run.hits) this.#faults[kind] += 1;
+    if (run.hasGrants) this.#lockSeeds += 1;
     this.#lockHandovers += run.lockHandovers;
     this.#locksLost += run.timeline.locksLost;
     const realTimer = realTimerWarning(run);
@@ -36,8 +41,16 @@ export class ReportBuilder {
     this.#warn('missed', `in seed ${seed}, this fault of replay had no effect: ${formatFault(fault)}`);
   }
 
-  finish(expectsFaults: boolean): ExploreReport {
-    if (expectsFaults && this.#untestedSeeds * 2 > this.#seeds) {
+  /** `kinds` are the kinds of random faults that the runs had. */
+  finish(kinds: readonly FaultKind[]): ExploreReport {
+    if (kinds.includes('pauseClient') && this.#lockSeeds >= LOCK_SEEDS_MIN && this.#locksLost === 0) {
+      this.#warn(
+        'locks',
+        `no lock was lost in ${this.#lockSeeds} seeds that used locks. Let the scenario run for longer than their TTL ` +
+          'before it calls recover, or use a shorter TTL',
+      );
+    }
+    if (kinds.length > 0 && this.#untestedSeeds * 2 > this.#seeds) {
       this.#warn(
         'untested',
         `${this.#untestedSeeds} of ${this.#seeds} seeds tested nothing, because no fault hit while a client was at ` +

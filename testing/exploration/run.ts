@@ -1,6 +1,7 @@
 /** Runs a scenario once, on a new cluster with the faults of a plan. */
 import { isQuorateError } from '../../client/core/quorate-error.js';
 import type { Fault, TestCluster, TestClusterOptions } from '../api.js';
+import { isFromInstance } from '../client-process.js';
 import { VirtualCluster } from '../cluster.js';
 import { TestClusterError } from '../errors.js';
 import type { Timeline } from '../timeline.js';
@@ -22,6 +23,7 @@ export interface Run {
   readonly hits: readonly Fault[];
   readonly lockHandovers: number;
   readonly isTested: boolean;
+  readonly hasGrants: boolean;
   readonly hasInstances: boolean;
   readonly realTimer: VirtualCluster['realTimer'];
   readonly timeline: Timeline;
@@ -38,7 +40,8 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
       await setup.scenario(cluster);
     } catch (error) {
       const isNoLeader = error instanceof TestClusterError && error.code === 'NO_LEADER';
-      if (!cluster.scheduler.isEnded && (isNoLeader || isQuorateError(error))) unhandledCode = error.code;
+      const isOwn = !cluster.scheduler.isEnded && !isFromInstance(error);
+      if (isOwn && (isNoLeader || isQuorateError(error))) unhandledCode = error.code;
       throw error;
     }
   };
@@ -51,7 +54,7 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     failure = { error };
     await cluster.close().catch(() => undefined);
   }
-  const { started: faults, hits, lockHandovers, isTested } = injector;
+  const { started: faults, hits, lockHandovers, isTested, hasGrants } = injector;
   const { instances, realTimer, events: timeline, now: virtualMs } = cluster;
   const hasInstances = instances.size > 0;
   return {
@@ -61,6 +64,7 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     hits,
     lockHandovers,
     isTested,
+    hasGrants,
     hasInstances,
     realTimer,
     timeline,
