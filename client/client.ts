@@ -72,7 +72,7 @@ export interface ClientDeps extends OptionPolicy {
   readonly timeoutMs: number;
   /** Connection settings for the streams of `election.observe`. */
   readonly observe: ObserveOptions;
-  readonly isExactlyOnce: boolean;
+  readonly isExactlyOnce: () => boolean;
   /** Identifies this process as the holder of locks and in the run history of schedules. */
   readonly instance: string;
   readonly stats: () => CallerStats;
@@ -99,7 +99,7 @@ const LEAVE_MS = 1_000;
 /** The most services whose registry one client uses. Each that it reads keeps a watch open. */
 const REGISTRIES_MAX = 1_000;
 
-/** A connection to a Quorate or etcd cluster, created by `connect`. Share one client in a process, and `close` it. */
+/** A connection to a Quorate or etcd cluster, from `connect` or `createClient`. Share one in a process, and `close` it. */
 export class Client implements AsyncDisposable {
   /** Reads and writes keys. */
   readonly kv: Kv;
@@ -107,8 +107,6 @@ export class Client implements AsyncDisposable {
   readonly lease: Leases;
   /** Members, users, roles, alarms, backups and diagnosis. */
   readonly admin: Admin;
-  /** True for Quorate, whose sessions apply a retried write only once and provide `session` reads. False for etcd. */
-  readonly isExactlyOnce: boolean;
   /** Lists, triggers and removes the schedules that `cron` creates, and returns their run history. */
   readonly schedules: Schedules;
   readonly #deps: ClientDeps;
@@ -129,7 +127,6 @@ export class Client implements AsyncDisposable {
     const { caller, requests, timeoutMs } = deps;
     this.#deps = deps;
     this.admin = deps.admin;
-    this.isExactlyOnce = deps.isExactlyOnce;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;
     this.kv = new Kv(kvDeps);
@@ -164,10 +161,18 @@ export class Client implements AsyncDisposable {
 
   /**
    * The current state of the connection to the cluster, without a request. A readiness probe can report whether it is
-   * `connected`. A client of etcd has no session to observe, and is `connected` until it closes.
+   * `connected`. A client of etcd has no session to observe, and once it is `connected`, it stays so until it closes.
    */
   get state(): ClientState {
     return this.#closing === undefined ? this.#deps.state() : 'closed';
+  }
+
+  /**
+   * True for Quorate, whose sessions apply a retried write only once and provide `session` reads. False for etcd. It is
+   * true while `state` is `connecting`.
+   */
+  get isExactlyOnce(): boolean {
+    return this.#deps.isExactlyOnce();
   }
 
   /** @internal The client's clock, so that the timers of the framework integrations follow a test's virtual time. */

@@ -24,7 +24,7 @@ import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
-import type { Caller, CallOptions } from './calls/caller.js';
+import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
 import { ClusterGuard } from './calls/guard/cluster-guard.js';
 import { GuardedConnection } from './calls/guard/guarded-connection.js';
 import { probe } from './calls/guard/probe.js';
@@ -112,11 +112,16 @@ export async function connect(
 async function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
   const leftMs = options.auth === undefined ? connectTimeout : await logIn(deps, connectTimeout, signal);
-  return createClient(deps, await openCaller(deps, options, leftMs));
+  const { caller, isExactlyOnce } = await openCaller(deps, options, leftMs);
+  return assembleClient(deps, caller, () => isExactlyOnce);
 }
 
-/** Opens a client that uses only one cluster. Its admin calls are exempt, because they diagnose and repair a conflict. */
-async function openGuardedClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
+/** @internal Keeps the connections on one cluster. Admin calls are exempt, because they diagnose and repair a conflict. */
+export function withGuard(
+  deps: SharedDeps,
+  options: ConnectOptions,
+  isConnected: () => boolean,
+): { readonly guard: ClusterGuard; readonly deps: SharedDeps } {
   const { connectionTo, leaseConnectionTo, logger } = deps;
   const guard = new ClusterGuard({
     addresses: deps.rotation.addresses,
@@ -127,7 +132,7 @@ async function openGuardedClient(deps: SharedDeps, options: ConnectOptions): Pro
       if (deps.closed.aborted) return;
       deps.renewer?.setPaused(detail !== undefined);
       if (detail === undefined) logger.info('the endpoints no longer belong to different clusters');
-      else if (isConnected) logger.error(detail);
+      else if (isConnected()) logger.error(detail);
     },
   });
   const guarded: SharedDeps = {
@@ -136,8 +141,14 @@ async function openGuardedClient(deps: SharedDeps, options: ConnectOptions): Pro
     connectionTo: (address) => new GuardedConnection(guard, address, connectionTo(address)),
     leaseConnectionTo: (address) => new GuardedConnection(guard, address, leaseConnectionTo(address)),
   };
-  const assertOneCluster = (): Promise<void> => orAborted(guard.assertOneCluster(options.signal), options.signal);
+  return { guard, deps: guarded };
+}
+
+/** Opens a client that uses only one cluster. */
+async function openGuardedClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
   let isConnected = false;
+  const { guard, deps: guarded } = withGuard(deps, options, () => isConnected);
+  const assertOneCluster = (): Promise<void> => orAborted(guard.assertOneCluster(options.signal), options.signal);
   let client: Client | undefined;
   // With credentials, the probes start after the login, so that members do not count them as denied calls.
   if (options.auth === undefined) guard.poll();
@@ -179,7 +190,8 @@ export function createAdmin(
   return Object.assign(new Admin(deps), { close: deps.end });
 }
 
-function readEnvironment({ logger = createWarningLogger() }: AdminOptions): EnvironmentSettings {
+/** @internal */
+export function readEnvironment({ logger = createWarningLogger() }: AdminOptions): EnvironmentSettings {
   const settings = environmentSettings(process.env, readPasswordFile);
   checkTypes({ logger });
   const warning = ignoredVariablesWarning(process.env);
@@ -193,7 +205,7 @@ function readEnvironment({ logger = createWarningLogger() }: AdminOptions): Envi
  */
 export function createSessionlessClient(target: InProcessServer, options: ConnectOptions): Client {
   const deps = createCheckedDeps(target, options);
-  return createClient(deps, { caller: new UnaryCaller(deps), isExactlyOnce: true });
+  return assembleClient(deps, new UnaryCaller(deps), () => true);
 }
 
 /** Rejects unusable certificates and keys. A missing file is accepted, because it may appear before the timeout. */
@@ -211,8 +223,8 @@ function readPasswordFile(path: string): string {
   }
 }
 
-/** The state and services that all parts of a client share. */
-interface SharedDeps
+/** @internal The state and services that all parts of a client share. */
+export interface SharedDeps
   extends Omit<SessionCallerOptions, 'clientName'>,
     AdminRpcDeps,
     Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
@@ -228,8 +240,8 @@ interface SharedDeps
   readonly renewer: WorkerKeeper | undefined;
 }
 
-/** Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
-function createCheckedDeps(target: unknown, options: ConnectOptions): SharedDeps {
+/** @internal Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
+export function createCheckedDeps(target: unknown, options: ConnectOptions): SharedDeps {
   try {
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
     const inProcess = server.inProcess ?? server.door;
@@ -329,13 +341,14 @@ function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefine
   });
 }
 
-interface Opened {
-  readonly caller: Caller & { count(): void };
+/** @internal */
+export interface Opened {
+  readonly caller: ClientCaller;
   readonly isExactlyOnce: boolean;
 }
 
-/** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
-async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
+/** @internal Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
+export async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { name = 'quorate-client', signal, connectTimeout = TIMEOUT_MS } = options;
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
@@ -380,7 +393,8 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
   }
 }
 
-function createClient(deps: SharedDeps, { caller, isExactlyOnce }: Opened): Client {
+/** @internal */
+export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactlyOnce: () => boolean): Client {
   const { leaseRotation, leaseConnectionTo, watchRotation, requests, board, logger, stats } = deps;
   const onReconnect = (member: string, reason: string): void => {
     deps.onEvent({ kind: 'reconnecting', member, reason });
@@ -405,8 +419,8 @@ function createClient(deps: SharedDeps, { caller, isExactlyOnce }: Opened): Clie
     memberWallTime: () => deps.memberTime.wallTime(deps.clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(deps, request, options),
-    state: () => (caller instanceof SessionCaller ? caller.state : 'connected'),
-    abandon: (detail) => (caller instanceof SessionCaller ? caller.abandon(detail) : undefined),
+    state: () => caller.state ?? 'connected',
+    abandon: (detail) => caller.abandon?.(detail),
     stats() {
       caller.count();
       return { ...stats };

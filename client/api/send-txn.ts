@@ -3,7 +3,7 @@ import type { OptionPolicy } from '../core/option-names.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
 import type { LeaseId } from '../core/ids.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { isQuorateError, QuorateError, unsupportedByEtcd } from '../core/quorate-error.js';
 import type { Condition, Guard, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
 import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.js';
@@ -14,7 +14,7 @@ export interface TxnDeps extends OptionPolicy {
   readonly expiring: ExpiringWrites;
   readonly releases: TxnReleases;
   /** True for Quorate, and false for etcd. */
-  readonly isExactlyOnce: boolean;
+  readonly isExactlyOnce: () => boolean;
 }
 
 interface SentOp {
@@ -41,9 +41,7 @@ export function sendTxn(deps: TxnDeps, txn: SentTxn, options: CallOptions): Prom
       ? requests.txn(txn.conditions, success, failure)
       : requests.guardedTxn(guards, txn.conditions, success, failure);
   if (!txn.success.some(isRelease) && !txn.failure.some(isRelease)) return send(deps, txn, options, encode);
-  if (!deps.isExactlyOnce) {
-    return Promise.reject(new QuorateError('UNSUPPORTED', { detail: 'etcd does not support the release operation' }));
-  }
+  if (!deps.isExactlyOnce()) return Promise.reject(unsupportedByEtcd('the release operation'));
   return deps.releases.commit(txn, options, encode, (encodeReleasing) => send(deps, txn, options, encodeReleasing));
 }
 
@@ -57,11 +55,11 @@ async function send(deps: TxnDeps, txn: SentTxn, options: CallOptions, encode: E
   const ops = [...success, ...failure];
   const extension = extensionIn(conditions, ops);
   // etcd would treat the unknown comparison as true instead of rejecting it.
-  if (extension !== undefined && !isExactlyOnce) {
-    throw new QuorateError('UNSUPPORTED', { detail: `etcd does not support ${extension}` });
-  }
-  const build: BuildWrite<TxnResponse> = (leaseFor) =>
-    encode({ guards, success: withLeases(success, leaseFor), failure: withLeases(failure, leaseFor) });
+  if (extension !== undefined && !isExactlyOnce()) throw unsupportedByEtcd(extension);
+  const build: BuildWrite<TxnResponse> = (leaseFor) => {
+    const request = encode({ guards, success: withLeases(success, leaseFor), failure: withLeases(failure, leaseFor) });
+    return extension === undefined ? request : { ...request, extension };
+  };
   try {
     return await (ops.some(({ ttl }) => ttl !== undefined)
       ? expiring.call(build, options)

@@ -1,12 +1,15 @@
 /** Delivers a client's connection and lease events to the iterators of `client.status()`. */
 import { checkCapacity } from '../core/capacity.js';
 import type { LeaseId } from '../core/ids.js';
+import type { QuorateError } from '../core/quorate-error.js';
 import type { HistoryChange } from '../calls/history.js';
 import { onAbort } from '../lib/on-abort.js';
 import { closableIterator } from './closable-iterator.js';
 
 /** A connection or lease event from `client.status()`, for monitoring. */
 export type Status =
+  /** An attempt of a client from `createClient` to open its first connection has failed. The client keeps trying. */
+  | { readonly kind: 'connectFailed'; readonly error: QuorateError }
   /** The client has opened a session stream to `member`. */
   | { readonly kind: 'connected'; readonly member: string }
   /**

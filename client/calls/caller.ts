@@ -28,6 +28,16 @@ export interface Caller {
   close(timeoutMs: number): Promise<void>;
 }
 
+/** A Caller with the methods that only the Client uses. */
+export interface ClientCaller extends Caller {
+  /** Undefined without a session. */
+  readonly state?: ClientState;
+  /** Updates `inFlight` and `waiting` in the statistics. */
+  count(): void;
+  /** See `Client.abandon`. */
+  abandon?(detail: string | undefined): void;
+}
+
 /** The parts of a client that both kinds of Caller use. */
 export interface CallerOptions {
   readonly rotation: MemberRotation;
@@ -52,12 +62,13 @@ export type CallerEvent =
 
 /**
  * The state of a client's connection to the cluster.
+ * - `connecting`: a client from `createClient` has not connected yet. A client from `connect` never has this state.
  * - `connected`: the client has a session on a member that knows a leader.
  * - `leaderless`: the client's member knows no leader, as during an election or without a quorum. Writes wait.
  * - `reconnecting`: the client has lost its member and is trying the others. Calls wait.
  * - `closed`: `close` was called. This state is final.
  */
-export type ClientState = 'connected' | 'leaderless' | 'reconnecting' | 'closed';
+export type ClientState = 'connecting' | 'connected' | 'leaderless' | 'reconnecting' | 'closed';
 
 export interface CallerStats {
   /** The number of requests that were sent and have no response yet. */

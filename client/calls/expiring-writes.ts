@@ -39,7 +39,7 @@ export interface ExpiringWritesDeps {
   readonly random: Random;
   readonly timeoutMs: number;
   /** Whether the cluster applies this client's writes in order, so that a write can follow its lease grant at once. */
-  readonly isExactlyOnce: boolean;
+  readonly isExactlyOnce: () => boolean;
 }
 
 /** Encodes a write, and calls `leaseFor` for each of its keys that has a TTL. */
@@ -75,7 +75,7 @@ export class ExpiringWrites {
       const request = build((ttl) => this.#take(ttl, leases));
       // The grant does not use `signal`, because other writes may share the lease.
       for (const lease of leases) lease.granted ??= this.#grant(lease, Math.max(timeout, timeoutMs));
-      if (!isExactlyOnce) await withTimeout(clock, left(), allGranted(leases));
+      if (!isExactlyOnce()) await withTimeout(clock, left(), allGranted(leases));
       const response = caller.call(request, left());
       const { begun } = caller.writes;
       try {

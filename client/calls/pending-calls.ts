@@ -13,7 +13,7 @@ import { PendingWrites } from './pending-writes.js';
 import { canceled, waitAtMost } from './waiting.js';
 
 /** The maximum number of pending calls per client. */
-const WAITING_MAX = 65_536;
+export const WAITING_MAX = 65_536;
 
 export class PendingCalls<Call extends PendingCall> {
   readonly writes = new PendingWrites();

@@ -27,6 +27,7 @@ const table = {
   DEADLINE_EXCEEDED: ambiguous('The call timed out. Check `outcome`, then retry or raise the timeout.', false),
   UNAVAILABLE: ambiguous('No member was reachable, or the connection broke. Check the endpoints and the network.'),
   MULTIPLE_CLUSTERS: ambiguous('The endpoints belong to several running clusters. Stop or remove the wrong one.'),
+  TLS_FAILED: transient('A client from `createClient` cannot connect with TLS. Check `tls` and the certificates.'),
   TOO_MANY_WAITING: transient('This client has too many pending calls. Wait for some to finish, then retry.'),
   LEASE_LOST: permanent('The lease has or may have ended. Stop the work that it protects and grant a new lease.'),
   LEASE_AT_RISK: permanent('The machine seems to have been suspended. Wait until the lease is renewed.'),

@@ -62,6 +62,11 @@ export class MemberRotation {
     return [...this.#configured, ...others];
   }
 
+  /** The latest failure of each address, or undefined for an address that has not failed. */
+  get reasons(): readonly (string | undefined)[] {
+    return this.addresses.map((address) => this.#reasons.get(address));
+  }
+
   /** Lists each address with its latest failure, for error messages. */
   get failureSummary(): string {
     const reasonOf = (address: string): string =>

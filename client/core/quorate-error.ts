@@ -75,6 +75,10 @@ export function invalidArgument(detail: string, facts?: ErrorFacts): QuorateErro
   return new QuorateError('INVALID_ARGUMENT', { ...facts, detail });
 }
 
+export function unsupportedByEtcd(feature: string): QuorateError {
+  return new QuorateError('UNSUPPORTED', { detail: `etcd does not support ${feature}` });
+}
+
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
@@ -90,6 +94,7 @@ const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'DEADLINE_EXCEEDED',
   'UNAVAILABLE',
   'MULTIPLE_CLUSTERS',
+  'TLS_FAILED',
   'SESSION_EXPIRED',
   'OUTCOME_UNKNOWN',
   'NO_LEADER',
@@ -101,6 +106,14 @@ const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'TOO_MANY_REQUESTS',
 ]);
 
+/** Error codes of a refused login. They are `retryable` only before the first connection of `createClient`. */
+export const LOGIN_CODES: ReadonlySet<ErrorCode> = new Set([
+  'AUTHENTICATION_FAILED',
+  'NO_PASSWORD_USER',
+  'PERMISSION_DENIED',
+]);
+
 export function isUnavailable(error: unknown): error is QuorateError {
-  return isQuorateError(error) && UNAVAILABLE_CODES.has(error.code);
+  if (!isQuorateError(error)) return false;
+  return UNAVAILABLE_CODES.has(error.code) || (error.retryable && LOGIN_CODES.has(error.code));
 }

@@ -3,6 +3,7 @@ import { CONNECT_OPTIONS, type ConnectOptions } from '../api/connect-options.js'
 import type { Client } from '../client.js';
 import { connect, type InProcessServer } from '../connect.js';
 import { invalid } from '../core/numbers.js';
+import { createClient } from '../create-client.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Logger } from '../lib/logger.js';
@@ -13,16 +14,29 @@ export interface ClientSource extends ConnectOptions {
   readonly endpoints?: string | readonly string[] | InProcessServer | undefined;
   /** An existing client to use instead of connecting, such as a test's. The application's shutdown does not close it. */
   readonly client?: Client;
+  /**
+   * Starts the application without waiting for the cluster, with `createClient` instead of `connect`. It cannot be
+   * combined with `connectTimeout` or `signal`. Default: false.
+   */
+  readonly connectInBackground?: boolean;
 }
 
-export const SOURCE_OPTIONS: NamesOf<ClientSource> = { endpoints: true, client: true, ...CONNECT_OPTIONS };
+export const SOURCE_OPTIONS: NamesOf<ClientSource> = {
+  endpoints: true,
+  client: true,
+  connectInBackground: true,
+  ...CONNECT_OPTIONS,
+};
 
-/** Returns the given client, or connects and rejects like `connect`. `owner` names the integration in errors. */
+/** Returns the given client, or a new one from `connect` or `createClient`. `owner` names the integration in errors. */
 export async function clientFrom(owner: string, source: ClientSource, logger: Logger): Promise<Client> {
   const { client, ...settings } = source;
   if (client === undefined) {
-    const { endpoints, ...options } = settings;
-    return connect(endpoints, { ...options, logger: options.logger ?? logger });
+    const { endpoints, connectInBackground = false, ...given } = settings;
+    const options = { ...given, logger: given.logger ?? logger };
+    if (connectInBackground === false) return connect(endpoints, options);
+    if (connectInBackground === true) return createClient({ endpoints, ...options });
+    throw invalid('connectInBackground must be true or false', connectInBackground);
   }
   // Not `instanceof`, because the client may come from the other module format of this package.
   if (typeof client?.mutex !== 'function') throw invalid('client must be the awaited result of connect', client);

@@ -22,6 +22,11 @@ export function isDialFailure(details: string): boolean {
   return NO_CONNECTION.exec(details)?.[1]?.startsWith('connect E') === true;
 }
 
+/** Whether a text from `plainText` reports a certificate that either side refuses, or a server without TLS. */
+export function isTlsFailure(text: string): boolean {
+  return /certificate|the tls option|does not use TLS/.test(text);
+}
+
 /** Returns a clearer message for a known connection error, and any other status text unchanged. */
 export function plainText(details: string): string {
   if (details.startsWith('Name resolution failed')) return 'the host name was not found';

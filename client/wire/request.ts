@@ -63,6 +63,8 @@ export interface Request<Result> {
   readonly traceparent?: string | undefined;
   readonly trace?: CallTrace | undefined;
   readonly fallback?: Fallback<Result>;
+  /** Names a part of a transaction that etcd lacks. Such a request must never reach etcd, which may misread it. */
+  readonly extension?: string;
 }
 
 /** A write that a session sends in place of another write, if the cluster rejects that write without applying it. */

@@ -2,7 +2,7 @@
 import { copyFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { connect, type ConnectOptions, type QuorateError } from '../../client/index.js';
+import { type Client, connect, type ConnectOptions, createClient, type QuorateError } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { GrpcTransport } from '../../client/transport/grpc-transport.js';
 import { createConfig, startServer } from '../../server/index.js';
@@ -155,4 +155,47 @@ it('tls.serverName overrides the host name that the server certificate must matc
   const { cert, key } = alice;
   const client = await connect(url, { tls: { ca: authority.cert, cert, key, serverName: 'else.test' } });
   await client.close();
+});
+
+describe('a TLS error of a client from createClient', () => {
+  const own = (): object => ({ ca: authority.cert, cert: alice.cert, key: alice.key });
+  let errors: string[];
+
+  function create(endpoints: string, options: ConnectOptions): Client {
+    errors = [];
+    const logger = { ...silentLogger, error: (message: string) => errors.push(message) };
+    const client = createClient({ endpoints, logger, timeout: 60_000, ...options });
+    ends.push(() => client.close());
+    return client;
+  }
+
+  it.each<[name: string, server: object, options: () => ConnectOptions, reason: string]>([
+    ['no certificate', {}, () => ({ tls: { ca: authority.cert } }), 'the client certificate is missing'],
+    ['a name that is not allowed', { 'client-cert-allowed-cn': 'bob' }, () => ({ tls: own() }), 'common name "alice"'],
+    ['an untrusted CA', {}, () => ({ tls: { ...own(), ca: new Authority().cert } }), 'was refused'],
+    ['an untrusted CA in a login', {}, () => ({ auth: { user: 'u', password: 'p' } }), 'was refused'],
+    ['a missing file', {}, () => ({ tls: { caFile: join(authority.folder, 'none') } }), 'cannot read tls.caFile'],
+  ])('fails calls with TLS_FAILED and is logged, for %s', async (_, server, options, reason) => {
+    const client = create(await serve(server), options());
+    const detail = expect.stringContaining(reason);
+    await expect(client.kv.put('k', 'v')).rejects.toMatchObject({ code: 'TLS_FAILED', outcome: 'notApplied', detail });
+    expect(errors).toEqual([detail]);
+  });
+
+  it('ends when the file is corrected, and a waiting lock is then acquired', async () => {
+    const caFile = join(authority.folder, 'late-ca.pem');
+    copyFileSync(new Authority().certFile, caFile);
+    const client = create(await serve(), { tls: { caFile, cert: alice.cert, key: alice.key } });
+    const locked = client.mutex('m').run(() => 'locked');
+    await expect(client.kv.get('k')).rejects.toMatchObject({ code: 'TLS_FAILED' });
+    copyFileSync(authority.certFile, caFile);
+    expect(await locked).toBe('locked');
+  });
+
+  it('fails no call if another endpoint accepts the client', async () => {
+    const { certFile, keyFile } = authority.issue('expired', { fromDays: -9, toDays: -1 });
+    const endpoints = [await serve({ 'cert-file': certFile, 'key-file': keyFile }), await serve()].join();
+    await create(endpoints, { tls: own(), random: { below: () => 0 } }).kv.put('k', 'v');
+    expect(errors).toEqual([]);
+  });
 });

@@ -1,6 +1,6 @@
 /** The SDK, `quoratectl` and the console with the endpoints of two real clusters. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Client, connect, type ConnectOptions, createAdmin } from '../../client/index.js';
+import { type Client, connect, type ConnectOptions, createAdmin, createClient } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import { createConfig, startServer } from '../../server/index.js';
 import { runCtl } from '../ctl/fake-host.js';
@@ -94,6 +94,21 @@ it.each([
     }
   },
 );
+
+it.each([
+  ['without authentication', undefined],
+  ['with different passwords', AUTH],
+])('a client from createClient reports two clusters %s, and connects when one has stopped', async (_, auth) => {
+  const [a, b] = [await start(await plan('a')), await start(await plan('b'))];
+  if (auth !== undefined) await Promise.all([enableAuth(a.address, 'other'), enableAuth(b.address, auth.password)]);
+  const options = { logger: silentLogger, random: { below: () => 0 }, timeout: 60_000, ...(auth && { auth }) };
+  const client = createClient({ endpoints: [a.address, b.address], ...options });
+  onTestFinished(() => client.close({ timeout: 0 }));
+  await expect.poll(() => errorOf(client.kv.get('k'))).toMatchObject(REFUSED);
+  const locked = client.mutex('m').run(() => 'locked');
+  await a.server.stop();
+  expect(await locked).toBe('locked');
+});
 
 for (const program of ['etcd', 'etcd 3.4'] as const) {
   describe.runIf(requirePeer(program))(`the SDK against ${program}`, () => {

@@ -168,6 +168,8 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   }
 
   close(): void {
+    // A client from `createClient` can close while the thread starts. Its exit is then not a failure.
+    this.#starting.resolve();
     for (const lease of this.#leases.values()) lease.stop();
     this.#leases.clear();
     this.#ticking?.cancel();

@@ -69,6 +69,7 @@ export class MemberStream {
     this.#leave();
     if (this.#isOver) return;
     if (!this.#options.openStreams.add(this)) return this.close();
+    if (this.#options.openStreams.isHeld) return;
     const { rotation, connectionTo, tokens } = this.#options;
     this.#member = rotation.current;
     // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
@@ -160,6 +161,22 @@ export class MemberStream {
 export class OpenStreams {
   readonly #streams = new Set<MemberStream>();
   #isClosed = false;
+  #isHeld = false;
+
+  /** Whether streams wait for the client's first connection, which has the login and the checks of the cluster. */
+  get isHeld(): boolean {
+    return this.#isHeld;
+  }
+
+  hold(): void {
+    this.#isHeld = true;
+  }
+
+  /** Opens the streams that were registered since `hold`. */
+  release(): void {
+    this.#isHeld = false;
+    for (const stream of this.#streams) stream.open();
+  }
 
   /** Registers a stream. Returns false if the client is closed, in which case the stream must not be opened. */
   add(stream: MemberStream): boolean {

@@ -27,8 +27,8 @@ const APPLIED = Symbol('quorate applied');
 
 /**
  * A Fastify plugin that connects, provides the client as `app.quorate`, applies each route's `config.quorate`, and
- * closes the client when the application closes. Await its registration before you declare routes. The registration
- * rejects with UNAVAILABLE if no member responds within `connectTimeout`.
+ * closes the client when the application closes. Await its registration before you declare routes. Without
+ * `connectInBackground`, the registration rejects with UNAVAILABLE if no member responds within `connectTimeout`.
  *
  * @example
  * ```ts

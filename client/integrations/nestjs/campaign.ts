@@ -7,8 +7,8 @@ import type { Term } from '../../recipes/locks/election.js';
 import { isAbortError } from '../../recipes/runtime/stopping.js';
 import type { Job } from './find-jobs.js';
 
-const BACKOFF_MS_MIN = 1_000;
-const BACKOFF_MS_MAX = 30_000;
+export const BACKOFF_MS_MIN = 1_000;
+export const BACKOFF_MS_MAX = 30_000;
 /** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
 const RESIGNED_CHECK_MS = 1_000;
 

@@ -1,4 +1,4 @@
-/** Finds the `@ClusterCron` and `@LeaderOnly` methods of an application's providers and controllers. */
+/** Finds the job methods of an application's providers and controllers. */
 import { MetadataScanner, type ModulesContainer } from '@nestjs/core';
 import { invalidArgument } from '../../core/quorate-error.js';
 import { findJobSpec, type JobSpec } from './job-decorators.js';

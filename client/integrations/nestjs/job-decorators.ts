@@ -20,7 +20,8 @@ export type JobDecorator<Argument> = <Method extends (argument: Argument) => unk
 
 export type JobSpec =
   | { readonly decorator: '@ClusterCron'; readonly name: string; readonly options: CronOptions }
-  | { readonly decorator: '@LeaderOnly'; readonly name: string; readonly options: LeaderOnlyOptions };
+  | { readonly decorator: '@LeaderOnly'; readonly name: string; readonly options: LeaderOnlyOptions }
+  | { readonly decorator: '@EveryInstance'; readonly name: string };
 
 /** The metadata is stored by class and method name, so that it survives decorators that replace the function. */
 const JOB = 'quorate:job';
@@ -72,6 +73,24 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
   return marker({ decorator: '@LeaderOnly', name, options });
 }
 
+/**
+ * Calls the method on every instance of the application, for work such as a queue consumer or a partition worker. The
+ * method receives a signal that aborts on shutdown. If it throws, the instance logs the error and calls it again after a
+ * backoff of 1 to 30 s. `name` must be unique in the application.
+ *
+ * @example
+ * ```ts
+ * @EveryInstance('receipts')
+ * consume(signal: AbortSignal): Promise<void> {
+ *   return this.receipts.process((job) => this.send(job.value), { signal });
+ * }
+ * ```
+ */
+export function EveryInstance(name: string): JobDecorator<AbortSignal> {
+  checkOptions(DEFAULT_POLICY, '@EveryInstance', arguments[1], {}, rejectAll);
+  return marker({ decorator: '@EveryInstance', name });
+}
+
 /** Returns the job that a method of `instance` declares or inherits. */
 export function findJobSpec(instance: object, key: string): JobSpec | undefined {
   return Reflect.getMetadata(JOB, instance, key);
@@ -82,7 +101,9 @@ function marker<Argument>(job: JobSpec): JobDecorator<Argument> {
   return (target, key, descriptor) => {
     const method = checkMethod(job.decorator, target, key, descriptor);
     if (Reflect.hasOwnMetadata(JOB, target, key)) {
-      throw invalidArgument(`${method} can have only one @ClusterCron or @LeaderOnly: use a method for each`);
+      throw invalidArgument(
+        `${method} can have only one @ClusterCron, @LeaderOnly or @EveryInstance: use a method for each`,
+      );
     }
     Reflect.defineMetadata(JOB, job, target, key);
   };

@@ -7,15 +7,18 @@ import type { Logger } from '../../lib/logger.js';
 import { stopReason } from '../../recipes/runtime/stopping.js';
 import { campaign } from './campaign.js';
 import { findJobs, type Job } from './find-jobs.js';
+import { keepRunning } from './keep-running.js';
 
 export interface JobsDeps {
   readonly client: Client;
   readonly modules: ModulesContainer;
   readonly logger: Logger;
   readonly shutdownTimeoutMs: number;
+  /** If false, the jobs are only checked. */
+  readonly runsJobs: boolean;
 }
 
-/** Starts and stops the `@ClusterCron` and `@LeaderOnly` methods of one application. */
+/** Starts and stops the `@ClusterCron`, `@LeaderOnly` and `@EveryInstance` methods of one application. */
 export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
   readonly #deps: JobsDeps;
   readonly #stopping = new AbortController();
@@ -28,7 +31,7 @@ export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
 
   async onApplicationBootstrap(): Promise<void> {
     try {
-      for (const job of findJobs(this.#deps.modules)) await this.#start(job);
+      for (const job of findJobs(this.#deps.modules)) if (this.#deps.runsJobs) await this.#start(job);
     } catch (error) {
       await this.onModuleDestroy();
       throw error;
@@ -48,6 +51,11 @@ export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
 
   async #start(job: Job): Promise<void> {
     const { client, logger } = this.#deps;
+    if (job.decorator === '@EveryInstance') {
+      const ended = keepRunning(client, job, logger, this.#stopping.signal);
+      this.#started.set(job, () => ended);
+      return;
+    }
     const subject = `${job.decorator} on ${job.method}`;
     if (!client.isExactlyOnce) {
       throw new QuorateError('UNSUPPORTED', { detail: `${subject} needs a Quorate cluster, not etcd` });

@@ -4,7 +4,7 @@ import { ModulesContainer } from '@nestjs/core';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateHealthIndicator } from './health.js';
@@ -15,6 +15,11 @@ import { nestLogger } from './logger.js';
 export interface QuorateModuleOptions extends ClientSource {
   /** How many ms the shutdown waits for running jobs, and later for the client's pending calls. Default: 5,000. */
   readonly shutdownTimeout?: number;
+  /**
+   * With `false`, no `@ClusterCron`, `@LeaderOnly` or `@EveryInstance` method runs, as a one-off script needs. The client
+   * and `@WithLock` still work. Default: true.
+   */
+  readonly jobs?: boolean;
 }
 
 /** Options of {@link QuorateModule.forRootAsync}. */
@@ -27,18 +32,22 @@ export interface QuorateModuleAsyncOptions {
   readonly useFactory: (...providers: never[]) => QuorateModuleOptions | Promise<QuorateModuleOptions>;
 }
 
+const MODULE_OPTIONS: NamesOf<QuorateModuleOptions> = { ...SOURCE_OPTIONS, shutdownTimeout: true, jobs: true };
 const SHUTDOWN_MS = 5_000;
 const OPTIONS = Symbol('QuorateModuleOptions');
 
 /**
  * A global module that provides the `Client` and the {@link QuorateHealthIndicator}, and runs the application's
- * `@ClusterCron` and `@LeaderOnly` methods. Import it once, in the root module.
+ * `@ClusterCron`, `@LeaderOnly` and `@EveryInstance` methods. Import it once, in the root module.
  *
  * Jobs start after all other `onApplicationBootstrap` hooks, and stop before the first `onModuleDestroy` hook. The
  * client closes after the last `onApplicationShutdown` hook.
  */
 export class QuorateModule {
-  /** Configures the module. The startup fails with UNAVAILABLE if no member responds within `connectTimeout`. */
+  /**
+   * Configures the module. Without `connectInBackground`, the startup fails with UNAVAILABLE if no member responds within
+   * `connectTimeout`.
+   */
   static forRoot(options: QuorateModuleOptions = {}): DynamicModule {
     return QuorateModule.forRootAsync({ useFactory: () => options });
   }
@@ -103,16 +112,19 @@ class QuorateJobsModule {}
 class Connection implements OnApplicationShutdown {
   readonly logger: Logger;
   readonly shutdownTimeoutMs: number;
+  readonly runsJobs: boolean;
   readonly #source: ClientSource;
   #own: Client | undefined;
 
   constructor(options: QuorateModuleOptions) {
     if (typeof options !== 'object' || options === null)
       throw invalid('QuorateModule needs an options object', options);
-    checkOptions(DEFAULT_POLICY, 'QuorateModule', options, { ...SOURCE_OPTIONS, shutdownTimeout: true }, rejectAll);
-    const { shutdownTimeout = SHUTDOWN_MS, ...source } = options;
+    checkOptions(DEFAULT_POLICY, 'QuorateModule', options, MODULE_OPTIONS, rejectAll);
+    const { shutdownTimeout = SHUTDOWN_MS, jobs = true, ...source } = options;
     checkMs('shutdownTimeout', shutdownTimeout);
+    if (typeof jobs !== 'boolean') throw invalid('jobs must be true or false', jobs);
     this.shutdownTimeoutMs = shutdownTimeout;
+    this.runsJobs = jobs;
     this.logger = source.logger ?? nestLogger();
     this.#source = source;
   }
@@ -131,8 +143,8 @@ class Connection implements OnApplicationShutdown {
 const jobsProvider: FactoryProvider<Jobs> = {
   provide: Jobs,
   inject: [Client, Connection, ModulesContainer],
-  useFactory: (client: Client, { logger, shutdownTimeoutMs }: Connection, modules: ModulesContainer) =>
-    new Jobs({ client, modules, logger, shutdownTimeoutMs }),
+  useFactory: (client: Client, { logger, shutdownTimeoutMs, runsJobs }: Connection, modules: ModulesContainer) =>
+    new Jobs({ client, modules, logger, shutdownTimeoutMs, runsJobs }),
 };
 
 /**

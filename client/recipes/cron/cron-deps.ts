@@ -10,7 +10,7 @@ export interface CronDeps extends RecipeDeps {
   /** Returns the mutex that a cron run holds while it executes. */
   readonly lock: (name: string) => Mutex;
   /** True for Quorate members, and false for etcd, which has neither write deduplication nor native locks. */
-  readonly isExactlyOnce: boolean;
+  readonly isExactlyOnce: () => boolean;
   /** Estimates a member's wall clock in epoch milliseconds. Undefined until a member has reported its time. */
   readonly memberTime: () => number | undefined;
   readonly tasks: RunningTasks;

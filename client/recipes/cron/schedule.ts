@@ -4,7 +4,7 @@ import { cmp, type Condition } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { checkOptions } from '../../core/option-names.js';
-import { isQuorateError } from '../../core/quorate-error.js';
+import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { type Attempt, readScheduleState, type CurrentSpec } from './schedule-state.js';
@@ -164,6 +164,12 @@ export class Schedule implements AsyncDisposable {
   async #step(signal: AbortSignal): Promise<number> {
     const { deps, spec: own, parse } = this.#args;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
+    // A client from `createClient` can start a schedule before it detects etcd.
+    if (!deps.isExactlyOnce()) {
+      deps.logger.error(`schedule ${JSON.stringify(this.name)} is closed: ${unsupportedByEtcd('schedules').message}`);
+      void this.close();
+      return 0;
+    }
     const { spec, last, triggered, retries } = readScheduleState(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
       const memberNow = (): number => deps.memberTime() ?? deps.clock.wallTime();

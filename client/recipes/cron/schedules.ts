@@ -204,7 +204,7 @@ export class Schedules {
   /** Creates and tracks a schedule. Rejects a duplicate name, as each would mistake the other's runs for its own. */
   #admit<Item extends Closable>(name: string, make: (onClosed: () => void) => Item): Item {
     this.#deps.tasks.assertOpen();
-    if (!this.#deps.isExactlyOnce) {
+    if (!this.#deps.isExactlyOnce()) {
       throw new QuorateError('UNSUPPORTED', {
         detail: 'schedules need a Quorate cluster: etcd does not support grants',
       });

@@ -56,7 +56,7 @@ export interface Permits {
 
 export interface RateLimiterDeps extends ReservingDeps {
   readonly memberTime: () => number | undefined;
-  readonly isExactlyOnce: boolean;
+  readonly isExactlyOnce: () => boolean;
 }
 
 const LIMIT_MAX = 1_000_000_000;
@@ -92,7 +92,7 @@ export class RateLimiter {
     checkOptions(deps, 'client.rateLimiter', options, { limit: true, window: true }, rejectUnshared());
     checkInteger('limit', options?.limit, 1, LIMIT_MAX);
     checkInteger('window', options.window, WINDOW_MS_MIN, WINDOW_MS_MAX);
-    if (!deps.isExactlyOnce) {
+    if (!deps.isExactlyOnce()) {
       throw new QuorateError('UNSUPPORTED', {
         detail: 'a rate limiter needs the clock of a member, which etcd does not send',
       });

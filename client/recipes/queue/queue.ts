@@ -5,7 +5,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
-import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -117,7 +117,7 @@ export class Queue<Input, Output = Input> {
     checkSchema('value', options?.value);
     const { value, codec, maxDepth = DEPTH_MAX } = options;
     checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
-    if (!deps.isExactlyOnce) throw new QuorateError('UNSUPPORTED', { detail: 'etcd does not support queues' });
+    if (!deps.isExactlyOnce()) throw unsupportedByEtcd('queues');
     this.#store = new QueueStore(deps, name);
     this.#values = new TypedValues(value, codec);
     this.#maxDepth = maxDepth;
@@ -181,6 +181,8 @@ export class Queue<Input, Output = Input> {
     const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
     let firstLease: string | undefined;
     await runWorker(store.deps, spec, (worker) => {
+      // A client from `createClient` can start a consumer before it detects etcd.
+      if (!store.deps.isExactlyOnce()) throw unsupportedByEtcd('queues');
       firstLease ??= worker.lease.id;
       return new QueueConsumer(worker, store, { ...settings, id: firstLease }).run();
     });

@@ -28,7 +28,7 @@ export interface WorkDeps extends RecipeDeps {
   readonly timeoutMs: number;
   /** Names this process to operators. */
   readonly instance: string;
-  readonly isExactlyOnce: boolean;
+  readonly isExactlyOnce: () => boolean;
   readonly memberTime: () => number | undefined;
 }
 

@@ -75,7 +75,7 @@ describe('writing a key with the `ttl` option', () => {
       clock: new VirtualClock(),
       random: systemRandom,
       timeoutMs: 5_000,
-      isExactlyOnce: true,
+      isExactlyOnce: () => true,
     });
     for (const _ of [1, 2]) {
       const denied = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});

@@ -102,7 +102,7 @@ it('kv.scan reduces its page size after RESPONSE_TOO_LARGE', async () => {
     caller: { call, writes, close: () => Promise.resolve() },
     requests: new Requests(undefined),
     timeoutMs: 5_000,
-    isExactlyOnce: true,
+    isExactlyOnce: () => true,
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,

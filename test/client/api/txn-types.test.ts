@@ -24,12 +24,12 @@ const deps = {
   clock: systemClock,
   random: systemRandom,
   timeoutMs: 5_000,
-  isExactlyOnce: true,
+  isExactlyOnce: () => true,
 };
 const txn = (isExactlyOnce = true): Txn =>
   new Txn({
     ...deps,
-    isExactlyOnce,
+    isExactlyOnce: () => isExactlyOnce,
     requests: new Requests(undefined),
     expiring: new ExpiringWrites(deps),
     releases: new TxnReleases(deps),

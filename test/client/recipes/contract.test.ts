@@ -14,6 +14,7 @@ const table: Readonly<Record<string, RecipeRow>> = { ...lockRows, ...workerRows,
 const NOT_RECIPES = [
   'constructor',
   'state',
+  'isExactlyOnce',
   'clock',
   'txn',
   'watch',

@@ -112,6 +112,21 @@ describe('the Fastify plugin', () => {
     await expect(drive(create(ownClient))).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });
 
+  it('starts a minute before the cluster with connectInBackground, and becomes ready by itself', async () => {
+    cluster.kill('m1');
+    const app = await create({ ...ownClient, connectInBackground: true, readiness: '/ready' });
+    addRoute(app, { idempotency: { scope }, rateLimit: { scope, limit: 10, window: 1_000 } });
+    expect(refusalOf(await send(app))).toEqual([503, 'QUORATE_UNAVAILABLE', '1']);
+    await cluster.advance(60_000);
+    expect(await app.inject('/ready')).toMatchObject({ statusCode: 503, body: '{"state":"connecting"}' });
+    expect(logged.at(-1)).toMatch(/^cannot connect, and keeps trying: UNAVAILABLE/);
+    cluster.restart('m1');
+    await cluster.advance(5_000);
+    expect([(await app.inject('/ready')).statusCode, (await send(app)).statusCode, runs]).toEqual([200, 200, 1]);
+    await drive(app.close());
+    expect(app.quorate.state).toBe('closed');
+  });
+
   it('refuses to serve a route that was declared before the plugin was loaded', async () => {
     const app = fastify();
     void app.register(fastifyQuorate, { client });
@@ -122,6 +137,8 @@ describe('the Fastify plugin', () => {
 
   it.each([
     [{ endpoint: 'a:1' }, 'fastifyQuorate has no option "endpoint"'],
+    [{ connectInBackground: 'yes' }, 'connectInBackground must be true or false, not "yes"'],
+    [{ connectInBackground: true, connectTimeout: 1 }, 'has no option "connectTimeout"'],
     [{ readiness: true }, "readiness must be a path such as '/ready', not true"],
     [{ connectTimeout: 60_000 }, "connectTimeout must be below Fastify's pluginTimeout of 10000 ms, not 60000"],
   ])('rejects the invalid options %o', async (options, message) => {

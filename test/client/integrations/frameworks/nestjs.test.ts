@@ -19,6 +19,7 @@ import { Client, type CronRun, type Term } from '../../../../client/index.js';
 import {
   ClusterCron,
   currentLock,
+  EveryInstance,
   LeaderOnly,
   QuorateHealthIndicator,
   QuorateModule,
@@ -29,6 +30,7 @@ import { startServer } from '../../../../server/index.js';
 import type { TestCluster } from '../../../../testing/index.js';
 import { aborted, errorOf, startWithClients, waitFor } from '../../fixture.js';
 import { connectSettings } from '../../fixture-internals.js';
+import { numberSchema } from '../../recipes/contract/row.js';
 
 const EVERY_SECOND = { rule: '* * * * * *', timezone: 'UTC' } as const;
 const HOUR_MS = 3_600_000;
@@ -68,6 +70,28 @@ function start(options: QuorateModuleOptions, ...providers: NonNullable<ModuleMe
 }
 
 const until = (holds: () => boolean): Promise<void> => waitFor(cluster, holds, 60_000);
+
+/** Has a job of each kind. */
+class AllJobs {
+  constructor(readonly client: Client) {}
+  @LeaderOnly('leader')
+  lead(): void {
+    events.push('leads');
+  }
+  @ClusterCron('tick', EVERY_SECOND)
+  tick(): void {
+    if (!events.includes('tick')) events.push('tick');
+  }
+  @EveryInstance('consumer')
+  consume(signal: AbortSignal): Promise<void> {
+    return this.client.queue('q', { value: numberSchema }).process(() => events.push('consumes'), { signal });
+  }
+  @WithLock('lock')
+  async locked(): Promise<void> {
+    events.push('locked');
+  }
+}
+Inject(Client)(AllJobs, undefined, 0);
 
 describe('the NestJS module', () => {
   it('connects to an in-process member from forRootAsync, and closes its own client', async () => {
@@ -165,6 +189,37 @@ describe('the NestJS module', () => {
     await until(() => app.get(Client).state === 'connected');
   });
 
+  it('starts a minute before the cluster with connectInBackground, and becomes ready by itself', async () => {
+    await (await cluster.connect('producer')).queue('q', { value: numberSchema }).add(1);
+    cluster.kill('m1');
+    const app = await start({ ...ownClient, connectInBackground: true }, AllJobs);
+    const health = app.get(QuorateHealthIndicator);
+    await cluster.advance(60_000);
+    expect([health.check(), events]).toEqual([{ quorate: { status: 'down', state: 'connecting' } }, []]);
+    expect(logged.length).toBeLessThan(5);
+    cluster.restart('m1');
+    await cluster.advance(5_000);
+    expect([health.check()['quorate']?.status, ...events.toSorted()]).toEqual(['up', 'consumes', 'leads', 'tick']);
+    await cluster.advanceUntil(app.close());
+    expect([app.get(Client).state, errors()]).toEqual(['closed', []]);
+  });
+
+  it('shuts down without delay if it has never connected', async () => {
+    cluster.kill('m1');
+    const app = await start({ ...ownClient, connectInBackground: true }, AllJobs);
+    await cluster.advance(1_000);
+    await cluster.advanceUntil(app.close(), { timeLimit: 10 });
+    expect(errors()).toEqual([]);
+  });
+
+  it('runs no job with `jobs: false`, but provides the client and locks', async () => {
+    await client.queue('q', { value: numberSchema }).add(1);
+    const app = await start({ client, jobs: false }, AllJobs);
+    await cluster.advanceUntil(app.get(AllJobs).locked());
+    await cluster.advance(5_000);
+    expect([events, await client.schedules.list()]).toEqual([['locked'], []]);
+  });
+
   it('reports its health as down during a one-hour outage, logs few messages, and then resumes all jobs', async () => {
     class Worker {
       @LeaderOnly('leader')
@@ -203,6 +258,7 @@ describe('the NestJS module', () => {
 
   it.each([
     [{ endpoint: 'a:1' }, 'QuorateModule has no option "endpoint"'],
+    [{ jobs: 'false' }, 'jobs must be true or false, not "false"'],
     [{ shutdownTimeout: -1 }, 'shutdownTimeout must be above 0, in milliseconds, not -1'],
     [{ client: Promise.resolve() }, 'client must be the awaited result of connect'],
     [{ client: { mutex: () => 1 }, namespace: 'a/' }, 'cannot combine client with namespace'],
@@ -347,6 +403,38 @@ describe('the NestJS decorator @LeaderOnly', () => {
     await cluster.advanceUntil(client.close());
     await cluster.advance(5_000);
     expect([events, errors()]).toEqual([['leads'], []]);
+  });
+});
+
+describe('the NestJS decorator @EveryInstance', () => {
+  it('calls the method in each application, and waits for it on shutdown', async () => {
+    class Worker {
+      @EveryInstance('work')
+      async work(signal: AbortSignal): Promise<void> {
+        events.push('starts');
+        await aborted(signal);
+        await sleep(1_000);
+        events.push('stops');
+        signal.throwIfAborted();
+      }
+    }
+    const apps = [await start({ client }, Worker), await start({ client: other }, Worker)];
+    await cluster.advanceUntil(Promise.all(apps.map((app) => app.close())));
+    expect([events, errors()]).toEqual([['starts', 'starts', 'stops', 'stops'], []]);
+  });
+
+  it('calls the method again with a growing backoff after it throws, but not after it returns', async () => {
+    const times: number[] = [];
+    class Worker {
+      @EveryInstance('work')
+      work(): void {
+        if (times.push(cluster.now) < 3) throw new Error('broken');
+      }
+    }
+    await start({ client }, Worker);
+    await cluster.advance(60_000);
+    expect(times.map((time) => Math.round((time - (times[0] ?? 0)) / 1_000))).toEqual([0, 1, 3]);
+    expect(errors()).toEqual([1, 2].map(() => expect.stringContaining('@EveryInstance Worker.work failed: broken')));
   });
 });
 

@@ -17,7 +17,7 @@ function createLimiter(startTime: number) {
     knownOffset = member.offset;
     return { ok: true, value: 1 };
   };
-  const deps = { clock, kv: { add }, isExactlyOnce: true, memberTime: () => clock.now() + knownOffset };
+  const deps = { clock, kv: { add }, isExactlyOnce: () => true, memberTime: () => clock.now() + knownOffset };
   const options = { limit: 100, window: HOUR };
   const limiter = new RateLimiter(deps as unknown as RateLimiterDeps, new Reservations(clock), 'r', options);
   const take = (timeout: number): Promise<RateDecision | 'pending'> =>

@@ -1,0 +1,115 @@
+/** Creates a client at once, and opens its first connection in the background. */
+import { CONNECT_OPTIONS, type ConnectOptions } from './api/connect-options.js';
+import type { CallerEvent } from './calls/caller.js';
+import { DeferredCaller } from './calls/deferred-caller.js';
+import { pause } from './calls/waiting.js';
+import type { Client } from './client.js';
+import {
+  assembleClient,
+  createCheckedDeps,
+  type InProcessServer,
+  type Opened,
+  openCaller,
+  readEnvironment,
+  type SharedDeps,
+  withGuard,
+} from './connect.js';
+import { ConnectFailures } from './connect-failures.js';
+import { invalid } from './core/numbers.js';
+import { findUnknownOptions, type NamesOf, rejectAll } from './core/option-names.js';
+import { isQuorateError, messageOf, QuorateError } from './core/quorate-error.js';
+import { silentLogger } from './lib/logger.js';
+import { TlsMaterial } from './transport/tls-credentials.js';
+
+/** Options of {@link createClient}: those of `connect`, except the two that limit its wait. */
+export interface CreateClientOptions extends Omit<ConnectOptions, 'connectTimeout' | 'signal'> {
+  /** The endpoints or an in-process member, as for `connect`. Default: `QUORATE_ENDPOINTS` and related variables. */
+  readonly endpoints?: string | readonly string[] | InProcessServer | undefined;
+}
+
+const { connectTimeout: _connectTimeout, signal: _signal, ...SHARED_OPTIONS } = CONNECT_OPTIONS;
+const CREATE_CLIENT_OPTIONS: NamesOf<CreateClientOptions> = { endpoints: true, ...SHARED_OPTIONS };
+
+/**
+ * Returns a client at once, which connects in the background until it succeeds or is closed. Until then, `client.state`
+ * is `connecting`, calls wait within their timeouts, and schedules, elections, consumers and watches wait to start.
+ *
+ * While the login or a certificate is refused, the client logs an error and keeps trying, and calls reject at once, for
+ * example with AUTHENTICATION_FAILED or TLS_FAILED. Work that waits through an outage also waits through a refusal.
+ *
+ * @throws INVALID_ARGUMENT for an invalid or unknown option.
+ * @example
+ * const client = createClient({ endpoints: '10.0.0.1:2379,10.0.0.2:2379' });
+ * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, cleanUp);
+ * const isReady = () => client.state === 'connected';
+ */
+export function createClient(options: CreateClientOptions = {}): Client {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    // The message omits a string, which could contain a password.
+    throw invalid('createClient takes an object such as { endpoints }', options === null ? null : typeof options);
+  }
+  findUnknownOptions('createClient', options, CREATE_CLIENT_OPTIONS, rejectAll);
+  const { endpoints: given, ...own } = options;
+  const { endpoints, ...environment } = given === undefined ? readEnvironment(own) : { endpoints: given };
+  const settings: ConnectOptions = { ...environment, ...own };
+  const unguarded = createCheckedDeps(endpoints, settings);
+  const caller = new DeferredCaller(unguarded);
+  const { guard, deps } = unguarded.needsGuard
+    ? withGuard(unguarded, settings, () => caller.state !== 'connecting')
+    : { guard: undefined, deps: unguarded };
+  deps.openStreams.hold();
+  void keepConnecting(deps, settings, caller, () => guard?.assertOneCluster(deps.closed));
+  return assembleClient(deps, caller, () => caller.isExactlyOnce);
+}
+
+/** Repeats the first connection until it succeeds or the client closes. Never rejects. */
+async function keepConnecting(
+  deps: SharedDeps,
+  options: ConnectOptions,
+  deferred: DeferredCaller,
+  assertOneCluster: () => Promise<void> | undefined,
+): Promise<void> {
+  const { clock, closed, rotation } = deps;
+  const failures = new ConnectFailures(deps, deferred);
+  let member: string | undefined;
+  const onEvent = (event: CallerEvent): void => {
+    if (deferred.state !== 'connecting') deps.onEvent(event);
+    // The application gets this event only once the client is usable.
+    else if (event.kind === 'connected') member = event.member;
+    // The session tries the members without a time limit, so its failures arrive as events.
+    else if (event.kind === 'reconnecting') failures.add(new QuorateError('UNAVAILABLE'));
+    else deps.onEvent(event);
+  };
+  while (!closed.aborted) {
+    let opened: Opened | undefined;
+    try {
+      await prepare(deps, options).catch(async (error: unknown) => {
+        // The login may have reached a cluster that has other users.
+        if (isQuorateError(error, 'AUTHENTICATION_FAILED')) await assertOneCluster();
+        throw error;
+      });
+      if (closed.aborted) return;
+      opened = await openCaller({ ...deps, onEvent }, { ...options, signal: closed }, Infinity);
+      await assertOneCluster();
+      closed.throwIfAborted();
+      void deferred.open(opened.caller, opened.isExactlyOnce);
+      deps.openStreams.release();
+      failures.end();
+      return deps.onEvent({ kind: 'connected', member: member ?? rotation.current });
+    } catch (error) {
+      await opened?.caller.close(0);
+      if (!closed.aborted) await pause(clock, failures.add(error), closed).catch(() => undefined);
+    }
+  }
+}
+
+/** Reads the TLS files, waits for the renewer thread, and logs in. */
+async function prepare({ renewer, authenticator }: SharedDeps, { tls, transport }: ConnectOptions): Promise<void> {
+  if (typeof tls === 'object' && transport === undefined) {
+    await new TlsMaterial(tls, silentLogger).read().catch((cause: unknown) => {
+      throw new QuorateError('TLS_FAILED', { detail: messageOf(cause), cause });
+    });
+  }
+  await renewer?.started();
+  await authenticator?.refresh();
+}
