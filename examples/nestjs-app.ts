@@ -9,6 +9,7 @@ import { Client, type CronRun, put, type Term } from 'quorate';
 import { ClusterCron, currentLock, LeaderOnly, QuorateModule, WithLock } from 'quorate/nestjs';
 
 const me = process.argv[2] ?? `instance ${process.pid}`;
+const endpoints = process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379';
 
 @Injectable()
 class BillingService {
@@ -44,7 +45,7 @@ class BillingService {
 }
 
 @Module({
-  imports: [QuorateModule.forRoot({ endpoints: process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379', name: me })],
+  imports: [QuorateModule.forRoot({ endpoints, name: me, connectInBackground: true })],
   providers: [BillingService],
 })
 class AppModule {}

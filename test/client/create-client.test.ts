@@ -282,6 +282,14 @@ describe('a client from createClient that finds etcd', () => {
     await expect(counted.commit()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
   });
 
+  it('sends a waiting write with a ttl only after its lease is granted', async () => {
+    const client = create({ transport: asEtcd(settings.transport) });
+    const writes = Array.from({ length: 20 }, (_, place) =>
+      client.kv.put(`k${place}`, '', { ttl: 2 ** place * 1_000 }),
+    );
+    await cluster.advanceUntil(Promise.all(writes));
+  });
+
   it('starts the recipes that etcd supports, and reports the others', async () => {
     await addWork();
     const { started, failed } = startRecipes(create({ transport: asEtcd(settings.transport) }));

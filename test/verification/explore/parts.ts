@@ -46,6 +46,8 @@ const WORK_TESTS = [
   'test/client/recipes/registry/rolling-restart.long.test.ts',
 ];
 
+const FRAMEWORK_TEST = 'test/client/integrations/frameworks/nextjs.long.test.ts';
+
 export const PARTS: readonly Part[] = [
   {
     name: 'properties',
@@ -61,6 +63,7 @@ export const PARTS: readonly Part[] = [
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
+  { name: 'frameworks', share: 4, steps: ({ seed }) => [testStep(seed, 'long', [FRAMEWORK_TEST])] },
   { name: 'soak', share: 20, steps: ({ minutes }) => [soakStep(Math.max(SOAK_MINUTES_MIN, Math.round(minutes)))] },
   {
     name: 'drills',
@@ -96,6 +99,7 @@ function processSteps(seed: number): readonly Step[] {
         file.endsWith('.long.test.ts') && (!file.startsWith('verification/sim') || file.endsWith('sim.long.test.ts')),
     )
     .map((file) => join('test', file))
+    .filter((file) => file !== FRAMEWORK_TEST)
     .filter((file) => !WORK_TESTS.includes(file));
   return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
 }

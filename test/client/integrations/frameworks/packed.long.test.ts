@@ -1,6 +1,5 @@
 /** Runs the framework examples and guides in a project that contains the packed package, against a member process. */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { copyFile, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
@@ -15,30 +14,14 @@ import { pack, unpackPackage } from '../../../harness/package.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { firstSeed, isExploring } from '../../../harness/seed.js';
 import { needsExplore } from '../../../harness/requirements.js';
+import { blocksOf, nextjsFiles, OTHER_GUIDE, outputOf, untilPrinted, untilReady } from './programs.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-frameworks-'));
 const KILLS = isExploring ? 40 : 2;
-const OTHER_GUIDE = 'express-nextjs-esbuild';
 
 afterAll(() => rm(project, { recursive: true }));
-
-/** Returns the code blocks of a guide that follow the comment `docs: MARKER`. */
-function blocksOf(guide: string, marker: string): readonly string[] {
-  const page = readFileSync(join(root, `docs/guides/${guide}.md`), 'utf8');
-  const found = page.matchAll(new RegExp(`<!-- docs: ${marker} -->\n\`\`\`\\w+\n(.*?)\`\`\``, 'gs'));
-  return [...found].map(([, code = '']) => code);
-}
-
-const outputOf = ({ logFile }: RunningProcess): string => readFileSync(logFile, 'utf8');
-
-function untilPrinted(program: RunningProcess, pattern: RegExp): Promise<RegExpExecArray> {
-  return until(`${pattern} in ${program.logFile}`, settleTimeoutMs, async () => {
-    if (program.exit() !== undefined) throw new Error(`the program has exited:\n${program.logTail()}`);
-    return pattern.exec(outputOf(program)) ?? undefined;
-  });
-}
 
 interface Term {
   readonly token: number;
@@ -178,6 +161,7 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     const receipts = new Set<string>();
     const charge = async (program: RunningProcess): Promise<void> => {
       const [, url] = await untilPrinted(program, /has started on (\S+)\n/);
+      await untilReady(`${url}`);
       const response = await fetch(`${url}/customers/ann/charges`, {
         method: 'POST',
         headers: { 'idempotency-key': 'k' },
@@ -209,25 +193,27 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     await write('express.js', blocksOf(OTHER_GUIDE, 'express')[0]);
     const program = await start(context, 'express', [join(project, 'express.js')]);
     const [, port] = await untilPrinted(program, /port (\d+)\n/);
-    expect((await fetch(`http://127.0.0.1:${port}/ready`)).status).toBe(200);
+    await untilReady(`http://127.0.0.1:${port}`);
     const shipped = await fetch(`http://127.0.0.1:${port}/orders/17/ship`, { method: 'POST' });
     expect(await shipped.json()).toEqual({ token: expect.any(Number) });
     expect(await program.stop()).toEqual({ code: 0, signal: null });
   });
 
-  it('keeps one client and one schedule when the Next.js module of the guide is evaluated twice', async () => {
-    await write('reloaded.js', blocksOf(OTHER_GUIDE, 'reloads')[0]);
+  it('keeps one client and one schedule when the Next.js modules of the guide are evaluated twice', async () => {
+    for (const file of ['quorate.js', 'jobs.js']) await write(file, nextjsFiles().get(`lib/${file}`));
     const program = `
-      const versions = [await import('./reloaded.js?1'), await import('./reloaded.js?2')];
-      const clients = new Set(await Promise.all(versions.map((version) => version.getClient())));
-      for (const version of versions) await version.startJobs();
-      const [client] = clients;
-      await client.schedules.trigger('cleanup');
+      process.env.NODE_ENV = 'development';
+      const versions = [await import('./quorate.js?1'), await import('./quorate.js?2')];
+      const [client, ...others] = new Set(versions.map((version) => version.getClient()));
+      await (await import('./jobs.js?1')).startJobs();
+      const replaced = globalThis.quorateJobs;
+      const { stopJobs } = await import('./jobs.js?2');
+      await globalThis.quorateJobs.schedules.trigger('cleanup');
       while ((await client.schedules.history('cleanup'))[0]?.state !== 'succeeded');
-      console.log(new Set(versions.map((version) => version.getClient)).size, 'modules,', clients.size, 'client');
-      await client.close();`;
+      console.log(others.length, replaced.state);
+      await Promise.all([stopJobs(), client.close()]);`;
     await write('reloads.js', program);
-    expect(await node('reloads.js')).toEqual({ stdout: 'cleaning up\n2 modules, 1 client\n', stderr: '' });
+    expect(await node('reloads.js')).toEqual({ stdout: 'cleaning up\n0 closed\n', stderr: '' });
   });
 
   describe('bundled by the esbuild commands of the guide', () => {

@@ -1,0 +1,32 @@
+/** Reads the programs of the framework guides, and observes their processes. */
+import { readFileSync } from 'node:fs';
+import { settleTimeoutMs, until } from '../../../harness/cluster.js';
+import type { RunningProcess } from '../../../harness/process.js';
+
+export const OTHER_GUIDE = 'express-nextjs-esbuild';
+
+/** Returns the code blocks of a guide that follow the comment `docs: MARKER`. */
+export function blocksOf(guide: string, marker: string): readonly string[] {
+  const page = readFileSync(new URL(`../../../../docs/guides/${guide}.md`, import.meta.url), 'utf8');
+  const found = page.matchAll(new RegExp(`<!-- docs: ${marker} -->\n\`\`\`\\w+\n(.*?)\`\`\``, 'gs'));
+  return [...found].map(([, code = '']) => code);
+}
+
+/** Returns the files of the guide's Next.js application by path. The first line of each block names its file. */
+export function nextjsFiles(): ReadonlyMap<string, string> {
+  return new Map(blocksOf(OTHER_GUIDE, 'nextjs').map((code) => [code.slice('// '.length, code.indexOf('\n')), code]));
+}
+
+export const outputOf = ({ logFile }: RunningProcess): string => readFileSync(logFile, 'utf8');
+
+export function untilPrinted(program: RunningProcess, pattern: RegExp): Promise<RegExpExecArray> {
+  return until(`${pattern} in ${program.logFile}`, settleTimeoutMs, async () => {
+    if (program.exit() !== undefined) throw new Error(`the program has exited:\n${program.logTail()}`);
+    return pattern.exec(outputOf(program)) ?? undefined;
+  });
+}
+
+/** Waits until the readiness probe of the application at `url` succeeds. */
+export function untilReady(url: string): Promise<true> {
+  return until(`${url}/ready`, settleTimeoutMs, async () => (await fetch(`${url}/ready`)).ok || undefined);
+}
