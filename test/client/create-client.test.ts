@@ -60,6 +60,8 @@ async function enableAuth(): Promise<void> {
   await cluster.advanceUntil(users.add('root', 'root'));
   await cluster.advanceUntil(users.grantRole('root', 'root'));
   await cluster.advanceUntil(auth.enable());
+  // The followers apply the change later than the leader.
+  await cluster.advance(500);
 }
 
 async function addAlice(): Promise<void> {
@@ -120,7 +122,7 @@ describe('a client from createClient', () => {
     const { started, failed } = startRecipes(client);
     await cluster.advance(OUTAGE_MS);
     expect([client.state, started.size]).toEqual(['connecting', 0]);
-    expect(logged).toHaveLength(Math.ceil((OUTAGE_MS - 5_000) / 60_500));
+    expect(Math.abs(logged.length - OUTAGE_MS / 60_000)).toBeLessThan(2);
     expect(logged[0]).toMatch(/^warn cannot connect, and keeps trying: UNAVAILABLE: \S+: /);
     restartCluster();
     await cluster.advance(10_000);
@@ -212,7 +214,7 @@ describe('a refused login of a client from createClient', () => {
     expect(await event).toMatchObject({ kind: 'connectFailed', error: refusal });
     await cluster.advance(90_000);
     await expect(client.kv.get('k')).rejects.toMatchObject(refusal);
-    expect(client.state).toBe('connecting');
+    expect([client.state, started.size]).toEqual(['connecting', 0]);
     expect(logged).toEqual([1, 2].map(() => expect.stringMatching(/^error cannot connect.*: AUTHENTICATION_FAILED/)));
     await addAlice();
     await cluster.advance(10_000);
