@@ -7,6 +7,7 @@ import type { TestClientOptions, TestProcess, Trackable } from './api.js';
 import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
 import { TestClusterError } from './errors.js';
 import { currentInstance, type Instance } from './globals/instance.js';
+import type { InstanceWarnings } from './instance-warnings.js';
 import type { Scheduler } from './scheduler.js';
 import type { Timeline } from './timeline.js';
 import { streamOf } from './virtual/draws.js';
@@ -22,6 +23,7 @@ export interface ClientProcessDeps
   readonly fail: (error: unknown) => void;
   readonly scheduler: Scheduler;
   readonly timeline: Timeline;
+  readonly warnings: InstanceWarnings;
 }
 
 /** The errors that functions passed to `run` have thrown. */
@@ -141,6 +143,7 @@ export class ClientProcess implements TestProcess, Instance {
   #timelineLogger(): Logger {
     const ignore = (): void => undefined;
     const log = (message: string, ...[detail]: readonly unknown[]): void => {
+      this.#deps.warnings.logged(this.name, detail);
       // Warnings about lost leases repeat what the timeline shows of faults and lock holders.
       const kind = propertyOf(detail, 'kind');
       if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#deps.timeline.add(`${this.name} logs: ${message}`);

@@ -18,6 +18,7 @@ import type {
 import { ClientProcess, startTracked } from './client-process.js';
 import { TestClusterError } from './errors.js';
 import { InstanceScope } from './globals/instance-scope.js';
+import { InstanceWarnings } from './instance-warnings.js';
 import { MemberHost } from './member-host.js';
 import { PeerNetwork } from './peer-network.js';
 import { Scheduler } from './scheduler.js';
@@ -66,8 +67,7 @@ export class VirtualCluster implements TestCluster {
   isFaulty = false;
   /** Receives the events of the clients. Set by `explore`. */
   onEvent: ((event: ClientEvent) => void) | undefined;
-  /** The first real timer that an instance has set, with the stack trace of the call. */
-  realTimer: { readonly instance: string; readonly stack: string } | undefined;
+  readonly warnings = new InstanceWarnings();
   /** Undefined if instances have real globals and nothing watches their timers. */
   #scope: InstanceScope | undefined;
   readonly #peers: PeerNetwork;
@@ -88,9 +88,9 @@ export class VirtualCluster implements TestCluster {
     await cluster.advance(0);
     const { virtualGlobals = false } = options;
     if (!virtualGlobals && !watchesTimers) return cluster;
-    cluster.#scope = new InstanceScope(virtualGlobals, ({ name }, stack) => {
-      // Tracked I/O may use real timers, because virtual time waits for it.
-      if (!cluster.scheduler.isTracking) cluster.realTimer ??= { instance: name, stack };
+    cluster.#scope = new InstanceScope(virtualGlobals, ({ name }, wait, stack) => {
+      // Virtual time waits for tracked work.
+      if (!cluster.scheduler.isTracking) cluster.warnings.realWait(name, wait, stack);
     });
     return cluster;
   }
@@ -336,7 +336,7 @@ export class VirtualCluster implements TestCluster {
     const scope = isSpawned ? this.#scope : undefined;
     const { onEvent } = this;
     const process: ClientProcess = new ClientProcess(name, {
-      ...{ scheduler: this.scheduler, timeline: this.events },
+      ...{ scheduler: this.scheduler, timeline: this.events, warnings: this.warnings },
       seed: this.#random.below(2 ** 32),
       isSpawned,
       hasVirtualGlobals: scope?.isVirtual ?? false,

@@ -6,7 +6,7 @@ import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
 import { type EventScope, randomPlan } from './exploration/random-plan.js';
 import { checkReplay, FAULT_KINDS, formatFault, replayPlan } from './exploration/replay.js';
-import { realTimerWarning, ReportBuilder } from './exploration/report.js';
+import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
 import { type Run, runScenario, type Setup } from './exploration/run.js';
 import { shrink } from './exploration/shrink.js';
 
@@ -34,16 +34,23 @@ export async function runSeeds(
   const { timeLimit = TIME_LIMIT_MS, ...cluster } = rest;
   const setup: Setup = { scenario, cluster, timeLimit };
   const builder = new ReportBuilder();
-  for (const seed of seedsOf(seeds)) {
-    const run =
-      replay === undefined
-        ? await runRandom(setup, seed, faults, eventFaults, builder)
-        : await runScenario(setup, seed, replayPlan(replay));
+  const runSeed = (seed: number): Promise<Run> =>
+    replay === undefined
+      ? runRandom(setup, seed, faults, eventFaults, builder)
+      : runScenario(setup, seed, replayPlan(replay));
+  const list = seedsOf(seeds);
+  let first: { readonly seed: number; readonly run: Run } | undefined;
+  for (const seed of list) {
+    const run = await runSeed(seed);
+    first ??= { seed, run };
     if (run.failure !== undefined) throw await explain(setup, seed, run, shrinks && replay === undefined);
     builder.add(run);
     const missed = replay?.find((fault) => !run.hits.includes(fault));
     if (missed !== undefined) builder.addMissed(seed, missed);
   }
+  // Without virtual globals, a scenario is not expected to be deterministic.
+  if (first !== undefined && list.length > 1 && options.virtualGlobals === true)
+    builder.addRepetition(first.seed, first.run, await runSeed(first.seed));
   const report = builder.finish(replay === undefined ? faults : []);
   for (const warning of report.warnings) process.emitWarning(`explore: ${warning}`, 'QuorateWarning');
   return report;
@@ -102,24 +109,24 @@ async function explain(setup: Setup, seed: number, failed: Run, shrinks: boolean
     shrinks && failed.faults.length > 0 && !(error instanceof TestClusterError && error.code === 'STALLED');
   const smallest = isShrunk ? await shrink(failed, (faults) => runScenario(setup, seed, replayPlan(faults))) : failed;
   const run = smallest ?? failed;
-  const realTimer = realTimerWarning(run);
   const advice = [
-    ...(realTimer === undefined ? [] : [`Warning: ${realTimer}.`]),
+    ...[...run.warnings.values()].map((warning) => `Warning: ${warning}.`),
     ...(smallest === undefined ? [NOT_REPEATED] : []),
     howToRepeat(seed, run.faults, failed.faults.length),
   ];
   return new ScenarioError({ seed, ...run, cause: run.failure?.error, advice: advice.join('\n\n') });
 }
 
-const NOT_REPEATED =
-  'The failure did not occur again with the same faults. The scenario depends on something that the seed does not ' +
-  'control: real time, real random numbers, or state from an earlier run.';
+const NOT_REPEATED = `The failure did not occur again with the same faults, so it depends on ${UNCONTROLLED}.`;
 
 function howToRepeat(seed: number, faults: readonly Fault[], originalCount: number): string {
   const original = `pass { seeds: [${seed}] } to explore.`;
   if (originalCount === 0 || faults.length > SHOWN_FAULTS_MAX) return `To repeat this run, ${original}`;
   if (faults.length === 0)
-    return `The scenario also fails without any fault. To repeat the run with faults, ${original}`;
+    return (
+      `The scenario also fails without any fault. To repeat the run with faults, ${original} If that passes, the ` +
+      `scenario depends on ${UNCONTROLLED}.`
+    );
   const count = faults.length < originalCount ? `Shrunk from ${originalCount} faults to ${faults.length}. ` : '';
   const list = faults.map((fault) => `    ${formatFault(fault)},\n`).join('');
   return `${count}To repeat this run, add these options to explore:\n\n  seeds: [${seed}],\n  replay: [\n${list}  ],`;

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { pbkdf2, randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { promisify } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Client } from '../../client/index.js';
 import { type ExploreOptions, explore, type Fault, ScenarioError, type TestCluster } from '../../testing/index.js';
 
 const failureOf = (...args: Parameters<typeof explore>): Promise<ScenarioError> =>
@@ -251,8 +255,36 @@ describe('the warnings of explore', () => {
     expect((await failureOf({ seeds: 1, faults: [], timeLimit: 1_000 }, sleepy)).message).toMatch(text);
   });
 
-  it('ignore real timers of tracked I/O', async () => {
+  it.each([
+    ['waited on real I/O at', () => readFile(import.meta.filename)],
+    ['waited on real I/O at', () => promisify(pbkdf2)('a', 'b', 1, 8, 'sha256')],
+    [
+      'an assertion failed in a job of "a", where the SDK catches it: wrong',
+      (client: Client) => client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => assert.fail('wrong')),
+    ],
+  ])('report: %s', async (text, main) => {
+    const { warnings } = await explore({ seeds: 1, faults: [], virtualGlobals: true }, (cluster) => {
+      cluster.spawn('a', main);
+      return cluster.advance(2_000);
+    });
+    expect(warnings).toEqual([expect.stringContaining(text)]);
+  });
+
+  it('report a queue at module level that an ended instance blocks', async () => {
+    let queue: Promise<unknown> = Promise.resolve();
+    const { warnings } = await explore({ seeds: 2, faults: [], virtualGlobals: true }, (cluster) => {
+      cluster.spawn('a', async (client, { sleep }) => {
+        for (;;) await (queue = queue.then(() => sleep(300)).then(() => client.kv.put('x', '')));
+      });
+      return cluster.advance(1_000);
+    });
+    expect(warnings).toEqual([expect.stringContaining('seed 1 ran differently')]);
+  });
+
+  it('ignore synchronous calls, and real timers of tracked I/O', async () => {
     const { warnings } = await explore({ seeds: 1, faults: [] }, async (cluster) => {
+      cluster.spawn('b', () => randomBytes(8));
+      await cluster.advance(1_000);
       cluster.spawn('a', (_, { track }) => track(new Promise((resolve) => setTimeout(resolve, 1))));
       await cluster.advance(1_000);
     });

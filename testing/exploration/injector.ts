@@ -21,6 +21,7 @@ export class Injector {
   hasGrants = false;
   /** True if a client sent a request, received a reply or got a lock at or after the first fault. */
   isTested = false;
+  eventCount = 0;
   readonly #faultsAt: ReturnType<FaultPlan>;
   readonly #eventCounts = new Map<string, number>();
   readonly #lastHolders = new Map<string, string>();
@@ -60,6 +61,7 @@ export class Injector {
   #onEvent(details: ClientEvent): void {
     const { client, event, subject } = details;
     const { cluster } = this;
+    this.eventCount += 1;
     if (event === 'grant') this.#countHandover(subject, client);
     if (!cluster.isFaulty) return;
     const key = `${event} ${client}`;

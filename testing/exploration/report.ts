@@ -6,6 +6,8 @@ import type { Run } from './run.js';
 /** With fewer seeds that use locks, it is normal that none is lost. */
 const LOCK_SEEDS_MIN = 30;
 
+export const UNCONTROLLED = 'state from an earlier run, real time or real random numbers';
+
 export class ReportBuilder {
   readonly #faults = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<FaultKind, number>;
   #seeds = 0;
@@ -24,16 +26,26 @@ export class ReportBuilder {
     if (run.hasGrants) this.#lockSeeds += 1;
     this.#lockHandovers += run.lockHandovers;
     this.#locksLost += run.timeline.locksLost;
-    const realTimer = realTimerWarning(run);
-    if (realTimer !== undefined) this.#warn('real timer', realTimer);
+    for (const [sort, text] of run.warnings) this.#warn(sort, text);
   }
 
   /** Records that the scenario function did not handle an error of a client, so that the seed ran with fewer faults. */
   addUnhandled(seed: number, code: string): void {
     this.#warn(
       'unhandled',
-      `in seed ${seed}, the scenario did not handle ${code}, so the seed ran again without faults at its requests. ` +
-        'Handle the error, or move the code into cluster.spawn, where the error fails the seed',
+      `in seed ${seed}, the scenario did not handle ${code}, so the seed ran again with fewer faults. Handle the ` +
+        'error, or move the code into cluster.spawn, where the error fails the seed',
+    );
+  }
+
+  /** Compares the first run of a seed with a repetition after all other seeds. */
+  addRepetition(seed: number, first: Run, again: Run): void {
+    if (again.failure === undefined && again.virtualMs === first.virtualMs && again.eventCount === first.eventCount)
+      return;
+    this.#warn(
+      'repetition',
+      `seed ${seed} ran differently a second time, so the scenario depends on ${UNCONTROLLED}. A queue or cache at ` +
+        'module level can block all seeds after the first. Create it inside the instance',
     );
   }
 
@@ -70,15 +82,4 @@ export class ReportBuilder {
   #warn(sort: string, text: string): void {
     if (!this.#warnings.has(sort)) this.#warnings.set(sort, text);
   }
-}
-
-export function realTimerWarning({ realTimer }: Run): string | undefined {
-  if (realTimer === undefined) return undefined;
-  const place = realTimer.stack
-    .split('\n')
-    .find((line) => /^\s+at /.test(line) && !/\bnode:|<anonymous>\)$/.test(line));
-  return (
-    `the instance ${JSON.stringify(realTimer.instance)} waited on a real timer${place?.replace(/^\s+/, ' ') ?? ''}. ` +
-    'Virtual time does not wait for it, so the code after it may never run. Pass { virtualGlobals: true } to explore'
-  );
 }

@@ -25,9 +25,12 @@ export interface Run {
   readonly isTested: boolean;
   readonly hasGrants: boolean;
   readonly hasInstances: boolean;
-  readonly realTimer: VirtualCluster['realTimer'];
+  /** The warnings about the instances, by their sort. */
+  readonly warnings: ReadonlyMap<string, string>;
   readonly timeline: Timeline;
   readonly virtualMs: number;
+  /** The number of the clients' requests, replies and grants. */
+  readonly eventCount: number;
 }
 
 export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): Promise<Run> {
@@ -55,7 +58,7 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     await cluster.close().catch(() => undefined);
   }
   const { started: faults, hits, lockHandovers, isTested, hasGrants } = injector;
-  const { instances, realTimer, events: timeline, now: virtualMs } = cluster;
+  const { instances, warnings, events: timeline, now: virtualMs } = cluster;
   const hasInstances = instances.size > 0;
   return {
     failure,
@@ -66,8 +69,9 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     isTested,
     hasGrants,
     hasInstances,
-    realTimer,
+    warnings: warnings.texts,
     timeline,
     virtualMs,
+    eventCount: injector.eventCount,
   };
 }

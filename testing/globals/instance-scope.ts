@@ -1,6 +1,6 @@
 /** Gives the instances of one cluster their globals. The replacements are shared by all clusters that are open. */
 import { currentInstance, type Instance } from './instance.js';
-import { type RealTimerDeps, watchRealTimers } from './real-timers.js';
+import { type RealWaitDeps, watchRealWaits } from './real-waits.js';
 import { replaceGlobals } from './replacements.js';
 
 const openScopes = new Set<InstanceScope>();
@@ -12,11 +12,11 @@ export class InstanceScope {
 
   constructor(
     readonly isVirtual: boolean,
-    onRealTimer: RealTimerDeps['onRealTimer'],
+    onRealWait: RealWaitDeps['onRealWait'],
   ) {
     openScopes.add(this);
     if (isVirtual) restoreGlobals ??= replaceGlobals();
-    this.#stopWatching = watchRealTimers({ isOwn: (instance) => this.#instances.has(instance), onRealTimer });
+    this.#stopWatching = watchRealWaits({ isOwn: (instance) => this.#instances.has(instance), onRealWait });
   }
 
   /** Runs `callback`, and all async work that it starts, as code of `instance`. */

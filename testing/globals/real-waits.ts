@@ -1,6 +1,6 @@
 /**
- * Finds the real timers that instances set. With virtual globals, such a timer comes from a function that the
- * application saved before the test, as in `const sleep = promisify(setTimeout)`, and is moved to virtual time.
+ * Finds the real timers and real I/O that instances start. With virtual globals, a real timer comes from a function that
+ * the application saved before the test, as in `const sleep = promisify(setTimeout)`, and is moved to virtual time.
  */
 import { createHook } from 'node:async_hooks';
 import * as timers from 'node:timers';
@@ -10,6 +10,11 @@ import { DELAY_MS_MAX, VirtualTimer } from './virtual-timer.js';
 /** Captured at import, because a test may install fake timers. */
 const { clearTimeout } = timers;
 
+/** The async resources of files, connections, child processes and `node:crypto`. Loggers use FSREQCALLBACK. */
+const IO_RESOURCE = /^(FSREQPROMISE|GETADDRINFOREQWRAP|(TCP|PIPE)CONNECTWRAP|PROCESSWRAP|\w+REQUEST)$/;
+
+export type RealWait = 'a real timer' | 'real I/O';
+
 /** A timer with the fields that Node.js has but does not document. Clearing the timer sets `_onTimeout` to null. */
 interface RealTimer extends NodeJS.Timeout {
   _idleTimeout?: number;
@@ -17,27 +22,31 @@ interface RealTimer extends NodeJS.Timeout {
   _timerArgs?: readonly unknown[];
 }
 
-export interface RealTimerDeps {
+export interface RealWaitDeps {
   /** Returns whether the instance belongs to this cluster. */
   readonly isOwn: (instance: Instance) => boolean;
-  /** Receives a timer that stays real, with the stack trace of the call that set it. */
-  readonly onRealTimer: (instance: Instance, stack: string) => void;
+  /** Receives I/O or a timer that stays real, with the stack trace of the call that started it. */
+  readonly onRealWait: (instance: Instance, wait: RealWait, stack: string) => void;
 }
 
 /** Starts watching. Returns a function that stops it. */
-export function watchRealTimers({ isOwn, onRealTimer }: RealTimerDeps): () => void {
+export function watchRealWaits({ isOwn, onRealWait }: RealWaitDeps): () => void {
   const parked = new Set<RealTimer>();
   const init = (_id: number, type: string, _triggerId: number, resource: object): void => {
-    const instance = type === 'Timeout' ? currentInstance.getStore() : undefined;
+    if (type === 'PROMISE' || (type !== 'Timeout' && !IO_RESOURCE.test(type))) return;
+    const instance = currentInstance.getStore();
     if (instance === undefined || !isOwn(instance)) return;
     const timer = resource as RealTimer;
     const trace = { stack: '' };
     Error.captureStackTrace(trace, init);
     void Promise.resolve().then(() => {
+      // The synchronous functions of `node:crypto` create the same resources, but without a callback.
+      if (type.endsWith('REQUEST') && !('ondone' in resource)) return;
+      if (type !== 'Timeout') return onRealWait(instance, 'real I/O', trace.stack);
       // Node.js and test runners unreference their own timers, such as socket timeouts, and these must stay real.
       if (!timer.hasRef() || !timer._onTimeout) return;
       if (instance.isVirtual && timer._idleTimeout !== undefined) moveToVirtualTime(instance, timer, parked);
-      else onRealTimer(instance, trace.stack);
+      else onRealWait(instance, 'a real timer', trace.stack);
     });
   };
   const hook = createHook({ init }).enable();

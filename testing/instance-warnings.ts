@@ -1,0 +1,38 @@
+/** Collects the signs that an instance's code escaped the test, so that a passing run may have missed a bug. */
+import { messageOf, propertyOf } from '../client/core/quorate-error.js';
+import type { RealWait } from './globals/real-waits.js';
+
+const REMEDIES: Readonly<Record<RealWait, string>> = {
+  'a real timer': 'Pass { virtualGlobals: true } to explore',
+  'real I/O': 'Replace the I/O with a fake, or wrap it in process.track',
+};
+
+export class InstanceWarnings {
+  /** The first warning of each sort. */
+  readonly texts = new Map<string, string>();
+
+  /** `stack` is the stack trace of the call that started the wait. */
+  realWait(instance: string, wait: RealWait, stack: string): void {
+    const place = stack.split('\n').find((line) => /^\s+at /.test(line) && !/\bnode:|<anonymous>\)$/.test(line));
+    this.#add(
+      wait,
+      `the instance ${JSON.stringify(instance)} waited on ${wait}${place?.replace(/^\s+/, ' ') ?? ''}. Virtual time ` +
+        `does not wait for it, so the code after it may never run. ${REMEDIES[wait]}`,
+    );
+  }
+
+  /** Receives what a client logs besides the message, such as the error of a cron job. */
+  logged(client: string, detail: unknown): void {
+    // Jest's errors have no name of their own.
+    if (propertyOf(detail, 'name') !== 'AssertionError' && propertyOf(detail, 'matcherResult') === undefined) return;
+    this.#add(
+      'assertion',
+      `an assertion failed in a job of ${JSON.stringify(client)}, where the SDK catches it: ` +
+        `${messageOf(detail).split('\n')[0]}. Report it with cluster.fail(error)`,
+    );
+  }
+
+  #add(sort: string, text: string): void {
+    if (!this.texts.has(sort)) this.texts.set(sort, text);
+  }
+}
