@@ -79,6 +79,16 @@ export function rocksdbRefusal(host: EngineHost): string | undefined {
   if (host.rocksdbFolder === undefined) return 'the package rocksdb is not installed';
   // A binding that was built from source runs on every Node.js version from 18 on.
   if (host.listFiles(join(host.rocksdbFolder, 'build', 'Release')).some(isBinding)) return undefined;
+  const refusal = prebuiltRefusal(host);
+  if (refusal !== undefined) return refusal;
+  if (!host.listFiles(join(host.rocksdbFolder, 'prebuilds', 'linux-x64')).some(isBinding)) {
+    return 'the package rocksdb has no binding for this platform';
+  }
+  return undefined;
+}
+
+/** Returns the reason why the prebuilt binding does not suit this host, or undefined if it does. */
+function prebuiltRefusal(host: EngineHost): string | undefined {
   const { platform, arch } = host;
   if (platform !== 'linux' || arch !== 'x64' || host.isMusl) {
     const here = `${platform}-${arch}${host.isMusl ? ' with musl' : ''}`;
@@ -86,9 +96,6 @@ export function rocksdbRefusal(host: EngineHost): string | undefined {
   }
   if (!isTestedNode(host.nodeVersion)) {
     return `RocksDB's prebuilt binding runs on Node.js 20.15 to 20.x and this is ${host.nodeVersion}`;
-  }
-  if (!host.listFiles(join(host.rocksdbFolder, 'prebuilds', 'linux-x64')).some(isBinding)) {
-    return 'the package rocksdb has no binding for this platform';
   }
   return undefined;
 }
@@ -119,16 +126,24 @@ function listFiles(folder: string): readonly string[] {
   }
 }
 
+/** Without install scripts, every npm release only unpacks the package, which includes the prebuilt binding. */
+const INSTALL_COMMAND = 'npm install rocksdb@5.2.1 --ignore-scripts';
+/** The sources predate C++20, and rely on standard headers that included <cstdint> before GCC 13. */
+const COMPILE_COMMAND =
+  "CXXFLAGS='-std=gnu++17 -include cstdint -w' npm explore rocksdb -- node-gyp rebuild --jobs=max";
+
 function cannotLoad(obstacle: string, createdBy: ProductionEngine | undefined, host: EngineHost): EngineError {
-  const remedy =
-    host.rocksdbFolder === undefined
-      ? 'install it (`npm install rocksdb@5.2.1`: prebuilt for Node.js 20 on linux-x64, else npm compiles it)'
-      : 'build the package rocksdb from source (`npm rebuild rocksdb --build-from-source`)';
+  const steps =
+    prebuiltRefusal(host) === undefined
+      ? `run \`${INSTALL_COMMAND}\``
+      : `install g++, make and python3, then run \`${INSTALL_COMMAND}\` and \`${COMPILE_COMMAND}\``;
+  const remedy = `To get RocksDB, ${steps} in the project that contains Quorate. For a global installation, add \
+--global after npm`;
   const message =
     createdBy === undefined
-      ? `the storage engine rocksdb cannot load: ${obstacle}. Use --storage-engine classic-level, or ${remedy}`
-      : `the data directory was made by rocksdb, which cannot load: ${obstacle}. Run Node.js 20, or ${remedy}, or start \
-with an empty data directory as a new member`;
+      ? `the storage engine rocksdb cannot load: ${obstacle}. ${remedy}. Or use --storage-engine classic-level`
+      : `the data directory was made by rocksdb, which cannot load: ${obstacle}. ${remedy}. Or start with an empty data \
+directory as a new member`;
   return new EngineError('UNSUPPORTED', message);
 }
 

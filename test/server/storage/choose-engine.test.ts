@@ -1,4 +1,5 @@
 /** Tests the choice of engine, which must precede the import because an unsupported binding aborts the process. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { chooseEngine, createEngine, rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.js';
@@ -96,7 +97,7 @@ describe('the choice of the storage engine', () => {
       }),
     );
     expect(() => chooseEngine('auto', 'rocksdb', node22)).toThrowError(
-      expect.objectContaining({ code: 'UNSUPPORTED', message: expect.stringContaining('Run Node.js 20') }),
+      expect.objectContaining({ code: 'UNSUPPORTED', message: expect.stringContaining('node-gyp rebuild') }),
     );
   });
 
@@ -104,6 +105,13 @@ describe('the choice of the storage engine', () => {
     expect(() => chooseEngine('auto', 'rocksdb', host({ rocksdbFolder: undefined }))).toThrowError(
       expect.objectContaining({ code: 'UNSUPPORTED', message: expect.stringContaining('npm install rocksdb@5.2.1') }),
     );
+  });
+
+  test('suggests the commands of the guide where the prebuilt binding cannot load', () => {
+    const guide = readFileSync(new URL('../../../docs/operations/configuration.md', import.meta.url), 'utf8');
+    const [, install, compile] = /```sh\n(npm install rocksdb.*)\n(.*)\n```/.exec(guide) ?? [];
+    for (const where of [node22, host({ nodeVersion: '24.23.0', rocksdbFolder: undefined })])
+      expect(() => chooseEngine('auto', 'rocksdb', where)).toThrowError(`\`${install}\` and \`${compile}\``);
   });
 
   test('rejects an engine other than that of the data directory, and suggests the right flag', () => {
