@@ -47,6 +47,7 @@ import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
 import { type OpenWatch, type Watch, WATCH_OPTIONS, type WatchOptions, type WatchDeps } from './api/watch.js';
 import { invalidArgument } from './core/quorate-error.js';
+import { shareAcrossCopies } from './core/shared-class.js';
 import { Feed, type FeedOptions } from './recipes/feed/feed.js';
 import { Partitions, type PartitionsOptions } from './recipes/partitions/partitions.js';
 import { Queue, type QueueOptions } from './recipes/queue/queue.js';
@@ -101,6 +102,10 @@ const REGISTRIES_MAX = 1_000;
 
 /** A connection to a Quorate or etcd cluster, from `connect` or `createClient`. Share one in a process, and `close` it. */
 export class Client implements AsyncDisposable {
+  static {
+    shareAcrossCopies(this, Symbol.for('@quorate/client/Client'));
+  }
+
   /** Reads and writes keys. */
   readonly kv: Kv;
   /** Grants leases, which the client keeps alive until they are revoked. */

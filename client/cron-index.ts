@@ -1,7 +1,6 @@
 /** The entry point of `@quorate/client/cron`. */
 import type { Client } from './client.js';
 import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.js';
-import { loadParser } from './recipes/cron/rule-parser.js';
 import type { CronOptions } from './recipes/cron/spec.js';
 
 export type { RunCoordinator } from './recipes/cron/cluster-cron.js';
@@ -27,6 +26,5 @@ export type ClusterCron = Pick<Coordinated, keyof Coordinated>;
  * ```
  */
 export async function clusterCron(client: Client, options: ClusterCronOptions): Promise<ClusterCron> {
-  await loadParser();
   return client.schedules.coordinate(options.name, options);
 }

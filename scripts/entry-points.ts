@@ -1,9 +1,9 @@
-/** The entry points of `quorate` and `@quorate/client`. A test checks both manifests against this list. */
+/** The entry points of `quorate` and `@quorate/client`. A test checks the manifests against this list. */
 
 export interface EntryPoint {
   /** The key in `exports`. */
   readonly subpath: string;
-  /** The source file, without its extension. */
+  /** The built file in the package's dist/, without its extension. */
   readonly module: string;
   /** The module's path in an earlier release. Jest mappers and bundler configs name built files, so the path stays. */
   readonly formerly?: string;
@@ -11,7 +11,7 @@ export interface EntryPoint {
   readonly isWorker?: boolean;
 }
 
-/** `quorate` exports all of these, and `@quorate/client` those in client/. */
+/** The entry points of `quorate`. */
 export const entryPoints: readonly EntryPoint[] = [
   { subpath: '.', module: 'client/index' },
   { subpath: './cron', module: 'client/cron-index', formerly: 'client/cron/index' },
@@ -21,6 +21,7 @@ export const entryPoints: readonly EntryPoint[] = [
   { subpath: './fastify', module: 'client/integrations/fastify/index', formerly: 'client/fastify/index' },
   { subpath: './rate-limit', module: 'client/integrations/rate-limit/index' },
   { subpath: './renewer', module: 'client/calls/renewer/renewer', formerly: 'client/worker/renewer', isWorker: true },
+  { subpath: './proto/*', module: 'proto/*' },
   { subpath: './server', module: 'server/index' },
   { subpath: './testing', module: 'testing/index' },
 ];
@@ -30,3 +31,30 @@ export const internalEntryPoints: readonly EntryPoint[] = [
   { subpath: './internal/saved-text', module: 'client/lib/saved-text' },
   { subpath: './internal/records', module: 'client/recipes/records' },
 ];
+
+/** The entry points of `@quorate/client`. */
+export const clientEntryPoints: readonly EntryPoint[] = [
+  ...entryPoints.filter(({ module }) => /^(client|proto)\//.test(module)),
+  ...internalEntryPoints,
+];
+
+/** Returns the field `exports` of a published package. The order of the conditions matters. */
+export function exportsOf(entries: readonly EntryPoint[]): Record<string, object> {
+  const conditions = ({ module, isWorker }: EntryPoint): object => ({
+    ...(isWorker !== true && {
+      'module-sync': `./dist/${module}.js`,
+      require: { types: `./dist/cjs/${module}.d.ts`, default: `./dist/cjs/${module}.js` },
+    }),
+    types: `./dist/${module}.d.ts`,
+    default: `./dist/${module}.js`,
+  });
+  return Object.fromEntries(entries.map((entry) => [entry.subpath, conditions(entry)]));
+}
+
+/** Returns the field `typesVersions`, which TypeScript reads instead of `exports` with `moduleResolution: node`. */
+export function typesVersionsOf(entries: readonly EntryPoint[]): object {
+  const subpaths = entries.filter(({ subpath }) => subpath !== '.');
+  return {
+    '*': Object.fromEntries(subpaths.map(({ subpath, module }) => [subpath.slice(2), [`dist/${module}.d.ts`]])),
+  };
+}

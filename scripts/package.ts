@@ -5,7 +5,8 @@
  *                      side by side and import each other by relative paths. The two commands are bundled.
  *   dist/console/      The web console, bundled.
  *   dist/cjs/          The same code as CommonJS, because Jest and older Node.js releases cannot `require` ES modules.
- *   client/dist/cjs/   The client as CommonJS, for `@quorate/client`.
+ *
+ * client-package.ts then copies the package `@quorate/client` from dist/ to client/dist/package/.
  *
  * npm runs this as `prepare`, also when it installs from git. `npm ci --omit=dev` has no compiler and skips it.
  */
@@ -14,21 +15,23 @@ import { dirname, join, posix, relative, sep } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
+import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
 import { entryPoints, internalEntryPoints } from './entry-points.js';
 import { removeStaleOutputs } from './stale-outputs.js';
+import { makeStructural } from './structural-types.js';
 
 const root = join(import.meta.dirname, '..');
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
 const modulesOnly = ['leven', 'strip-json-comments'];
 /** Folders in a workspace's dist/ that are not compiled from that workspace. */
-const addedFolders = ['cjs', 'common'];
+const addedFolders = ['package', 'common'];
 
 await cleanWorkspaces();
 await forwardFormerPaths();
-await assemble('client/dist/cjs', ['proto', 'common', 'client'], { isCommonJs: true });
 await assemble('dist', ['proto', 'common', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
 await assemble('dist/cjs', ['proto', 'common', 'client', 'server', 'testing'], { isCommonJs: true });
+await assembleClientPackage();
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
@@ -73,7 +76,7 @@ async function assemble(target: string, workspaces: readonly string[], { isCommo
   }
   if (!isCommonJs) return;
   await writeFile(join(root, target, 'package.json'), '{ "type": "commonjs" }\n');
-  for (const name of workspaces.includes('server') ? modulesOnly : []) {
+  for (const name of modulesOnly) {
     const source = join(root, 'node_modules', name);
     await addFile(join(source, 'index.js'), join(root, target, name, 'index.js'), join(root, target), isCommonJs);
     await cp(join(source, 'license'), join(root, target, name, 'license'));
@@ -89,6 +92,7 @@ async function addFile(source: string, place: string, target: string, isCommonJs
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
   for (const { subpath, module } of internalEntryPoints)
     code = code.replaceAll(`'${posix.join('@quorate/client', subpath)}'`, `'${up}/${module}.js'`);
+  if (source.startsWith(join(root, 'client', sep)) && place.endsWith('.d.ts')) code = makeStructural(code);
   if (isCommonJs && place.endsWith('.js')) {
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);
     code = await toCommonJs(code);

@@ -20,7 +20,7 @@ export interface AdminCallOptions extends CallOptions {
 
 export const ADMIN_CALL_OPTIONS = { signal: true, timeout: true, endpoint: true } as const;
 
-/** A generic service definition of `@quorate/proto`, such as `KVDefinition`. */
+/** A generic service definition, such as `KVDefinition` of `quorate/proto/etcd/kv`. */
 export interface RpcService<Name extends string> {
   readonly fullName: string;
   readonly methods: Readonly<Record<Name, RpcMethod>>;

@@ -1,5 +1,6 @@
 import { type ErrorCode, errorCodes } from './error-code.js';
 import type { Outcome } from './outcome.js';
+import { shareAcrossCopies } from './shared-class.js';
 
 /** Optional properties for the {@link QuorateError} constructor. */
 export interface ErrorFacts {
@@ -17,7 +18,7 @@ export interface ErrorFacts {
   readonly cause?: unknown;
 }
 
-/** Marks errors with a global symbol, so that `isQuorateError` works across copies of this package. */
+/** Marks errors with a global symbol, so that `instanceof` and `isQuorateError` work across copies of this package. */
 const brand = Symbol.for('@quorate/client/QuorateError');
 
 /** The error that client operations fail with. Check `code` and `outcome`; the message text may change. */
@@ -46,7 +47,10 @@ export class QuorateError extends Error {
     this.retryable = facts.retryable ?? known.retryable;
     this.attempts = facts.attempts ?? 0;
     this.member = facts.member;
-    Object.defineProperty(this, brand, { value: true });
+  }
+
+  static {
+    shareAcrossCopies(this, brand);
   }
 
   /** Returns the error's properties for `JSON.stringify`, including `message`, which plain errors omit. */
@@ -58,7 +62,7 @@ export class QuorateError extends Error {
 }
 
 /**
- * Returns whether `error` is a {@link QuorateError} and, if `code` is given, has that code. Unlike `instanceof`, it
+ * Returns whether `error` is a {@link QuorateError} and, if `code` is given, has that code. Like `instanceof`, it
  * also works when several copies of this package are installed.
  *
  * @example

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment } from '../harness/node-release.js';
-import { pack } from '../harness/package.js';
+import { pack, packClient } from '../harness/package.js';
 import { isExploring } from '../harness/seed.js';
 import { runnableBlocks } from './doc-blocks.js';
 
@@ -32,7 +32,7 @@ const compilers = [
     resolutions: [...(isExploring ? resolutions.slice(0, 1) : []), { name: 'Node10', options: node10 }],
   },
 ];
-const packages = ['quorate', '@quorate/client', '@quorate/proto'];
+const packages = ['quorate', '@quorate/client'];
 const archiveOf = (name: string): string => `${name.replace('@', '').replace('/', '-')}-0.3.0.tgz`;
 
 /** Returns a package's transitive run-time dependencies. */
@@ -47,21 +47,6 @@ async function dependenciesOf(name: string, seen = new Set<string>()): Promise<R
     await dependenciesOf(dependency, seen);
   }
   return seen;
-}
-
-/** Returns a package's native binaries and build scripts, not counting those of its dependencies. */
-async function nativePartsOf(packageName: string): Promise<readonly string[]> {
-  const place = join(root, 'node_modules', packageName);
-  const { scripts = {}, gypfile = false } = JSON.parse(await readFile(join(place, 'package.json'), 'utf8')) as {
-    scripts?: Record<string, string>;
-    gypfile?: boolean;
-  };
-  const files = await readdir(place, { recursive: true });
-  return [
-    ...(gypfile ? ['gypfile'] : []),
-    ...['preinstall', 'install', 'postinstall'].filter((name) => /gyp|prebuild|napi|cmake/.test(scripts[name] ?? '')),
-    ...files.filter((file) => !/(^|\/)node_modules\//.test(file) && /\.node$|\.wasm$|(^|\/)binding\.gyp$/.test(file)),
-  ];
 }
 
 /** Code that must not compile. The compiler reports each marked line that it accepts. */
@@ -89,9 +74,7 @@ describe('the npm packages', () => {
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'quorate-package-'));
     await pack(folder);
-    const workspaces = ['--workspace', 'client', '--workspace', 'proto'];
-    // Do not rebuild, because other tests are running members from the built files.
-    await run('npm', ['pack', '--ignore-scripts', ...workspaces, '--pack-destination', folder], { cwd: root });
+    await packClient(folder);
     for (const name of packages) {
       const target = join(folder, 'node_modules', name);
       await mkdir(target, { recursive: true });
@@ -132,19 +115,6 @@ describe('the npm packages', () => {
     const archive = join(broken, 'broken-0.1.0.tgz');
     await expect(run(bin('publint'), ['run', archive, '--strict'])).rejects.toMatchObject({ code: 1 });
     await expect(run(bin('attw'), [archive, '--profile', 'esm-only'], { env })).rejects.toMatchObject({ code: 1 });
-  });
-
-  it('@quorate/client has no native dependency', async () => {
-    const names = await dependenciesOf('@quorate/client');
-    expect(names.size).toBeGreaterThan(5);
-    for (const name of names) expect(await nativePartsOf(name), name).toEqual([]);
-    // As a control, the storage engines do have native parts.
-    for (const name of ['rocksdb', 'classic-level']) expect(await nativePartsOf(name), name).not.toEqual([]);
-  });
-
-  it('@quorate/client depends only on @grpc/grpc-js and @quorate/proto', async () => {
-    const { dependencies } = JSON.parse(await readFile(join(root, 'client/package.json'), 'utf8'));
-    expect(Object.keys(dependencies)).toEqual(['@grpc/grpc-js', '@quorate/proto']);
   });
 
   const calls = `

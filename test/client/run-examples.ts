@@ -21,6 +21,7 @@ const builtModules: Readonly<Record<string, string>> = {
   'quorate/testing': join(root, 'dist/testing/index.js'),
   'quorate/cron': join(root, 'client/dist/cron-index.js'),
   'quorate/otel': join(root, 'client/dist/integrations/otel/index.js'),
+  'quorate/proto/etcd/lease': join(root, 'dist/proto/etcd/lease.js'),
   '@grpc/grpc-js': fileURLToPath(import.meta.resolve('@grpc/grpc-js')),
   zod: fileURLToPath(import.meta.resolve('zod')),
   'node-cron': fileURLToPath(import.meta.resolve('node-cron')),
@@ -46,7 +47,7 @@ const ANY_PORTS = "'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls
 /** Compiles an example to import the built packages and connect to `endpoint`. Returns the name of the file. */
 async function writeExample(folder: string, { name, code }: DocBlock, endpoint: string): Promise<string> {
   const source = code
-    .replaceAll(/(?<=from )'((?:quorate|@quorate|@grpc|node-cron|zod)(?:\/[\w-]+)?)'/g, (_, specifier: string) =>
+    .replaceAll(/(?<=from )'((?:quorate|@quorate|@grpc|node-cron|zod)(?:\/[\w-]+)*)'/g, (_, specifier: string) =>
       JSON.stringify(builtModules[specifier]),
     )
     .replaceAll('127.0.0.1:2379', endpoint)

@@ -1,4 +1,4 @@
-/** Installs the package `quorate` into a project, as a user would. */
+/** Packs the published packages, and installs `quorate` into a project, as a user would. */
 import { execFile } from 'node:child_process';
 import { copyFile, cp, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -27,16 +27,19 @@ export async function linkPackages(folder: string, copy: string): Promise<void> 
   }
 }
 
-/**
- * Writes the tarball into `destination` and returns its path. `npm pack` is slow, so it runs once per build. It does not
- * build again, because members of other tests run the built files.
- */
-export async function pack(destination: string): Promise<string> {
+/** Writes the tarball of `quorate` into `destination` and returns its path. */
+export const pack = (destination: string): Promise<string> => packFolder('.', destination);
+
+/** Writes the tarball of `@quorate/client` into `destination` and returns its path. */
+export const packClient = (destination: string): Promise<string> => packFolder('./client/dist/package', destination);
+
+/** `npm pack` is slow, so it runs once per build. It does not build again, because other tests run the built files. */
+async function packFolder(source: string, destination: string): Promise<string> {
   // licenses.txt is the last file that a build writes.
   const inputs = await Promise.all(['package.json', 'dist/licenses.txt'].map((file) => stat(join(root, file))));
-  const place = join(checkoutCache, 'packed', inputs.map(({ mtimeMs }) => mtimeMs).join('-'));
+  const place = join(checkoutCache, 'packed', source, inputs.map(({ mtimeMs }) => mtimeMs).join('-'));
   await cacheFolder(place, async (folder) => {
-    await run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
+    await run('npm', ['pack', source, '--silent', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
   });
   const [name = ''] = await readdir(place);
   await copyFile(join(place, name), join(destination, name));

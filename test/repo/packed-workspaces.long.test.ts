@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { pack, unpackPackage } from '../harness/package.js';
+import { pack, packClient, unpackPackage } from '../harness/package.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -19,10 +19,11 @@ const node = async (...args: readonly string[]): Promise<string> =>
 
 beforeAll(async () => {
   await unpackPackage(await pack(project), project);
-  const workspaces = ['proto', 'client', 'server', 'ctl'];
+  await packClient(project);
+  const workspaces = ['proto', 'server', 'ctl'];
   const flags = workspaces.map((name) => `--workspace=${name}`);
   await run('npm', ['pack', '--silent', '--ignore-scripts', ...flags, '--pack-destination', project], { cwd: root });
-  for (const name of workspaces) {
+  for (const name of [...workspaces, 'client']) {
     const target = join(modules, '@quorate', name);
     await mkdir(target, { recursive: true });
     await run('tar', ['-xzf', join(project, `quorate-${name}-${version}.tgz`), '-C', target, '--strip-components=1']);

@@ -176,7 +176,8 @@ export class Schedules {
   }
 
   /** @internal */
-  coordinate(name: string, options: Omit<CronOptions, 'rule'>): ClusterCron {
+  async coordinate(name: string, options: Omit<CronOptions, 'rule'>): Promise<ClusterCron> {
+    await loadParser();
     checkName(name);
     checkOptions(this.#deps, 'clusterCron', options, CLUSTER_CRON_OPTIONS);
     checkStopTimeout(options.stopTimeout);

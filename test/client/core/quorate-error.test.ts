@@ -34,6 +34,14 @@ describe('QuorateError', () => {
     const brand = Symbol.for('@quorate/client/QuorateError');
     expect(isQuorateError(Object.assign(new Error('x'), { code: 'CLOSED', [brand]: true }), 'CLOSED')).toBe(true);
   });
+
+  it('matches its subclasses with instanceof, and is not matched by them', () => {
+    class AppError extends QuorateError {}
+    expect(new AppError('CLOSED')).toBeInstanceOf(QuorateError);
+    expect(new AppError('CLOSED')).toBeInstanceOf(AppError);
+    expect(new QuorateError('CLOSED')).not.toBeInstanceOf(AppError);
+    for (const other of [new Error('CLOSED'), null, 'CLOSED']) expect(other).not.toBeInstanceOf(QuorateError);
+  });
 });
 
 describe('the error code table', () => {

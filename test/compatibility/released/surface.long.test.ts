@@ -21,6 +21,7 @@ const entries: Record<string, { readonly types: string }> = JSON.parse(read('pac
 /** Returns the exported names from the declaration files, which list types as well as values. */
 function exportedNames(): string[] {
   return Object.entries(entries).flatMap(([entry, { types }]) => {
+    if (entry === './proto/*') return [];
     const lists = matches(read(types), /^export (?:type )?\{([^}]*)\}/gm).join(',');
     const declared = matches(read(types), /^export (?:declare )?(?:function|class|const|interface|type) (\w+)/gm);
     return [...matches(lists, /(\w+)\s*(?:,|$)/g), ...declared].map((name) => `${entry} ${name}`);

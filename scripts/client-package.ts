@@ -1,0 +1,71 @@
+/**
+ * Assembles the package `@quorate/client` from the client's files in the package `quorate`. To keep an installation
+ * small, it has only the public protobuf messages, and only the part of their runtime that they import.
+ */
+import { cp, mkdir, readdir, readFile, writeFile, rm } from 'node:fs/promises';
+import { dirname, join, posix } from 'node:path';
+import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.js';
+
+const root = join(import.meta.dirname, '..');
+const target = join(root, 'client/dist/package');
+const INCLUDED =
+  /^(?:cjs\/)?(?:package\.json|(?:client|common|proto\/etcd|proto\/quorate\/v1)\/.*(?<!descriptors)\.(?:js|d\.ts))$/;
+/** The modules of `@bufbuild/protobuf` that the generated code needs. Each starts with its license. */
+const RUNTIME = ['proto-int64', 'wire/binary-encoding', 'wire/text-encoding', 'wire/varint'];
+
+/** Writes the package to client/dist/package. It needs the complete folder dist/. */
+export async function assembleClientPackage(): Promise<void> {
+  await rm(target, { recursive: true, force: true });
+  for (const found of await readdir(join(root, 'dist'), { recursive: true })) {
+    const file = found.replaceAll('\\', '/');
+    if (INCLUDED.test(file)) await addFile(file);
+  }
+  const runtime = join(root, 'node_modules/@bufbuild/protobuf/dist');
+  for (const file of RUNTIME.flatMap((module) => [`${module}.js`, `${module}.d.ts`])) {
+    await cp(join(runtime, 'esm', file), join(target, 'dist/protobuf', file));
+    await cp(join(runtime, 'cjs', file), join(target, 'dist/cjs/protobuf', file));
+  }
+  // The workspace's own build has these modules directly in dist/, and earlier releases packed that build.
+  for (const module of ['client/index', ...clientEntryPoints.flatMap(({ formerly }) => formerly ?? [])]) {
+    const former = module.replace('client/', '');
+    const code = `export * from '${specifier(former, module)}.js';\n`;
+    for (const extension of ['.js', '.d.ts']) await write(former + extension, code);
+  }
+  for (const file of ['LICENSE', 'client/README.md']) await cp(join(root, file), join(target, posix.basename(file)));
+  await writeFile(join(target, 'package.json'), `${JSON.stringify(await createManifest(), null, 2)}\n`);
+}
+
+async function addFile(file: string): Promise<void> {
+  const wire = specifier(file, `${file.startsWith('cjs/') ? 'cjs/' : ''}protobuf/wire/binary-encoding.js`);
+  await write(file, (await readFile(join(root, 'dist', file), 'utf8')).replaceAll('@bufbuild/protobuf/wire', wire));
+}
+
+/** Returns the specifier with which `importer` imports `module`. Both paths are relative to the package's dist/. */
+function specifier(importer: string, module: string): string {
+  return posix.relative(posix.dirname(importer), module).replace(/^(?!\.)/, './');
+}
+
+async function write(file: string, code: string): Promise<void> {
+  const place = join(target, 'dist', file);
+  await mkdir(dirname(place), { recursive: true });
+  await writeFile(place, code);
+}
+
+async function createManifest(): Promise<object> {
+  const read = async (file: string) => JSON.parse(await readFile(join(root, file), 'utf8'));
+  const { name, version, description, license, type, engines, dependencies, peerDependencies, peerDependenciesMeta } =
+    await read('client/package.json');
+  // The release workflow sets this field, which npm compares with the provenance.
+  const { repository } = await read('package.json');
+  return {
+    ...{ name, version, description, license, type, engines },
+    repository: repository && { ...repository, directory: 'client' },
+    sideEffects: ['./dist/**/renewer.js'],
+    main: 'dist/cjs/client/index.js',
+    types: 'dist/client/index.d.ts',
+    typesVersions: typesVersionsOf(clientEntryPoints),
+    exports: exportsOf(clientEntryPoints),
+    dependencies: { ...dependencies, '@quorate/proto': undefined },
+    ...{ peerDependencies, peerDependenciesMeta },
+  };
+}
