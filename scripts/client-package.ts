@@ -2,7 +2,7 @@
  * Assembles the package `@quorate/client` from the client's files in the package `quorate`. To keep an installation
  * small, it has only the public protobuf messages, and only the part of their runtime that they import.
  */
-import { cp, mkdir, readdir, readFile, writeFile, rm } from 'node:fs/promises';
+import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, posix } from 'node:path';
 import { clientEntryPoints, exportsOf, typesVersionsOf } from './entry-points.js';
 

@@ -76,11 +76,13 @@ describe('@quorate/client alone', () => {
 });
 
 describe('@quorate/client with quorate/testing', () => {
-  it.each(['mts', 'cts'])('compiles and passes the tests of an application (app.%s)', async (extension) => {
-    const file = `app.${extension}`;
+  it.each([
+    { file: 'app.mts', version: 7, tsc: 'node_modules/.bin/tsc' },
+    { file: 'app.cts', version: 6, tsc: 'scripts/api-docs/node_modules/.bin/tsc' },
+  ])('compiles $file with TypeScript $version, and passes its tests', async ({ file, tsc }) => {
     await copyFile(join(root, 'test/testdata/client-app.ts'), join(both, file));
     const flags = '--strict --skipLibCheck --experimentalDecorators --types node --module nodenext --target es2023';
-    expect.soft(await outputOf(both, join(root, 'node_modules/.bin/tsc'), ...flags.split(' '), file)).toBe('');
+    expect.soft(await outputOf(both, join(root, tsc), ...flags.split(' '), file)).toBe('');
     const compiled = file.replace(/ts$/, 'js');
     expect(await outputOf(both, process.execPath, '--no-experimental-require-module', compiled)).toBe('passed\n');
   });

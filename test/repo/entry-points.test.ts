@@ -9,7 +9,7 @@ it('the package quorate exports the listed entry points, with the export conditi
   const published = exportsOf(entryPoints);
   const expected = entryPoints.map(({ subpath, module }) => [
     subpath,
-    { 'quorate-source': `./${module.replace('proto/', 'proto/gen/')}.ts`, ...published[subpath] },
+    { 'quorate-source': module === 'proto/*' ? undefined : `./${module}.ts`, ...published[subpath] },
   ]);
   const manifest = read('package.json');
   expect(format(manifest.exports)).toBe(format(Object.fromEntries(expected)));
