@@ -1,11 +1,11 @@
-# Publishes the image, the Helm chart and the npm package from a tag such as v0.2.0.
+# Publishes the image, the Helm chart and the npm packages from a tag such as v0.2.0.
 #
 # Repository variables:
 #   IMAGE_REPOSITORY   HOST/OWNER/quorate
 #   CHART_REPOSITORY   HOST/OWNER/charts, on the same host
 #   REGISTRY_USER      user name for that host
-#   NPM_REGISTRY       URL of the npm registry
-# Secrets: NPM_TOKEN, and REGISTRY_PASSWORD unless the host is GitHub's own registry.
+# Secret: REGISTRY_PASSWORD, unless the host is GitHub's own registry.
+# npm must trust this file by its name: see "Publish a release" in CONTRIBUTING.md.
 name: release
 
 on:
@@ -23,7 +23,6 @@ env:
   IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
   REGISTRY_USER: ${{ vars.REGISTRY_USER }}
-  NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
 
 jobs:
   check:
@@ -33,7 +32,7 @@ jobs:
       - uses: actions/checkout@v5
       - name: Check the variables and the versions
         run: |
-          : "${IMAGE_REPOSITORY:?}" "${CHART_REPOSITORY:?}" "${REGISTRY_USER:?}" "${NPM_REGISTRY:?}"
+          : "${IMAGE_REPOSITORY:?}" "${CHART_REPOSITORY:?}" "${REGISTRY_USER:?}"
           chart=deploy/helm/quorate/Chart.yaml
           for version in "$(jq -r .version package.json)" "$(yq .version "$chart")" "$(yq .appVersion "$chart")"; do
             if [ "v$version" != "$GITHUB_REF_NAME" ]; then
@@ -107,18 +106,29 @@ jobs:
           helm package deploy/helm/quorate
           helm push "quorate-${GITHUB_REF_NAME#v}.tgz" "oci://$CHART_REPOSITORY"
 
-  # Runs last, because npm never accepts the same version twice.
+  # Runs last, because npm never accepts the same version twice. Each package has its own job, which can be rerun alone.
   npm:
     needs: chart
+    strategy:
+      fail-fast: false
+      matrix:
+        folder: [".", ./client/dist/package]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
+    permissions:
+      contents: read
+      id-token: write
     steps:
       - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
       - uses: actions/setup-node@v5
         with:
           node-version: 24
-          registry-url: ${{ vars.NPM_REGISTRY }}
+          package-manager-cache: false
+      # Trusted publishing needs npm 11.5.1 or newer. npm 12 also keeps install scripts away from the job's credentials.
+      - run: npm install --global npm@12.2.3
+      # npm rejects provenance unless this field names the repository. The build copies it to the client's manifest.
+      - run: npm pkg set repository.type=git repository.url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm ci
-      - run: npm publish
-        env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - run: npm publish ${{ matrix.folder }} --provenance --access public

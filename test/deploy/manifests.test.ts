@@ -68,6 +68,14 @@ it.runIf(requirePeer('actionlint'))('actionlint accepts every workflow', async (
   expect(stdout).toBe('');
 });
 
+it('the release workflow publishes both npm packages with provenance and without a stored token', async () => {
+  const { npm } = parse(await read('../.github/workflows/release.yaml')).jobs;
+  expect(npm.strategy.matrix.folder).toEqual(['.', './client/dist/package']);
+  expect(npm.permissions['id-token']).toBe('write');
+  expect(JSON.stringify(npm.steps)).toMatch(/npm pkg set repository.*npm ci.*npm publish .* --provenance/);
+  expect(JSON.stringify(npm)).not.toContain('secrets.');
+});
+
 it('the commands in the Kubernetes guide use the same image name for docker push and the restore pod', async () => {
   const guide = await read('../docs/operations/kubernetes.md');
   const [, from = '', to = ''] = /sed 's\|(.+)\|(.+)\|' deploy\/kubernetes\/restore-pod.yaml/.exec(guide) ?? [];
