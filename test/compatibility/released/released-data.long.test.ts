@@ -10,7 +10,6 @@ import { connect } from '@quorate/client';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.js';
 import { until } from '../../harness/cluster.js';
 import {
   type MemberSpec,
@@ -21,12 +20,14 @@ import {
   untilServing,
 } from '../../harness/etcd.js';
 import type { RunningProcess } from '../../harness/process.js';
+import { needsRocksdb } from '../../harness/rocksdb.js';
 import { RELEASES } from './old-release.js';
 import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './released-data.js';
 import { StoreView } from './store-view.js';
 
 const run = promisify(execFile);
 const timeoutMs = 180_000;
+const hasRocksdb = needsRocksdb();
 /** The data archives. The released program first reads the archived data, then runs from scratch in each of `modes`. */
 const stores = [
   { archive: 'one-rocksdb', members: 1, modes: ['write', 'read'] },
@@ -65,7 +66,7 @@ describe.runIf(requirePeer('quorate'))('a data directory written by the old rele
     'opens with all data and serves a client of that release (fixture: $archive)',
     { timeout: timeoutMs },
     async ({ archive, members, modes }, { skip }) => {
-      skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+      skip(archive.endsWith('rocksdb') && !hasRocksdb);
       const specs = await unpackMembers(archive, members, root);
       await Promise.all(specs.map((spec) => start(spec)));
       const expected = await recordedStore(archive);
@@ -134,7 +135,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
     ])(
       "the data directory $archive opens with all data, and that release's client program reads it",
       async ({ archive, members }, { skip }) => {
-        skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+        skip(archive.endsWith('rocksdb') && !hasRocksdb);
         const specs = await unpackMembers(archive, members, root, release);
         await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
         for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));

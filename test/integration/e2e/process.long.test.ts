@@ -18,6 +18,7 @@ import {
 import { mayRaisePriority } from '../../harness/priority.js';
 import type { ProcessExit, RunningProcess } from '../../harness/process.js';
 import { needs, needsLinux } from '../../harness/requirements.js';
+import { needsRocksdb } from '../../harness/rocksdb.js';
 import { isExploring } from '../../harness/seed.js';
 import { measureLeaderShutdown } from './leader-loss.js';
 import { hasSubject, subject } from './subject.js';
@@ -82,7 +83,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
     expect(await etcdctl(spec.endpoint, 'get', 'greeting')).toBe('greeting\nhello\n');
   });
 
-  it.runIf(subject === 'quorate' && needsLinux() && needs('nice value 0', getPriority() === 0))(
+  it.runIf(subject === 'quorate' && needsLinux() && needs('nice value 0', getPriority() === 0) && needsRocksdb())(
     'gives its main thread a higher CPU priority than other processes and RocksDB threads, if the OS permits',
     { timeout: testTimeoutMs },
     async () => {

@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, test } from 'vitest';
+import { thisHost } from '../../../server/storage/choose-engine.js';
 import { MemberClient } from '../../harness/cluster-client.js';
 import {
   memberArguments,
@@ -21,6 +22,7 @@ import {
 } from '../../harness/etcd.js';
 import { installNode, lastNode20 } from '../../harness/node-release.js';
 import { startProcess, type RunningProcess } from '../../harness/process.js';
+import { needs } from '../../harness/requirements.js';
 
 const run = promisify(execFile);
 const smoke = join(import.meta.dirname, 'engine-smoke.mjs');
@@ -33,9 +35,10 @@ interface Release {
   readonly loadsRocksdb: boolean;
 }
 
+const hasPackage = needs('the package rocksdb (npm ci on Node.js 20)', thisHost().rocksdbFolder !== undefined);
 const releases: readonly Release[] = [
-  { wanted: '20.15.1', loadsRocksdb: true },
-  { wanted: lastNode20, loadsRocksdb: true },
+  { wanted: '20.15.1', loadsRocksdb: hasPackage },
+  { wanted: lastNode20, loadsRocksdb: hasPackage },
   { wanted: '22', loadsRocksdb: false },
   { wanted: '24', loadsRocksdb: false },
   { wanted: '26', loadsRocksdb: false },
@@ -146,7 +149,7 @@ describe.skipIf(older === '' || newer === '').concurrent('a data directory opene
     expect(existsSync(join(spec.dataDir, 'rocksdb'))).toBe(false);
   });
 
-  test('is rejected with an explanation, and left intact, if its engine cannot load', async () => {
+  test.runIf(hasPackage)('is rejected with an explanation, and left intact, if its engine cannot load', async () => {
     const spec = await planOne();
     await withMember(older, spec, async (client) => {
       await client.put('key', 'value');

@@ -14,6 +14,7 @@ import {
   untilServing,
 } from '../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
+import { ENGINES } from './member-kit.js';
 import { checkSyncOrder, TRACED_CALLS } from './system-calls.js';
 
 /** The number of concurrent writes, so that they share batches and fsyncs. */
@@ -59,29 +60,26 @@ describe.runIf(requirePeer('quorate', 'strace'))('a member under strace', () => 
     }
   };
 
-  it.each(['rocksdb', 'classic-level'])(
-    'fsyncs every write before it responds, also after a SIGKILL and restart: %s',
-    async (engine) => {
-      for (const [boot, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
-        const trace = join(root, `trace-${boot}`);
-        const member = await start(trace, engine);
-        const client = await connect(spec.endpoint);
-        await write(client, boot);
-        await client.close();
-        member.signal(signal);
-        await member.exited;
-        const whole = await until('the end of the trace', 60_000, async () => {
-          const text = await readFile(trace, 'utf8');
-          return new RegExp(`^${member.pid} +\\+{3} `, 'm').test(text) ? text : undefined;
-        });
-        const { problems, answered } = checkSyncOrder(
-          whole.split('\n'),
-          spec.dataDir,
-          new RegExp(`value-${boot}\\d+-end`),
-        );
-        expect(problems).toEqual([]);
-        expect(answered.size).toBe(AT_ONCE * ROUNDS);
-      }
-    },
-  );
+  it.each(ENGINES)('fsyncs every write before it responds, also after a SIGKILL and restart: %s', async (engine) => {
+    for (const [boot, signal] of (['SIGKILL', 'SIGTERM'] as const).entries()) {
+      const trace = join(root, `trace-${boot}`);
+      const member = await start(trace, engine);
+      const client = await connect(spec.endpoint);
+      await write(client, boot);
+      await client.close();
+      member.signal(signal);
+      await member.exited;
+      const whole = await until('the end of the trace', 60_000, async () => {
+        const text = await readFile(trace, 'utf8');
+        return new RegExp(`^${member.pid} +\\+{3} `, 'm').test(text) ? text : undefined;
+      });
+      const { problems, answered } = checkSyncOrder(
+        whole.split('\n'),
+        spec.dataDir,
+        new RegExp(`value-${boot}\\d+-end`),
+      );
+      expect(problems).toEqual([]);
+      expect(answered.size).toBe(AT_ONCE * ROUNDS);
+    }
+  });
 });
