@@ -49,14 +49,15 @@ it.skipIf(older === undefined || newer === undefined || headers === undefined)(
       return member;
     };
 
-    await installPackage(await pack(project), project, { PATH: older });
+    const tarball = await pack(project);
+    await installPackage(tarball, project, { PATH: older });
     const first = await startAfterSteps(older, '--storage-engine=rocksdb');
     await shell(older, `npx quoratectl put key stored --endpoints ${endpoint}`);
     await first.stop();
 
     await rm(join(project, 'node_modules'), { recursive: true });
     await rm(join(project, 'package-lock.json'));
-    await installPackage(await pack(project), project, { PATH: newer });
+    await installPackage(tarball, project, { PATH: newer });
     const second = await startAfterSteps(newer);
     expect(await shell(newer, `npx quoratectl get key --endpoints ${endpoint}`)).toBe('stored\n');
     await second.stop();

@@ -47,6 +47,8 @@ const WORK_TESTS = [
 ];
 
 const FRAMEWORK_TEST = 'test/client/integrations/frameworks/nextjs.long.test.ts';
+const RUNTIME_TEST = 'test/client/runtimes.long.test.ts';
+const ROCKSDB_TEST = 'test/server/engines/rocksdb-steps.long.test.ts';
 
 export const PARTS: readonly Part[] = [
   {
@@ -75,6 +77,8 @@ export const PARTS: readonly Part[] = [
     share: 4,
     steps: ({ seed }) => [testStep(seed, 'long', ['test/compatibility/conformance/gateway-clients.long.test.ts'])],
   },
+  { name: 'runtimes', share: 1, steps: ({ seed }) => [testStep(seed, 'long', [RUNTIME_TEST])] },
+  { name: 'rocksdb', share: 10, steps: ({ seed }) => [testStep(seed, 'long', [ROCKSDB_TEST])] },
   { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
   { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3'), benchStep('crash', '1')] },
@@ -99,7 +103,7 @@ function processSteps(seed: number): readonly Step[] {
         file.endsWith('.long.test.ts') && (!file.startsWith('verification/sim') || file.endsWith('sim.long.test.ts')),
     )
     .map((file) => join('test', file))
-    .filter((file) => file !== FRAMEWORK_TEST)
+    .filter((file) => ![FRAMEWORK_TEST, RUNTIME_TEST, ROCKSDB_TEST].includes(file))
     .filter((file) => !WORK_TESTS.includes(file));
   return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
 }
