@@ -171,7 +171,7 @@ module.exports = ({ add, cmp, put }) => [
       cluster.spawn('web', (client) => {
         const poll = async () => {
           const startedAt = performance.now();
-          const again = () => setTimeout(poll, 1_000 - (performance.now() - startedAt));
+          const again = () => setTimeout(() => void poll(), 1_000 - (performance.now() - startedAt));
           try {
             cached = (await client.kv.get('flag'))?.text();
             again();
