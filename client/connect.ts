@@ -20,6 +20,7 @@ import {
   usesWorker,
 } from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
+import { CLIENT_NAME_HEADER, encodeClientName } from '#common/client-name.js';
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
@@ -238,6 +239,7 @@ export interface SharedDeps
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
+  readonly identity: Readonly<Record<string, string>>;
 }
 
 /** @internal Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
@@ -288,7 +290,9 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     board.emit(change);
     openStreams.resetHistory(change.revision);
   };
-  const renewerData = { addresses, tls, auth: options.auth, proxy: options.proxy };
+  const instance = options.name ?? `${hostname()} ${process.pid}`;
+  const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortened(instance)) };
+  const renewerData = { addresses, tls, auth: options.auth, proxy: options.proxy, identity };
   return {
     rotation,
     watchRotation: new StreamRotation(addresses, random, discovered),
@@ -305,7 +309,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     clock,
     random,
     ...policy,
-    instance: options.name ?? `${hostname()} ${process.pid}`,
+    ...{ instance, identity },
     stats,
     history: new History({ clock, random, stats, onReplaced }),
     memberTime: new MemberTime(),
@@ -349,10 +353,10 @@ export interface Opened {
 
 /** @internal Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
 export async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
-  const { name = 'quorate-client', signal, connectTimeout = TIMEOUT_MS } = options;
+  const { signal, connectTimeout = TIMEOUT_MS } = options;
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
-  const clientName = `${shortened(name)} ${randomId(deps.random, NAME_WORDS)}`;
+  const clientName = `${shortened(deps.instance)} ${randomId(deps.random, NAME_WORDS)}`;
   const session = new SessionCaller({ ...deps, clientName });
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
   if (opening === 'session') return { caller: session, isExactlyOnce: true };

@@ -27,7 +27,6 @@ export interface Action {
   readonly consequence: string;
   /** The text that the user must type to confirm a destructive action. */
   readonly typed?: string;
-  readonly needsRoot?: boolean;
   /** A value that the user edits in the dialog. The page sends the result as the argument `value`. */
   readonly content?: string;
 }
@@ -48,6 +47,19 @@ export interface Notice {
   readonly tone: Tone;
   readonly title: string;
   readonly lines: readonly Cell[];
+}
+
+/** A problem. The page shows the title and the subjects, and the rest on demand. Backticks enclose code. */
+export interface FindingBlock {
+  readonly kind: 'finding';
+  /** Keeps the details open while the screen is refreshed. */
+  readonly id: string;
+  readonly tone: Tone;
+  readonly title: string;
+  readonly subjects: readonly Text[];
+  readonly descriptions: readonly string[];
+  readonly effect: string;
+  readonly advice: string;
 }
 
 /** Cumulative totals and current values of the whole cluster. The page computes rates from consecutive samples. */
@@ -83,6 +95,8 @@ export interface Timeline {
 export type Block =
   | Table
   | Notice
+  | FindingBlock
+  | { readonly kind: 'verdict'; readonly tone: Tone; readonly title: string; readonly text: string }
   | Sample
   | Diagram
   | Timeline
@@ -117,10 +131,12 @@ export interface Screen {
 export interface Session {
   readonly member: string;
   readonly user?: string | undefined;
-  readonly isRoot: boolean;
+  readonly cluster: string;
+  /** The number of objects by screen, for the navigation. */
+  readonly counts: Readonly<Record<string, number>>;
   readonly hasLeader: boolean;
-  /** Why all actions are disabled. */
-  readonly refusal?: string | undefined;
+  /** Why the screens have no actions. */
+  readonly readOnlyReason?: string | undefined;
   readonly now: number;
 }
 

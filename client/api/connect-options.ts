@@ -41,7 +41,7 @@ export interface ConnectOptions {
   readonly leaseRenewer?: 'loop' | 'worker';
   /**
    * The name that identifies this client as the holder of locks, in the run history of cron schedules and in its
-   * session. Default: the host name and process ID, and `quorate-client` in the session.
+   * session. Default: the host name and process ID.
    */
   readonly name?: string;
   /** Replaces the system clock and timers, for tests and simulations. */

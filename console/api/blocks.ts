@@ -86,6 +86,13 @@ export function code(text: string | Uint8Array, to?: Route): Text {
   return { text: typeof text === 'string' ? text : formatBytes(text), isCode: true, to };
 }
 
+/** Links to the screen of a client. `label` may end with the time of a schedule's run. Null for a client without a name. */
+export function clientLink(label: string | Uint8Array): Text | null {
+  const name = Buffer.from(label).toString();
+  if (name === '') return null;
+  return code(label, { screen: 'client', name: name.replace(/ \d{4}-\d\d-\d\dT[\d:.]+Z$/, '') });
+}
+
 export function state(tone: Tone, text: string): Text {
   return { text, tone };
 }

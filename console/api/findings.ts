@@ -1,17 +1,57 @@
-/** Shows the findings of `quoratectl doctor`. */
-import type { Finding } from '../../ctl/inspect/index.js';
-import type { Notice } from '../protocol.js';
-import { notice } from './blocks.js';
+/** Shows the findings of `quoratectl doctor`, each with a short title, links to its subjects, and its details. */
+import type { Finding, Subject } from '../../ctl/inspect/index.js';
+import type { FindingBlock, Route, Text } from '../protocol.js';
+import { code } from './blocks.js';
+import { encodeName } from './request.js';
 
-/** Findings that differ only in their subject, such as the full disks of three members, share one notice. */
-export function findingNotices(findings: readonly Finding[]): readonly Notice[] {
-  const notices = new Map<string, Notice>();
-  for (const { level, what, effect, advice } of findings) {
-    const key = JSON.stringify([level, effect, advice]);
-    const earlier = notices.get(key);
-    const title = earlier === undefined ? what : `${earlier.title}\n${what}`;
-    const lines = [effect && `Effect: ${effect}`, advice && `What to do: ${advice}`];
-    notices.set(key, notice(level === 'hint' ? 'neutral' : level, title, ...lines));
+const LEVELS: readonly Finding['level'][] = ['critical', 'warning', 'hint'];
+/** The most subjects and descriptions of one block. */
+const GROUP_MAX = 10;
+
+/** Returns the blocks by severity. Findings of one kind, such as the full disks of three members, share a block. */
+export function findingBlocks(findings: readonly Finding[]): readonly FindingBlock[] {
+  const groups = new Map<string, [Finding, ...Finding[]]>();
+  for (const finding of findings.toSorted((a, b) => rankOf(a) - rankOf(b))) {
+    const id = JSON.stringify([finding.level, finding.code, finding.effect, finding.advice]);
+    const group = groups.get(id);
+    if (group === undefined) groups.set(id, [finding]);
+    else group.push(finding);
   }
-  return [...notices.values()];
+  return [...groups.values()].map((group): FindingBlock => {
+    const [{ level, code: kind, what, headline = what, effect, advice }] = group;
+    const subjects = new Map(group.flatMap((one) => one.subjects ?? []).map((one) => [`${one.kind} ${one.name}`, one]));
+    return {
+      kind: 'finding',
+      id: [kind, ...subjects.keys()].slice(0, 2).join(' '),
+      tone: level === 'hint' ? 'neutral' : level,
+      title: group.length === 1 ? headline : `${headline}, and ${group.length - 1} more like it`,
+      subjects: [...subjects.values()].slice(0, GROUP_MAX).map(linkTo),
+      descriptions: group.slice(0, GROUP_MAX).map((one) => one.what),
+      ...{ effect, advice },
+    };
+  });
+}
+
+/** Within a level, a deadlock comes first, and then other stuck work, because an application already suffers from it. */
+function rankOf({ level, code: kind, subjects = [] }: Finding): number {
+  const isWork = subjects.some((subject) => subject.kind !== 'member' && subject.kind !== 'store');
+  return LEVELS.indexOf(level) * 3 + (kind === 'waiting-circle' ? 0 : isWork ? 1 : 2);
+}
+
+export const SIZES: Route = { screen: 'keys', view: 'size' };
+
+function linkTo({ kind, name }: Subject): Text {
+  switch (kind) {
+    case 'store':
+      return { text: 'What fills the store', to: SIZES };
+    case 'member':
+      return code(name, { screen: 'members' });
+    case 'lock':
+      return code(name, { screen: 'lock', name: encodeName(Buffer.from(name)) });
+    case 'feed':
+    case 'partition-set':
+    case 'queue':
+    case 'schedule':
+      return code(name, { screen: kind, name });
+  }
 }

@@ -2,14 +2,16 @@
 import { type ErrorCode, QuorateError } from '../../client/index.js';
 import { type Exit, Failure, toFailure, formatBytes, jsonText } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.js';
-import type { ActionReply, Text, ViewReply } from '../protocol.js';
+import type { ActionReply, Session, Text, ViewReply } from '../protocol.js';
 import { code, printable } from './blocks.js';
+import { client, clients } from './clients.js';
 import { events } from './events.js';
 import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
-import { clients, lease, leases, revokeLease } from './leases.js';
+import { lease, leases, revokeLease } from './leases.js';
 import { forceRelease, lock, locks } from './locks.js';
 import { members, removeMember, transferLeadership } from './members.js';
 import { overview } from './overview.js';
+import { type Target, withAllowedActions } from './permissions.js';
 import { type Act, encodeName, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
 import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';
@@ -25,20 +27,21 @@ const VIEWS = new Map<string, View>([
     leases,
     lease,
     clients,
+    client,
     events,
   }),
 ]);
-const ACTIONS = new Map<string, Act>([
-  ['transfer-leadership', transferLeadership],
-  ['remove-member', removeMember],
-  ['force-release', forceRelease],
-  ['edit-key', editKey],
-  ['restore-key', restoreKey],
-  ['delete-key', deleteKey],
-  ['run-schedule', runSchedule],
-  ['remove-schedule', removeSchedule],
-  ['retry-dead-letter', retryDeadLetter],
-  ['revoke-lease', revokeLease],
+const ACTIONS = new Map<string, readonly [Act, Target]>([
+  ['transfer-leadership', [transferLeadership, 'cluster']],
+  ['remove-member', [removeMember, 'cluster']],
+  ['force-release', [forceRelease, 'cluster']],
+  ['edit-key', [editKey, 'key']],
+  ['restore-key', [restoreKey, 'key']],
+  ['delete-key', [deleteKey, 'key']],
+  ['run-schedule', [runSchedule, 'cron/']],
+  ['remove-schedule', [removeSchedule, 'cron/']],
+  ['retry-dead-letter', [retryDeadLetter, 'queue/']],
+  ['revoke-lease', [revokeLease, 'lease']],
 ]);
 const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
   usage: 400,
@@ -55,11 +58,22 @@ const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'to
 const NAMESPACED = ['locks', 'schedules', 'services', 'partitions', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {
-  const { member, user, isRoot, hasLeader, refusal } = access;
-  const session = () => ({ member, user, isRoot, hasLeader, refusal, now: Date.now() });
+  const { member, cluster, user, hasLeader, readOnlyReason } = access;
+  const session = (): Session => ({
+    member,
+    cluster,
+    user,
+    hasLeader,
+    readOnlyReason,
+    counts: access.counts(),
+    now: Date.now(),
+  });
   try {
     const screen = await perform(VIEWS.get(name), 'view', name, parseParams(params), access);
-    return jsonReply(200, { session: session(), screen });
+    return jsonReply(200, {
+      session: session(),
+      screen: withAllowedActions(screen, access, (one) => ACTIONS.get(one)?.[1]),
+    });
   } catch (error) {
     const { exit, message } = consoleFailure(error);
     const suggestions = exit === 'denied' ? suggestionsFor(name, access) : [];
@@ -77,8 +91,9 @@ export const act: ConsoleApi['act'] = async (name, body, access) => {
   };
   try {
     params = parseParams(body);
-    if (access.refusal !== undefined) throw new Failure('denied', access.refusal);
-    const result = await perform(ACTIONS.get(name), 'action', name, params, access);
+    const refusal = access.readOnlyReason ?? (access.hasLeader ? undefined : 'Actions need a leader.');
+    if (refusal !== undefined) throw new Failure('denied', refusal);
+    const result = await perform(ACTIONS.get(name)?.[0], 'action', name, params, access);
     audit('done');
     return jsonReply(200, result);
   } catch (error) {

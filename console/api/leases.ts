@@ -1,21 +1,9 @@
-/** The screens of leases and of clients. */
+/** The screens of leases. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { Failure, formatLeaseId, formatSize, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
+import { Failure, formatLeaseId, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
 import type { LeaseFacts } from '../../server/http/console/console-port.js';
-import type { Action, Cell } from '../protocol.js';
-import {
-  buttons,
-  code,
-  duration,
-  facts,
-  LIST_REFRESH_MS,
-  notice,
-  PAGE_ROWS,
-  paged,
-  pageLinks,
-  state,
-  table,
-} from './blocks.js';
+import type { Action, Cell, Table } from '../protocol.js';
+import { buttons, clientLink, code, duration, facts, LIST_REFRESH_MS, paged, table, type TableSpec } from './blocks.js';
 import { type Act, encodeName, type Request, type View } from './request.js';
 
 /** How long to wait for the leader, which alone knows the time left. Without a response, the rest is still shown. */
@@ -50,27 +38,21 @@ async function readLeases({ access, cluster }: Request, ids: readonly bigint[]):
       ...lease,
       id: formatLeaseId(ID),
       left: left === undefined ? undefined : duration(Number(left) * 1_000),
-      renewedBy: renewal && code(renewal.caller),
+      renewedBy: renewal && (clientLink(renewal.client) ?? code(renewal.caller)),
       renewed: renewal && { at: Date.now() - renewal.ageMs },
     };
   });
 }
 
-export const leases: View = async (request) => {
-  const { response } = await request.cluster.admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
-  const search = request.text('search').toLowerCase();
-  const all = search === '' ? response.leases : response.leases.filter(({ ID }) => formatLeaseId(ID).includes(search));
-  const { rows, pages } = paged(request, all);
-  const list = table({
-    title: `${pluralize(all.length, 'lease')}, the earliest expiry first`,
-    rows: await readLeases(
-      request,
-      rows.map(({ ID }) => ID),
-    ),
-    pages,
+export async function leaseTable(
+  request: Request,
+  ids: readonly bigint[],
+  texts: Omit<TableSpec<Lease>, 'rows' | 'id' | 'columns'>,
+): Promise<Table> {
+  return table<Lease>({
+    ...texts,
+    rows: await readLeases(request, ids),
     id: ({ id }) => id,
-    empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
-    example: 'quoratectl leases grant 60',
     columns: {
       Lease: ({ id }) => code(id, { screen: 'lease', lease: id }),
       'Time left': ({ left }) => left,
@@ -82,6 +64,23 @@ export const leases: View = async (request) => {
       Actions: (one) => buttons(revokeAction(one)),
     },
   });
+}
+
+export const leases: View = async (request) => {
+  const { response } = await request.cluster.admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
+  const search = request.text('search').toLowerCase();
+  const all = search === '' ? response.leases : response.leases.filter(({ ID }) => formatLeaseId(ID).includes(search));
+  const { rows, pages } = paged(request, all);
+  const list = await leaseTable(
+    request,
+    rows.map(({ ID }) => ID),
+    {
+      title: `${pluralize(all.length, 'lease')}, the earliest expiry first`,
+      pages,
+      empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
+      example: 'quoratectl leases grant 60',
+    },
+  );
   return {
     title: 'Leases',
     filters: [{ name: 'search', label: 'Lease ID' }],
@@ -136,49 +135,4 @@ export const revokeLease: Act = async (request) => {
   const ID = parseLeaseId('lease', request.required('lease'));
   await request.cluster.admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID });
   return { done: `The lease ${formatLeaseId(ID)} was revoked.`, to: { screen: 'leases' } };
-};
-
-export const clients: View = async (request) => {
-  const { access } = request;
-  const sessions = access.sessions(request.number('from', 0), PAGE_ROWS + 1);
-  const members = await access.watches();
-  const streams = members
-    .flatMap(({ member, streams: own }) => own.map((stream, place) => ({ ...stream, member, place })))
-    .toSorted((a, b) => b.lag - a.lag || b.queuedBytes - a.queuedBytes);
-  return {
-    title: 'Clients',
-    blocks: [
-      table({
-        title: 'Sessions',
-        rows: sessions.slice(0, PAGE_ROWS),
-        id: ({ id }) => id,
-        pages: pageLinks(request, sessions[PAGE_ROWS]?.id),
-        empty: "No session is open. Each client of Quorate's SDK has one; etcd clients have none.",
-        example: "const client = await connect('127.0.0.1:2379', { name: 'billing' })",
-        columns: {
-          Client: ({ clientName }) => code(clientName),
-          Session: ({ id }) => String(id),
-          User: ({ user }) => (user === '' ? undefined : code(user)),
-          'Last write': ({ idleMs }) => (idleMs < 10_000 ? 'within 10s' : `${duration(idleMs)} ago`),
-        },
-      }),
-      table({
-        title: 'Watch streams, the highest lag first',
-        ...paged(request, streams, 'streams'),
-        id: ({ member, place }) => `${member} ${place}`,
-        empty: 'No client is watching.',
-        example: "quoratectl watch --prefix ''",
-        columns: {
-          Client: ({ caller }) => code(caller),
-          Member: ({ member }) => code(member),
-          Watchers: ({ watchers }) => watchers,
-          'Lag in revisions': ({ lag }) => (lag === 0 ? 0 : state('warning', lag.toLocaleString('en'))),
-          Buffered: ({ queuedBytes }) => formatSize(queuedBytes),
-        },
-      }),
-      ...members.flatMap(({ member, problem }) =>
-        problem === undefined ? [] : [notice('warning', `The watch streams of ${member} are missing.`, problem)],
-      ),
-    ],
-  };
 };

@@ -17,9 +17,10 @@ import {
   usageError,
 } from '../../ctl/inspect/index.js';
 import type { FormerHolder } from '../../server/http/console/console-port.js';
-import type { Action, Block, Cell, Notice } from '../protocol.js';
+import type { Action, Block, Cell, Notice, Table } from '../protocol.js';
 import {
   buttons,
+  clientLink,
   code,
   duration,
   NAMESPACE_FILTER,
@@ -33,6 +34,7 @@ import {
 import { type Act, bytesOfId, encodeName, type Request, type View } from './request.js';
 
 const ORDERS = { name: GrantOrder.NAME, waiters: GrantOrder.MOST_AWAITED, oldest: GrantOrder.OLDEST } as const;
+const MATCHES_MAX = 200;
 const DEADLOCKS_MAX = 10;
 const ENDS: Readonly<Record<FormerHolder['end'], Cell>> = {
   released: state('neutral', 'released'),
@@ -41,21 +43,12 @@ const ENDS: Readonly<Record<FormerHolder['end'], Cell>> = {
 };
 
 export const locks: View = async (request) => {
-  const { admin, namespace } = request.cluster;
   const order = request.oneOf('order', ['name', 'waiters', 'oldest']);
-  const { key, rangeEnd } = prefixRange(Buffer.concat([Buffer.from(namespace), bytesOfId(request.text('search'))]));
-  const from = bytesOfId(request.text('from'));
-  const page = order === 'name' ? { name: from.compare(key) > 0 ? from : key } : { name: key, after: from };
-  const { queues, next } = await readGrantPage(
-    admin,
-    { ...page, rangeEnd, order: ORDERS[order], limit: PAGE_ROWS },
-    namespace,
-  );
+  const isSearch = request.text('search') !== '';
+  const { notices, ...page } = await (isSearch ? searchPage : listPage)(request, order);
   const rows = table({
-    title: 'Locks and elections',
-    rows: queues.filter(isInUse),
+    ...{ title: 'Locks and elections', ...page },
     id: ({ fullName }) => encodeName(fullName),
-    pages: pageLinks(request, next && encodeName(next)),
     empty:
       order === 'waiters'
         ? 'No matching lock has waiters.'
@@ -73,7 +66,7 @@ export const locks: View = async (request) => {
   return {
     title: 'Locks and elections',
     filters: [
-      { name: 'search', label: 'Name starts with', placeholder: 'mutex/ or election/' },
+      { name: 'search', label: 'Name contains' },
       {
         name: 'order',
         label: 'Order',
@@ -85,14 +78,56 @@ export const locks: View = async (request) => {
       },
       NAMESPACE_FILTER,
     ],
-    blocks: [...(await deadlockNotices(request, () => true)), rows],
+    blocks: [...(await deadlockNotices(request, () => true)), ...notices, rows],
   };
 };
+
+interface LockPage {
+  readonly rows: readonly Queue[];
+  readonly pages: Table['pages'];
+  readonly notices: readonly Notice[];
+}
+
+async function listPage(request: Request, order: keyof typeof ORDERS): Promise<LockPage> {
+  const { admin, namespace } = request.cluster;
+  const { key, rangeEnd } = prefixRange(Buffer.from(namespace));
+  const from = bytesOfId(request.text('from'));
+  const page = order === 'name' ? { name: from.compare(key) > 0 ? from : key } : { name: key, after: from };
+  const query = { ...page, rangeEnd, order: ORDERS[order], limit: PAGE_ROWS };
+  const { queues, next } = await readGrantPage(admin, query, namespace);
+  return { rows: queues.filter(isInUse), pages: pageLinks(request, next && encodeName(next)), notices: [] };
+}
+
+/** A program spells a lock without its namespace and kind, so the search matches any part of the full name. */
+async function searchPage(request: Request, order: keyof typeof ORDERS): Promise<LockPage> {
+  const { admin, namespace } = request.cluster;
+  const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
+  const search = { prefix: latin1(namespace), part: latin1(request.text('search')), limit: MATCHES_MAX };
+  const names = request.access.searchLocks(search);
+  const found: Queue[] = [];
+  for (const name of names)
+    found.push(...(await readGrantPage(admin, { name: Buffer.from(name, 'latin1') }, namespace)).queues);
+  const weightOf = ({ waitingCount, granted }: Queue): number =>
+    ({ name: 0, waiters: waitingCount, oldest: granted[0]?.ageMs ?? 0 })[order];
+  const matches = found.filter((one) => isInUse(one) && (order !== 'waiters' || one.waitingCount > 0));
+  return {
+    ...paged(
+      request,
+      matches.toSorted((a, b) => weightOf(b) - weightOf(a)),
+    ),
+    notices: names.length < MATCHES_MAX ? [] : [notice('neutral', `Only the first ${MATCHES_MAX} matches are listed.`)],
+  };
+}
+
+/** Links to the client's screen, unless the client has no name. */
+function clientCell(entry: QueueEntry): Cell {
+  return clientLink(entry.metadata) ?? code(describeClient(entry));
+}
 
 function holdersCell([first, ...others]: readonly QueueEntry[]): Cell {
   if (first === undefined) return null;
   if (first.isInLockDelay) return state('warning', 'lock-delay');
-  return code(others.length === 0 ? describeClient(first) : `${describeClient(first)} and ${others.length} more`);
+  return others.length === 0 ? clientCell(first) : code(`${describeClient(first)} and ${others.length} more`);
 }
 
 /** A cycle can span all namespaces, so it is shown only to users who may read all locks. */
@@ -119,7 +154,7 @@ export const lock: View = async (request) => {
     id: ({ token }) => token,
     empty: 'The lock is free.',
     columns: {
-      Holder: (holder) => code(describeClient(holder)),
+      Holder: clientCell,
       State: ({ isInLockDelay, isShared }) =>
         isInLockDelay ? state('warning', 'lost, in lock-delay') : state('good', isShared ? 'shared' : 'exclusive'),
       Token: ({ token }) => token,
@@ -135,7 +170,7 @@ export const lock: View = async (request) => {
     id: ({ attempt }) => attempt,
     empty: 'No client is waiting.',
     columns: {
-      Waiter: (one) => code(describeClient(one)),
+      Waiter: clientCell,
       'Waiting for': ageText,
       Priority: ({ priority }) => priority,
       Lease: leaseOf,
@@ -197,7 +232,6 @@ function forceAction(fullName: Buffer, holder: QueueEntry): Action {
     question: `Take the lock from ${describeClient(holder)}?`,
     consequence: `The holder may keep running until it is notified. The cluster rejects writes that are fenced with its token ${holder.token}.`,
     typed: formatBytes(fullName),
-    needsRoot: true,
   };
 }
 

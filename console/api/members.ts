@@ -13,7 +13,7 @@ import {
 } from '../../ctl/inspect/index.js';
 import type { Action, Diagram, Tone } from '../protocol.js';
 import { buttons, code, duration, notice, paged, state, table } from './blocks.js';
-import { findingNotices } from './findings.js';
+import { findingBlocks } from './findings.js';
 import type { Act, Request, View } from './request.js';
 
 export const members: View = async (request) => {
@@ -46,7 +46,7 @@ export const members: View = async (request) => {
     },
   });
   const legend = notice('neutral', 'Lag counts log entries. Times are the 99th percentile of the last minute.');
-  const conflicts = findingNotices(clusterFindings({ members: all, endpoints }));
+  const conflicts = findingBlocks(clusterFindings({ members: all, endpoints }));
   return { title: 'Members', blocks: [...conflicts, diagramOf(all, lagOf), rows, legend] };
 };
 
@@ -100,7 +100,6 @@ function transferAction({ id, name }: MemberView): Action {
     args: { member: id },
     question: `Transfer the leadership to ${name}?`,
     consequence: 'Writes pause briefly during the transfer. Locks and leases stay valid.',
-    needsRoot: true,
   };
 }
 
@@ -113,7 +112,6 @@ function removeAction({ id, name }: MemberView): Action {
     consequence:
       'The member stops, and its data directory cannot be used again. To return, it must join as a new member.',
     typed: name,
-    needsRoot: true,
   };
 }
 

@@ -2,14 +2,17 @@
 import {
   collectClusterView,
   collectedMembers,
-  formatConclusion,
+  type ClusterView,
+  type Finding,
+  summarizeMembers,
   formatSize,
   pluralize,
   runChecks,
 } from '../../ctl/inspect/index.js';
+import type { Block } from '../protocol.js';
 import { facts, notice } from './blocks.js';
 import { sampleOf } from './charts.js';
-import { findingNotices } from './findings.js';
+import { findingBlocks, SIZES } from './findings.js';
 import type { View } from './request.js';
 
 const FINDINGS_MAX = 20;
@@ -17,24 +20,36 @@ const FINDINGS_MAX = 20;
 export const overview: View = async ({ cluster, access }) => {
   const view = await collectClusterView(cluster, collectedMembers);
   const findings = runChecks(view);
-  const level = findings[0]?.level ?? 'hint';
+  const blocks = findingBlocks(findings);
   const own = view.members.find(({ status }) => status !== undefined)?.report;
-  const omitted = findings.length - FINDINGS_MAX;
+  const omitted = blocks.length - FINDINGS_MAX;
   return {
     title: 'Overview',
     blocks: [
-      notice(level === 'hint' ? 'good' : level, formatConclusion(view, findings)),
-      ...findingNotices(findings.slice(0, FINDINGS_MAX)),
+      verdictOf(view, findings),
+      ...blocks.slice(0, FINDINGS_MAX),
       ...(omitted > 0 ? [notice('neutral', `\`quoratectl doctor\` lists ${pluralize(omitted, 'more finding')}.`)] : []),
       sampleOf(view.members, access.lockWaiters()),
       facts({
         Revision: own?.header.revision,
         'Raft term': own?.header.raftTerm,
         Sessions: own?.sessions,
-        Data:
-          own && `${formatSize(own.quotaUsedBytes)}${own.quotaBytes > 0 ? ` of ${formatSize(own.quotaBytes)}` : ''}`,
+        Data: own && {
+          text: `${formatSize(own.quotaUsedBytes)}${own.quotaBytes > 0 ? ` of ${formatSize(own.quotaBytes)}` : ''}`,
+          to: SIZES,
+        },
         Release: own?.version,
       }),
     ],
   };
 };
+
+function verdictOf(view: ClusterView, findings: readonly Finding[]): Block {
+  const text = summarizeMembers(view);
+  const critical = findings.find(({ level }) => level === 'critical');
+  if (critical !== undefined)
+    return { kind: 'verdict', tone: 'critical', title: `Critical: ${critical.headline ?? critical.what}`, text };
+  const warnings = findings.filter(({ level }) => level === 'warning').length;
+  if (warnings === 0) return { kind: 'verdict', tone: 'good', title: 'Healthy', text };
+  return { kind: 'verdict', tone: 'warning', title: `Working, with ${pluralize(warnings, 'warning')}`, text };
+}

@@ -2,8 +2,8 @@
 import { diffLines } from 'diff';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { Block, Cell, Notice, Table } from '../protocol.js';
-import { CellView, Icon, TextView } from './cells.js';
+import type { Block, Cell, FindingBlock, Notice, Table } from '../protocol.js';
+import { CellView, Icon, Prose, TextView } from './cells.js';
 import { Charts } from './charts.js';
 import { DiagramView, TimelineView } from './graphics.js';
 import { hrefOf } from './routes.js';
@@ -19,6 +19,18 @@ export function BlockView({ block }: { readonly block: Block }): JSX.Element {
       return <TableView {...block} />;
     case 'notice':
       return <NoticeView {...block} />;
+    case 'finding':
+      return <FindingView {...block} />;
+    case 'verdict':
+      return (
+        <div class={`card verdict ${block.tone}`}>
+          <Icon tone={block.tone} />
+          <div>
+            <h2>{block.title}</h2>
+            <p class="muted">{block.text}</p>
+          </div>
+        </div>
+      );
     case 'charts':
       return <Charts sample={block} />;
     case 'diagram':
@@ -72,13 +84,45 @@ export function NoticeView({ tone, title, lines }: Omit<Notice, 'kind'>): JSX.El
     <div class={`card notice ${tone}`}>
       <Icon tone={tone} />
       <div>
-        <p class="title">{title}</p>
+        <p class="title">
+          <Prose text={title} />
+        </p>
         {lines.map((line, place) => (
-          <p key={place}>
-            <CellView cell={line} />
-          </p>
+          <p key={place}>{typeof line === 'string' ? <Prose text={line} /> : <CellView cell={line} />}</p>
         ))}
       </div>
+    </div>
+  );
+}
+
+function FindingView({ tone, title, subjects, descriptions, effect, advice }: FindingBlock): JSX.Element {
+  const parts = { Finding: descriptions, Effect: [effect], 'What to do': [advice] };
+  return (
+    <div class={`card notice finding ${tone}`}>
+      <Icon tone={tone} />
+      <details>
+        <summary>{title}</summary>
+        <dl>
+          {Object.entries(parts).map(
+            ([label, texts]) =>
+              texts[0] && (
+                <div key={label}>
+                  <dt>{label}</dt>
+                  {texts.map((text, place) => (
+                    <dd key={place}>
+                      <Prose text={text} />
+                    </dd>
+                  ))}
+                </div>
+              ),
+          )}
+        </dl>
+      </details>
+      <p class="subjects">
+        {subjects.map((subject, place) => (
+          <TextView key={place} {...subject} />
+        ))}
+      </p>
     </div>
   );
 }

@@ -7,12 +7,12 @@ import { hrefOf } from './routes.js';
 export interface PageContext {
   /** How far the member's clock is ahead of this machine's. */
   readonly aheadMs: number;
-  /** Returns why an action is disabled, or undefined if it is not. */
-  readonly refusalOf: (action: Action) => string | undefined;
+  /** Why the actions are disabled for now, or undefined if they are not. */
+  readonly refusal: string | undefined;
   readonly ask: (action: Action) => void;
 }
 
-export const Page = createContext<PageContext>({ aheadMs: 0, refusalOf: () => undefined, ask: () => undefined });
+export const Page = createContext<PageContext>({ aheadMs: 0, refusal: undefined, ask: () => undefined });
 
 /** Each tone has its own shape, so that no state is shown by colour alone. */
 export const ICONS: Readonly<Record<Tone, string>> = {
@@ -52,15 +52,15 @@ export function CellView({ cell }: { readonly cell: Cell }): JSX.Element {
 
 /** A disabled button stays focusable and opens its dialog, which names the reason. A phone cannot show a tooltip. */
 export function Buttons({ actions }: { readonly actions: readonly Action[] }): JSX.Element {
-  const { refusalOf, ask } = useContext(Page);
+  const { refusal, ask } = useContext(Page);
   return (
     <span class="buttons">
       {actions.map((action) => (
         <button
           key={action.name}
           type="button"
-          aria-disabled={refusalOf(action) !== undefined}
-          title={refusalOf(action)}
+          aria-disabled={refusal !== undefined}
+          title={refusal}
           onClick={() => ask(action)}
         >
           {action.label}
@@ -96,10 +96,27 @@ export function clockText(at: number): string {
   return new Date(at).toLocaleTimeString('en-GB');
 }
 
+/** Returns the browser's time zone at this time, such as UTC or GMT+9. */
+export function zoneText(at: number): string {
+  return new Date(at).toLocaleTimeString('en-GB', { timeZoneName: 'short' }).replace(/^\S+\s/, '');
+}
+
+/** Formats a time with its zone, and with its date if `isFar`. */
+export function timeText(at: number, isFar = false): string {
+  return `${isFar ? new Date(at).toLocaleString('sv-SE') : clockText(at)} ${zoneText(at)}`;
+}
+
+/** Shows the parts of a text between backticks as code. */
+export function Prose({ text }: { readonly text: string }): JSX.Element {
+  return (
+    <>{text.split(/`([^`]+)`/).map((part, place) => (place % 2 === 0 ? part : <code key={place}>{part}</code>))}</>
+  );
+}
+
 function Time({ at }: { readonly at: number }): JSX.Element {
   const agoMs = useNow() + useContext(Page).aheadMs - at;
   const date = new Date(at);
-  const exact = Math.abs(agoMs) < 43_200_000 ? clockText(at) : date.toLocaleString('sv-SE');
+  const exact = timeText(at, Math.abs(agoMs) >= 43_200_000);
   return (
     <time dateTime={date.toJSON() ?? undefined}>
       {exact} <span class="muted">{agoMs < -500 ? `in ${spanText(agoMs)}` : `${spanText(agoMs)} ago`}</span>

@@ -17,7 +17,7 @@ export function sentence(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith('.') ? '' : '.');
 }
 
-export function Login({ onDone }: { readonly onDone: () => void }): JSX.Element {
+export function Login({ hasDraft, onDone }: { readonly hasDraft: boolean; readonly onDone: () => void }): JSX.Element {
   const [error, setError] = useState<string | undefined>(undefined);
   const submit = async (form: HTMLFormElement): Promise<void> => {
     const { reply } = await post<ActionReply>('login', Object.fromEntries(new FormData(form)));
@@ -34,6 +34,7 @@ export function Login({ onDone }: { readonly onDone: () => void }): JSX.Element 
         }}
       >
         <h1>Log in to Quorate</h1>
+        {hasDraft && <p>Your login has expired. Log in again to continue where you were.</p>}
         <label>
           User
           <input name="user" autocomplete="username" autocapitalize="none" required />
@@ -108,16 +109,19 @@ export function Filters({
 
 interface ConfirmationProps {
   readonly action: Action;
+  /** The user's input. The caller keeps it, so that it outlives the dialog when the login expires. */
+  readonly text: string;
+  readonly setText: (text: string) => void;
+  readonly onLoginExpired: () => void;
   /** Called when the dialog has closed, with the reply if the action was done. */
   readonly onClose: (reply: ActionReply | undefined) => void;
 }
 
-export function Confirmation({ action, onClose }: ConfirmationProps): JSX.Element {
+export function Confirmation({ action, text, setText, onLoginExpired, onClose }: ConfirmationProps): JSX.Element {
   const { name, label, args, question, consequence, typed, content } = action;
-  const refusal = useContext(Page).refusalOf(action);
+  const { refusal } = useContext(Page);
   const dialog = useRef<HTMLDialogElement>(null);
   const done = useRef<ActionReply | undefined>(undefined);
-  const [text, setText] = useState(content ?? '');
   const [{ isBusy, error }, setProgress] = useState<{ isBusy: boolean; error?: string }>({ isBusy: false });
   useEffect(() => dialog.current?.showModal(), []);
   const isReady = refusal === undefined && !isBusy && (typed === undefined ? text !== content : text === typed);
@@ -128,6 +132,7 @@ export function Confirmation({ action, onClose }: ConfirmationProps): JSX.Elemen
       ...args,
       ...(content !== undefined && { value: text }),
     });
+    if (status === 401) onLoginExpired();
     if (reply.error !== undefined) {
       const doubt = status === NO_RESPONSE ? ', so the action may or may not have happened' : '';
       return setProgress({ isBusy: false, error: reply.error + doubt });

@@ -1,7 +1,7 @@
 /** The diagram of the cluster, and timelines. The table next to each of them has the same facts as text. */
 import type { JSX } from 'preact';
 import type { Diagram, Timeline } from '../protocol.js';
-import { clockText, Icon, ICONS } from './cells.js';
+import { Icon, ICONS, timeText } from './cells.js';
 
 const NAME_LENGTH_MAX = 14;
 const NODE = { width: 124, height: 60 } as const;
@@ -86,8 +86,7 @@ export function TimelineView({ title, spans }: Timeline): JSX.Element {
   const start = spans.reduce((min, { from }) => Math.min(min, from), Infinity);
   const end = spans.reduce((max, { to }) => Math.max(max, to), start + 1_000);
   const share = (ms: number): string => `${(100 * ms) / (end - start)}%`;
-  const label = (at: number): string =>
-    end - start < 43_200_000 ? clockText(at) : new Date(at).toLocaleString('sv-SE');
+  const label = (at: number): string => timeText(at, end - start >= 43_200_000);
   return (
     <section>
       <h2>{title}</h2>

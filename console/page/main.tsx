@@ -3,26 +3,30 @@ import { type JSX, render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Action, ActionReply, Filter, Route, Session } from '../protocol.js';
 import { BlockView, NoticeView } from './blocks.js';
-import { Buttons, clockText, Page, spanText, TextView, useNow } from './cells.js';
+import { Buttons, Page, spanText, TextView, timeText, useNow } from './cells.js';
 import { Confirmation, Filters, Login, sentence } from './forms.js';
 import { post, useView, type ViewState } from './requests.js';
 import { hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.js';
 
 const THEMES = ['system', 'light', 'dark'] as const;
+/** For a request that the member's origin check has refused. The page and the API have the same origin in the browser. */
+const PROXY_ADVICE =
+  'A reverse proxy has probably replaced the Host header. Make it pass the header on, in nginx with ' +
+  '`proxy_set_header Host $http_host;`, or start the members with that flag.';
 
 function Console(): JSX.Element {
   const route = useRoute();
   const [state, reload] = useView(route);
   const [action, setAction] = useState<Action | undefined>(undefined);
   const [result, setResult] = useState<{ readonly text: string; readonly href: string } | undefined>(undefined);
-  if (state.failure?.status === 401) return <Login onDone={reload} />;
+  const [draft, setDraft] = useState('');
+  if (state.failure?.status === 401) return <Login hasDraft={action !== undefined} onDone={reload} />;
   const { session, failure, aheadMs = 0 } = state;
-  const refusalOf = ({ needsRoot }: Action): string | undefined => {
-    if (failure !== undefined) return 'The data on this screen is out of date.';
-    return (
-      session?.refusal ??
-      (needsRoot === true && session?.isRoot === false ? 'This action needs the root role.' : undefined)
-    );
+  const noLeader = session?.hasLeader === false ? 'Actions need a leader.' : undefined;
+  const refusal = failure === undefined ? noLeader : 'The data on this screen is out of date.';
+  const ask = (asked: Action): void => {
+    setAction(asked);
+    setDraft(asked.content ?? '');
   };
   const onClose = (reply: ActionReply | undefined): void => {
     setAction(undefined);
@@ -33,7 +37,7 @@ function Console(): JSX.Element {
     else location.hash = href;
   };
   return (
-    <Page.Provider value={{ aheadMs, refusalOf, ask: setAction }}>
+    <Page.Provider value={{ aheadMs, refusal, ask }}>
       <Sidebar route={route} session={session} onLogout={reload} />
       <main>
         <div role="status" class="banners">
@@ -54,7 +58,9 @@ function Console(): JSX.Element {
           reload={reload}
         />
       </main>
-      {action !== undefined && <Confirmation action={action} onClose={onClose} />}
+      {action !== undefined && (
+        <Confirmation action={action} text={draft} setText={setDraft} onLoginExpired={reload} onClose={onClose} />
+      )}
     </Page.Provider>
   );
 }
@@ -63,7 +69,7 @@ function Stale({ loadedAt = 0, failure }: ViewState): JSX.Element {
   const age = spanText(useNow() - loadedAt);
   return (
     <div>
-      <NoticeView tone="critical" title={`The data is from ${clockText(loadedAt)}: ${failure?.error}.`} lines={[]} />
+      <NoticeView tone="critical" title={`The data is from ${timeText(loadedAt)}: ${failure?.error}.`} lines={[]} />
       {/* A screen reader announces the banner once, and not every second. */}
       <p class="muted" aria-hidden="true">
         Retrying. No new data for {age}.
@@ -116,7 +122,7 @@ function Content({
       </header>
       {filters.current !== undefined && <Filters filters={filters.current} route={route} />}
       {screen?.blocks.map((block) => (
-        <BlockView key={keyOf(block.kind)} block={block} />
+        <BlockView key={keyOf(block.kind === 'finding' ? block.id : block.kind)} block={block} />
       ))}
       {screen === undefined && failure === undefined && <div class="card skeleton" />}
       {screen === undefined && failure !== undefined && (
@@ -126,6 +132,7 @@ function Content({
             title={sentence(failure.error ?? '')}
             lines={[
               ...(failure.suggestions?.length ? ['You may read these prefixes:', ...failure.suggestions] : []),
+              ...(failure.status === 403 && failure.session === undefined ? [PROXY_ADVICE] : []),
               ...(failure.session ? [`Reported by ${session?.member}.`] : []),
             ]}
           />
@@ -142,6 +149,10 @@ function Content({
 
 function sectionOf({ screen }: Route): (typeof SECTIONS)[number] | undefined {
   return SECTIONS.find((section) => section.screen === screen || ('detail' in section && section.detail === screen));
+}
+
+function countText(count: number | undefined): string {
+  return count ? count.toLocaleString('en', { notation: 'compact' }) : '';
 }
 
 function Sidebar({
@@ -164,7 +175,8 @@ function Sidebar({
       <p class="brand">
         <img src="icon.svg" alt="" width="20" height="20" />
         <strong>Quorate</strong>
-        <span class="muted">{session?.member}</span>
+        <span class="cluster">{session?.cluster}</span>
+        <span class="muted">{session && `via ${session.member}`}</span>
       </p>
       <nav aria-label="Screens">
         {SECTIONS.map((section) => (
@@ -174,10 +186,11 @@ function Sidebar({
             aria-current={section === sectionOf(route) ? 'page' : undefined}
             title={`Shortcut: g ${section.key}`}
           >
-            {section.label}
+            {section.label} <span class="count">{countText(session?.counts[section.screen])}</span>
           </a>
         ))}
       </nav>
+      {session?.readOnlyReason !== undefined && <p class="muted read-only">Read-only. {session.readOnlyReason}</p>}
       <p class="buttons">
         <button type="button" onClick={() => setTheme(THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length] ?? 'system')}>
           Theme: {theme}
@@ -193,4 +206,5 @@ function Sidebar({
 }
 
 installShortcuts();
+document.body.replaceChildren();
 render(<Console />, document.body);

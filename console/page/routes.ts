@@ -12,9 +12,9 @@ export const SECTIONS = [
   { screen: 'services', label: 'Services', key: 'v', detail: 'service' },
   { screen: 'partitions', label: 'Partitions', key: 'p', detail: 'partition-set' },
   { screen: 'queues', label: 'Queues', key: 'q', detail: 'queue' },
-  { screen: 'feeds', label: 'Feeds', key: 'f' },
+  { screen: 'feeds', label: 'Feeds', key: 'f', detail: 'feed' },
   { screen: 'leases', label: 'Leases', key: 't', detail: 'lease' },
-  { screen: 'clients', label: 'Clients', key: 'c' },
+  { screen: 'clients', label: 'Clients', key: 'c', detail: 'client' },
   { screen: 'events', label: 'Events', key: 'e' },
 ] as const satisfies readonly { screen: string; label: string; key: string; detail?: string }[];
 

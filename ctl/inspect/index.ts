@@ -14,11 +14,11 @@ export {
 } from '../output/text.js';
 export type { ClusterAccess } from './cluster.js';
 export { type Deadlock, deadlockText, findDeadlocks } from './deadlocks.js';
-export { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from './doctor/cluster-view.js';
+export { appliedOf, type ClusterView, isReachable, leaderOf, type MemberView, roleOf } from './doctor/cluster-view.js';
 export { clusterFindings } from './doctor/clusters.js';
 export { collectClusterView } from './doctor/collect.js';
-export { formatConclusion, runChecks } from './doctor/conclusion.js';
-export type { Finding } from './doctor/finding.js';
+export { runChecks, summarizeMembers } from './doctor/conclusion.js';
+export type { Finding, Subject } from './doctor/finding.js';
 export { collectedMembers, SILENCE_MS } from './doctor/relay.js';
 export { type FeedInfo, feeds } from './feeds.js';
 export {
@@ -29,6 +29,7 @@ export {
   type QueueEntry,
   readContendedQueues,
   readGrantPage,
+  splitFullName,
 } from './grants.js';
 export { type Change, readHistory } from './key-history.js';
 export { listDir } from './key-tree.js';

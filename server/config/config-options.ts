@@ -7,6 +7,8 @@ import { parseTokenKind } from './auth-token.js';
 import { parseClientUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
 import { cipherSuite } from '../tls/cipher-suites.js';
 
+export const DEFAULT_CLUSTER_TOKEN = 'quorate-cluster';
+
 const mebibyte = 1024 * 1024;
 
 /** Maps etcd's additional log levels to the nearest Quorate level. */
@@ -47,8 +49,8 @@ const bootstrapOptions = {
     .prefault('new')
     .describe('Bootstrap a cluster (new) or join a running cluster (existing)'),
   'initial-cluster-token': matching(/^[!-~]{1,128}$/, '1 to 128 printable ASCII characters without spaces')
-    .prefault('quorate-cluster')
-    .describe('Token that gives clusters with the same peer URLs different IDs'),
+    .prefault(DEFAULT_CLUSTER_TOKEN)
+    .describe('Token that gives clusters with the same peer URLs different IDs. The console shows it as their name'),
   'discovery-srv': matching(/^([a-zA-Z0-9._-]{1,200})?$/, 'a DNS domain')
     .prefault('')
     .describe('DNS domain whose SRV records list the initial members. Replaces --initial-cluster'),

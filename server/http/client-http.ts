@@ -143,9 +143,11 @@ export class ClientHttp {
       .catch((error: unknown) => replyInternalError(exchangeOn(request, socket), error, this.#deps.logger));
   }
 
-  #refusalOf({ headers, socket, url = '' }: IncomingMessage): Answer | undefined {
+  #refusalOf({ headers, socket, method, url = '' }: IncomingMessage): Answer | undefined {
     const { originCheck, routes } = this.#deps;
-    const refusal = originCheck.checkOrigin(headers);
+    // The console's script has no data, and a browser requests it with an Origin. It must load to show a refusal.
+    const isConsoleScript = method === 'GET' && url === '/console/main.js';
+    const refusal = isConsoleScript ? undefined : originCheck.checkOrigin(headers);
     // Skip the Host check (against DNS rebinding) for probe routes, and for TLS, which verifies the host name.
     if (refusal !== undefined || routes.has(url) || socket instanceof TLSSocket) return refusal;
     // A browser cannot connect to a Unix socket.

@@ -8,6 +8,7 @@ import type { HeapAccount } from '../lib/heap-account.js';
 import { OriginCheck } from '../http/origin-check.js';
 import type { ProbeServer } from '../http/probe-server.js';
 import { receiveOverheadBytes } from '../rpc/client-services.js';
+import { DEFAULT_CLUSTER_TOKEN } from '../config/config-options.js';
 import type { Stats } from '../stats/stats.js';
 import { NodeAuthMember } from '../member/auth/auth-member.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
@@ -50,7 +51,7 @@ export function openClientPort(deps: ClientPortDeps, config: ServerConfig): Prom
   const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs });
   const auth = new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: deps.tokens, logger });
   const watchCalls = new WatchCalls();
-  const sources = { ...deps, name: config.name, auth, watchCalls };
+  const sources = { ...deps, name: config.name, clusterName: clusterNameOf(config, clusterId), auth, watchCalls };
   // The consoles of other members need this even if this member serves none.
   deps.peerReports.acceptTasks((task) => performTask(sources, task));
   const { console: mode = 'auto' } = config;
@@ -112,4 +113,11 @@ function plainHttpOf(config: ServerConfig, deps: Omit<ClientHttpDeps, 'originChe
   ].flatMap(({ host, path }) => (path === undefined ? [host] : []));
   const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
   return new ClientHttp({ ...deps, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
+}
+
+/** Returns the cluster token if the operator has chosen one, or else the name of the StatefulSet, or the cluster's ID. */
+function clusterNameOf({ initialClusterToken, joinsByItself, name }: ServerConfig, clusterId: bigint): string {
+  if (initialClusterToken !== DEFAULT_CLUSTER_TOKEN) return initialClusterToken;
+  if (!joinsByItself) return `cluster ${clusterId.toString(16)}`;
+  return [process.env['POD_NAMESPACE'], name.replace(/-\d+$/, '')].filter(Boolean).join('/');
 }

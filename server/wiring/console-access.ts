@@ -3,11 +3,13 @@ import type { Socket } from 'node:net';
 import type { DelegateReply } from '@quorate/proto/quorate/internal/peer.js';
 import type { ConsoleDeps } from '../http/console/console-http.js';
 import type { ConsoleAccess, LeaseFacts, MemberWatches, SessionFacts } from '../http/console/console-port.js';
+import { byteStringFrom } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { messageOf, QuorateError } from '../lib/quorate-error.js';
+import { parseRenewerLabel } from '../lib/renewer-label.js';
 import type { AuthMember } from '../member/auth/auth-member.js';
-import type { Diagnosis } from '../member/diagnosis/diagnosis.js';
+import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import { outcomeToError } from '../member/requests.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
@@ -19,11 +21,14 @@ import type { StartGate } from '../rpc/call/start-gate.js';
 import type { DelegatedTask, PeerReports } from '../rpc/peer/peer-reports.js';
 import type { WatchCalls } from '../rpc/watch/watch-service.js';
 import type { Action } from '../state/auth/authorize.js';
+import { authorizeAtEntry } from '../state/auth/entry-rules.js';
 import type { Caller } from '../state/model/caller.js';
 import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
+import { locksOfClient, mayReadLock, searchLocks } from './console-locks.js';
 
 export interface ConsoleSources {
   readonly name: string;
+  readonly clusterName: string;
   readonly node: RaftNode;
   readonly member: KvMember;
   readonly auth: AuthMember;
@@ -37,20 +42,32 @@ export interface ConsoleSources {
 }
 
 const ADMINISTER = { kind: 'administer' } as const;
-const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false };
+const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false, client: '' };
 /** The most watch streams that one member lists. */
 const WATCH_STREAMS_MAX = 200;
 const CATCH_UP_MS = 3_000;
 const READABLE_MAX = 20;
+/** The random ID that the SDK appends to its name in a session. */
+const SESSION_SUFFIX = / [\da-f]{16}$/;
 
 /** Does the part of a console's request that only this member can do. The member that serves the console has authorized it. */
 export async function performTask(sources: ConsoleSources, task: DelegatedTask): Promise<DelegateReply> {
   const { member, diagnosis, watchCalls } = sources;
   if (task.transferTo !== 0n) await member.admin.moveLeader(task.transferTo);
+  const leases = task.client === '' ? task.leases : leasesRenewedBy(sources.node, task.client);
   return {
-    renewals: diagnosis.renewals(task.leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
+    renewals: diagnosis.renewals(leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
     watches: task.watches ? watchCalls.slowest(WATCH_STREAMS_MAX) : [],
   };
+}
+
+function leasesRenewedBy(node: RaftNode, client: string): readonly bigint[] {
+  const found: bigint[] = [];
+  for (const { id } of node.machine.leases.all()) {
+    if (found.length === RENEWALS_MAX) break;
+    if (parseRenewerLabel(node.timedLease(id)?.renewedBy ?? '').client === client) found.push(id);
+  }
+  return found;
 }
 
 export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTransport): ConsoleDeps['open'] {
@@ -75,6 +92,8 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
     need({ kind: 'anyUser' });
     return {
       member: sources.name,
+      cluster: sources.clusterName,
+      ...stateReaders(node, caller),
       user: node.machine.auth.isEnabled ? user : undefined,
       isRoot: sources.diagnosis.isRoot(caller),
       readable: readableKeys(node, caller),
@@ -87,10 +106,9 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
         need({ kind: 'readGrants', key: name, rangeEnd: '' });
         return grantStats.formerHolders(name);
       },
-      lease: (id) => leaseFacts(node, caller, id),
-      sessions(from, limit) {
-        need(ADMINISTER);
-        return openSessions(node, from, limit);
+      async leasesOf(client) {
+        await needRoot();
+        return (await delegate(node.leader, { client })).renewals.map(({ lease }) => lease);
       },
       async renewals(leases) {
         await needRoot();
@@ -110,7 +128,39 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
         await needRoot();
         await delegate(node.leader, { transferTo });
       },
-    } satisfies Omit<ConsoleAccess, 'refusal'>;
+    } satisfies Omit<ConsoleAccess, 'readOnlyReason'>;
+  };
+}
+
+type StateReaders = Pick<
+  ConsoleAccess,
+  'counts' | 'mayWrite' | 'mayRevoke' | 'searchLocks' | 'locksOf' | 'lease' | 'sessions'
+>;
+
+/** The functions that only read this member's state machine. */
+function stateReaders(node: RaftNode, caller: Caller): StateReaders {
+  const may = (action: Action): boolean => node.machine.authorize(caller, action) === undefined;
+  return {
+    counts() {
+      const { machine } = node;
+      const members = machine.members().length;
+      if (!may(ADMINISTER)) return { members };
+      const { grants, leases, sessions, liveKeyCount: keys } = machine;
+      return { members, keys, locks: grants.size, leases: leases.size, clients: sessions.openCount };
+    },
+    mayWrite: ({ key, rangeEnd }) =>
+      may({ kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv: false }),
+    mayRevoke(id) {
+      const action = { kind: 'leaseRevoke', id } as const;
+      return may(action) && authorizeAtEntry(node.machine, caller, action) === undefined;
+    },
+    searchLocks: (search) => searchLocks(node.machine, caller, search),
+    locksOf: (client, limit) => locksOfClient(node.machine, caller, byteStringFrom(Buffer.from(client)), limit),
+    lease: (id) => leaseFacts(node, caller, id),
+    sessions(from, limit, client) {
+      assertAllowed(node, caller, ADMINISTER);
+      return openSessions(node, from, limit, client);
+    },
   };
 }
 
@@ -147,12 +197,10 @@ function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | un
   assertAllowed(node, caller, { kind: 'readLease', id });
   const lease = machine.leases.get(id);
   if (lease === undefined) return undefined;
-  const mayRead = (key: string): boolean =>
-    machine.authorize(caller, { kind: 'readGrants', key, rangeEnd: '' }) === undefined;
   return {
     ttlMs: lease.ttlMs,
     keyCount: machine.leases.keyCount(id),
-    locks: machine.grants.namesOnLease(id).filter(mayRead),
+    locks: machine.grants.namesOnLease(id).filter((name) => mayReadLock(machine, caller, name)),
     keys: () => {
       assertAllowed(node, caller, { kind: 'readLease', id });
       return node.machine.leases.keysOf(id);
@@ -160,13 +208,14 @@ function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | un
   };
 }
 
-function openSessions({ machine }: RaftNode, from: number, limit: number): readonly SessionFacts[] {
+function openSessions({ machine }: RaftNode, from: number, limit: number, client?: string): readonly SessionFacts[] {
   const { sessions, auth } = machine;
   const found: SessionFacts[] = [];
   for (const { info } of sessions.all()) {
     if (found.length === limit) break;
-    const { id, clientName, user, settled, contactMs } = info;
-    if (id < from || settled === SETTLED_WHEN_CLOSED) continue;
+    const { id, user, settled, contactMs } = info;
+    const clientName = info.clientName.replace(SESSION_SUFFIX, '');
+    if (id < from || settled === SETTLED_WHEN_CLOSED || (client ?? clientName) !== clientName) continue;
     found.push({ id, clientName, user: auth.userWithId(user)?.name ?? '', idleMs: sessions.timeMs - contactMs });
   }
   return found;

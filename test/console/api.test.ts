@@ -5,6 +5,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';
+import type { Screen, Table } from '../../console/protocol.js';
 import { requirePeer } from '../harness/etcd.js';
 import { type Address, allScreens } from './browser.js';
 import { type Demo, startDemo } from './demo.js';
@@ -35,6 +36,16 @@ async function start(flags = {}) {
   await client.close();
   const deleteKey = (headers?: Record<string, string>) => call('action/delete-key', { key: 'k', revision }, headers);
   return { server, base, call, deleteKey, audits };
+}
+
+const screenIn = ({ text }: { text: string }): Screen => JSON.parse(text).screen;
+const actionsIn = ({ text }: { text: string }) =>
+  [...text.matchAll(/"name":"([a-z-]+)","label":"[^"]*","args"/g)].map(([, name]) => name);
+
+/** Returns the text in the first column of each table, by the table's title. */
+function firstColumns(response: { text: string }): Record<string, string[]> {
+  const tables = screenIn(response).blocks.filter((block): block is Table => block.kind === 'table');
+  return Object.fromEntries(tables.map(({ title, rows }) => [title, rows.map(({ cells }) => Object(cells[0]).text)]));
 }
 
 describe.runIf(requirePeer('quorate'))('the web console', () => {
@@ -70,6 +81,78 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     expect(preflight.headers.get('access-control-allow-headers')).not.toMatch(/quorate-console|\*/);
     const allowed = await deleteKey();
     expect([allowed.status, allowed.headers.get('access-control-allow-origin')]).toEqual([200, null]);
+  });
+
+  it('serves only its script to a foreign Origin, as behind a proxy that replaces the Host header', async () => {
+    const { base, call } = await start();
+    const headers = { origin: 'https://proxy.example', 'quorate-console': '1', 'sec-fetch-site': 'same-origin' };
+    const script = await fetch(`${base}/main.js`, { headers });
+    expect([script.status, script.headers.get('access-control-allow-origin')]).toEqual([200, null]);
+    for (const path of ['view/keys', 'login', 'action/delete-key'])
+      expect((await call(path, {}, headers)).status).toBe(403);
+  });
+
+  it('finds a lock by any part of its name, in every namespace and kind', async () => {
+    const { server, call } = await start();
+    const [plain, shop] = [await connect(server), await connect(server, { namespace: 'shop/' })];
+    await plain.mutex('inventory').acquire();
+    await plain.mutex('%2Fcart').acquire();
+    await shop.semaphore('inventory', { permits: 2 }).acquire();
+    const found = async (params: object) => firstColumns(await call('view/locks', params))['Locks and elections'];
+    expect(await found({ search: 'inventory' })).toEqual(['inventory', 'shop/semaphore/inventory']);
+    expect(await found({ search: 'inventory', namespace: 'shop/' })).toEqual(['inventory']);
+    expect(await found({ search: '%2Fcart' })).toEqual(['%2Fcart']);
+    await Promise.all([plain.close(), shop.close()]);
+  });
+
+  it.each(['loop', 'worker'] as const)(
+    'shows what one client holds, awaits, renews and watches (leaseRenewer: %s)',
+    async (leaseRenewer) => {
+      const { server, call } = await start();
+      // A worker thread cannot load the sources.
+      const built: { connect: typeof connect } = await import(
+        new URL('../../dist/client/index.js', import.meta.url).href
+      );
+      const options = { name: 'büro 1', leaseRenewer };
+      const [own, other] = [
+        await built.connect(server.clientUrls, options),
+        await connect(server, { name: 'büro 12' }),
+      ];
+      await own.mutex('a').acquire({ ttl: 6_000 });
+      await other.mutex('b').acquire({ ttl: 6_000 });
+      void own
+        .mutex('b')
+        .acquire({ ttl: 6_000 })
+        .catch(() => undefined);
+      for (const client of [own, other])
+        void client
+          .watch('k')
+          [Symbol.asyncIterator]()
+          .next()
+          .catch(() => undefined);
+      await expect
+        .poll(async () => firstColumns(await call('view/client', { name: 'büro 1' })))
+        .toEqual({
+          Holds: ['mutex/a'],
+          Awaits: ['mutex/b'],
+          'Leases, with its jobs, partitions and registrations': expect.toSatisfy((ids: string[]) => ids.length > 0),
+          Sessions: ['büro 1'],
+          'Watch streams, the highest lag first': ['büro 1'],
+        });
+      expect((await call('view/leases')).text).toContain('"to":{"screen":"client","name":"büro 1"}');
+      await Promise.all([own.close({ timeout: 0 }), other.close()]);
+    },
+  );
+
+  it('names the cluster, counts the objects, and has no actions while it is read-only', async () => {
+    const { call } = await start({ console: 'read-only', 'initial-cluster-token': 'payments' });
+    const response = await call('view/key', { key: 'k' });
+    expect(actionsIn(response)).toEqual([]);
+    expect(JSON.parse(response.text).session).toMatchObject({
+      cluster: 'payments',
+      counts: { members: 1, keys: 1, locks: 0 },
+      readOnlyReason: expect.stringContaining('read-only'),
+    });
   });
 
   it.each([
@@ -220,13 +303,63 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       const [outsider, admin] = [await logIn('outsider'), await logIn('root')];
       for (const address of allScreens(demo)) {
         const { status, text } = await view(address, outsider);
-        const isOpen = ['overview', 'members', 'leases', 'events'].includes(address[0]);
+        const isOpen = ['overview', 'members', 'leases', 'events', 'client'].includes(address[0]);
         expect(status, address[0]).toBe(isOpen ? 200 : 403);
         // An error repeats the name that was requested.
         if (address[1] === undefined) expect(text, address[0]).not.toContain('-hidden');
         expect((await view(address, admin)).status, address[0]).toBe(200);
       }
       expect((await view(['leases'], outsider)).text).not.toContain(demo.details.lease.lease);
+    });
+
+    it("hides other users' locks from a search and from a client's screen, and their number", async () => {
+      const headers = await logIn('outsider');
+      for (const address of [
+        ['locks', { search: 'billing', namespace: 'own/' }],
+        ['client', demo.details.client],
+      ] as const) {
+        const response = await view(address, headers);
+        expect(Object.values(firstColumns(response)).flat(), address[0]).toEqual([]);
+        expect(JSON.parse(response.text).session.counts).toEqual({ members: 1 });
+      }
+      expect(firstColumns(await view(['client', demo.details.client], await logIn('reader')))['Holds']).toContain(
+        'mutex/billing-hidden',
+      );
+    });
+
+    it('offers only the actions that the user may take', async () => {
+      const offered = async (user: string, addresses = allScreens(demo)) => {
+        const headers = await logIn(user);
+        const found = [];
+        for (const address of addresses) found.push(...actionsIn(await view(address, headers)));
+        return [...new Set(found)].toSorted();
+      };
+      expect(await offered('root')).toEqual(
+        expect.arrayContaining(['edit-key', 'force-release', 'retry-dead-letter', 'revoke-lease', 'run-schedule']),
+      );
+      // Every user may revoke an empty lease that has no owner, and the list of leases has such a lease.
+      expect(
+        await offered(
+          'reader',
+          allScreens(demo).filter(([screen]) => screen !== 'leases'),
+        ),
+      ).toEqual([]);
+      const own = await connect(member.server, { auth: { user: 'outsider', password: 'secret' }, namespace: 'own/' });
+      await own.kv.put('mine', '');
+      await own.mutex('m').acquire();
+      await own.cron('job', { rule: '0 3 1 1 *', timezone: 'UTC' }, () => undefined);
+      const screens: Address[] = [
+        ['key', { key: 'own/mine' }],
+        ['lock', { name: 'own/mutex/m' }],
+        ['leases'],
+        ['members'],
+      ];
+      expect(await offered('outsider', screens)).toEqual(['delete-key', 'edit-key', 'revoke-lease']);
+      for (const params of [{ name: 'job', namespace: 'own/' }, { name: 'own/cron/job' }])
+        await expect
+          .poll(() => offered('outsider', [['schedule', params]]))
+          .toEqual(['remove-schedule', 'run-schedule']);
+      await own.close();
     });
 
     it.each(['outsider', 'reader'])('denies and audits every action of an unauthorized user (%s)', async (user) => {

@@ -1,8 +1,11 @@
 /** Drives every screen and action of the web console in Chromium. The tests share one cluster, and run in order. */
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import axe from 'axe-core';
 import type { Browser, Locator, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAdmin } from '../../client/index.js';
 import { fill } from '../harness/fill.js';
 import { Cluster, type ClusterMember } from '../harness/cluster.js';
@@ -38,10 +41,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     page.on('console', (message) => ['error', 'warning'].includes(message.type()) && problems.push(message.text()));
     page.on('pageerror', (error) => problems.push(String(error)));
     page.on('dialog', (dialog) => void dialog.dismiss().then(() => problems.push('a dialog')));
-    page.on(
-      'request',
-      (request) => request.url().startsWith(`http://${member.spec.endpoint}/`) || problems.push(request.url()),
-    );
+    page.on('request', (sent) => sent.url().startsWith(`http://${member.spec.endpoint}/`) || problems.push(sent.url()));
   });
   afterEach(() => expect(problems.splice(0)).toEqual([]));
   afterAll(async () => {
@@ -140,6 +140,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     'partition-set': /api-[12]/,
     queue: /receipt-17\s+1\s+.*mailbox is full/,
     lease: /presence\/api-1/,
+    client: /Holds[^]*mutex\/billing[^]*Awaits[^]*Sessions[^]*api-2/,
   };
 
   it('shows an empty-state message on every list of a new cluster', async () => {
@@ -161,11 +162,38 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await page.keyboard.type('/election/\n');
     await row('billing').waitFor({ state: 'detached' });
     await page.reload();
-    expect(await page.getByLabel('Name starts with').inputValue()).toBe('election/');
+    expect(await page.getByLabel('Name contains').inputValue()).toBe('election/');
     await tabTo(page.getByRole('link', { name: 'scheduler' }));
     await page.waitForResponse(/view\/locks/);
     await page.keyboard.press('Enter');
     await expect.poll(text).toMatch(/election\/scheduler[^]*10\.0\.0\.7/);
+  });
+
+  it("names the zone of its times, which is the browser's", async () => {
+    const tokyo = await browser.newPage({ timezoneId: 'Asia/Tokyo' });
+    await open(tokyo, member.spec.endpoint, 'schedule', demo.details.schedule);
+    const times = await tokyo.locator('time').allInnerTexts();
+    expect(times).not.toEqual([]);
+    for (const time of times) expect(time).toMatch(/\d\d:\d\d:\d\d GMT\+9 /);
+    await tokyo.close();
+  });
+
+  it('explains what to configure behind a proxy that replaces the Host header', async () => {
+    const proxy = createServer((incoming, response) => {
+      const options = { method: incoming.method, headers: { ...incoming.headers, host: member.spec.endpoint } };
+      const forwarded = request(`http://${member.spec.endpoint}${incoming.url}`, options, (reply) =>
+        reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers)),
+      );
+      incoming.pipe(forwarded.on('error', () => response.destroy()));
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    const proxied = await browser.newPage();
+    onTestFinished(() => proxied.close().then(() => void proxy.close()));
+    const address = `127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+    await open(proxied, address, 'overview');
+    expect(await proxied.locator('main').innerText()).toMatch(
+      new RegExp(`--cors=http://${address}[^]*proxy_set_header Host`),
+    );
   });
 
   it('shows a deadlock between lock holders', async () => {
@@ -177,7 +205,9 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     ]);
     for (const address of [['overview'], ['locks'], ['lock', { name: 'mutex/x' }]] as const) {
       await visit(...(address as Address));
-      await expect.poll(text).toMatch(/api-\d waits for mutex [xy], whose holder api-\d waits for mutex [xy]/);
+      await expect
+        .poll(() => page.locator('main').textContent())
+        .toMatch(/api-\d waits for mutex [xy], whose holder api-\d waits for mutex [xy]/);
     }
     stop.abort();
     await waits;
@@ -270,7 +300,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     // Only the leader knows who renews a lease.
     const lease = await demo.first.lease.grant({ ttl: 3_000 });
     await visit('lease', { lease: lease.id });
-    await expect.poll(text).toMatch(/Renewed by\s+127\.0\.0\.1:\d+/);
+    await expect.poll(text).toMatch(/Renewed by\s+api-1/);
     await visit('members');
     const own = page.getByRole('row').filter({ has: page.getByText(member.name, { exact: true }) });
     await act(button('Make leader', own), 'transfer-leadership');
@@ -322,10 +352,21 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await press(page.getByRole('link', { name: 'config/' }));
     await row('limits').first().waitFor();
     await visit('members');
-    expect(await button('Remove').first().getAttribute('title')).toBe('This action needs the root role.');
+    expect(await button('Remove').count()).toBe(0);
     await press(button('Log out reader'));
     await logIn('root', 'secret');
     await button('Log out root').waitFor();
+
+    // The login expires during an edit.
+    await visit('key', { key: 'maintenance' });
+    await press(button('Edit'));
+    await page.getByLabel('New value').fill('my draft');
+    await page.context().clearCookies();
+    await page.getByText('Your login has expired').waitFor();
+    await logIn('root', 'secret');
+    expect(await page.getByLabel('New value').inputValue()).toBe('my draft');
+    await press(button('Save'));
+    await page.locator('pre.value:not(.diff)', { hasText: 'my draft' }).waitFor();
     expectStatus(/40[13]/);
     admin.close();
     const root = createAdmin(endpoints(), { auth: { user: 'root', password: 'secret' } });
@@ -339,7 +380,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await expect.poll(text).toMatch(/unreachable\s+seen \w+ ago[^]*Broken links/);
     const texts = await check(allScreens(demo));
     expectTexts(texts, {
-      overview: /2 of 3 members reachable[^]*loses its quorum/,
+      overview: /Working, with[^]*2 of 3 members reachable/,
       events: /are missing/,
       clients: /are missing/,
       key: HEALTHY.key,
@@ -353,7 +394,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     const texts = await check(allScreens(demo));
     const { key, history, schedule, service, lease } = HEALTHY;
     expectTexts(texts, {
-      overview: /CRITICAL: the cluster has no leader/,
+      overview: /Critical: the cluster has no leader/,
       keys: /config\//,
       key,
       history,

@@ -76,6 +76,7 @@ export async function startDemo(endpoints: readonly string[], suffix = '') {
     'partition-set': { name: plain('orders') },
     queue: { name: plain('mail') },
     lease: { lease: lease.id as string },
+    client: { name: named('api-2') },
   };
   return {
     details,

@@ -10,6 +10,7 @@ export interface RenewerData {
   readonly tls: TlsOptions | undefined;
   readonly auth: Credentials | undefined;
   readonly proxy: string | undefined;
+  readonly identity: Readonly<Record<string, string>>;
 }
 
 export type ToRenewer =

@@ -15,7 +15,7 @@ import type { Connection } from '../../transport/transport.js';
 import { LeaseTable, sharedClock } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 
-const { memory, addresses, tls, auth, proxy } = workerData as RenewerData;
+const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
 const table = new LeaseTable(memory);
 const connections = new Connections(new GrpcTransport(tls, proxy));
 const connectionTo = (address: string): Connection => connections.to(address);
@@ -25,6 +25,7 @@ let isPaused = false;
 const keeper = new LeaseKeeper({
   rotation: new StreamRotation(addresses, systemRandom, discovered),
   connectionTo,
+  identity,
   tokens: auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo),
   logger: { warn: (text) => post({ kind: 'warning', text }) },
   clock: sharedClock,

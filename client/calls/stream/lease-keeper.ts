@@ -159,9 +159,10 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #open(): void {
     if (this.#leases.size === 0 || this.#stream !== undefined) return;
-    const { rotation, connectionTo, tokens } = this.#options;
+    const { rotation, connectionTo, tokens, identity } = this.#options;
     this.#member = rotation.current;
-    const stream: Stream = connectionTo(this.#member).stream(METHOD, tokens.metadata(), {
+    const metadata = { ...tokens.metadata(), ...identity };
+    const stream: Stream = connectionTo(this.#member).stream(METHOD, metadata, {
       onMessage: (bytes) => {
         if (this.#stream === stream) this.#onResponse(bytes);
       },

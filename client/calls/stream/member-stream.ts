@@ -7,13 +7,15 @@ import type { Revision } from '../../core/ids.js';
 import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { StreamRotation } from '../../core/stream-rotation.js';
 import type { Timer } from '../../lib/clock.js';
-import type { CallStatus, Stream } from '../../transport/transport.js';
+import type { Metadata, CallStatus, Stream } from '../../transport/transport.js';
 import { classifyStatus } from '../call-faults.js';
 import { TrafficMonitor } from '../traffic-monitor.js';
 import type { CallerOptions } from '../caller.js';
 
 export interface StreamOptions extends Pick<CallerOptions, 'connectionTo' | 'tokens' | 'clock' | 'random'> {
   readonly rotation: StreamRotation;
+  /** The metadata that names the client. */
+  readonly identity?: Metadata;
 }
 
 export interface MemberStreamOptions extends StreamOptions {
@@ -73,7 +75,7 @@ export class MemberStream {
     const { rotation, connectionTo, tokens } = this.#options;
     this.#member = rotation.current;
     // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
-    const metadata = { ...tokens.metadata(), hasleader: 'true' };
+    const metadata = { ...tokens.metadata(), ...this.#options.identity, hasleader: 'true' };
     const stream = connectionTo(this.#member).stream(this.#method, metadata, {
       onMessage: (bytes) => {
         if (this.#stream === stream) this.#hooks.onMessage(bytes);

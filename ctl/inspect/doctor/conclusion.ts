@@ -26,7 +26,7 @@ export function formatConclusion(view: ClusterView, findings: readonly Finding[]
   return `${state}: ${summarizeMembers(view)}`;
 }
 
-function summarizeMembers({ members, collectedAt }: ClusterView): string {
+export function summarizeMembers({ members, collectedAt }: ClusterView): string {
   const leader = leaderOf(members);
   const reachable = members.filter(isReachable).length;
   const count = `${reachable} of ${pluralize(members.length, 'member')} reachable`;

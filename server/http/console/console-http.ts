@@ -26,7 +26,7 @@ export interface ConsoleDeps {
   readonly mode: 'auto' | 'read-only' | 'on';
   readonly clusterId: bigint;
   /** Identifies the user. Throws USER_EMPTY or INVALID_AUTH_TOKEN if a login is needed, and NO_LEADER during startup. */
-  readonly open: (token: string | undefined, socket: Socket) => Omit<ConsoleAccess, 'refusal'>;
+  readonly open: (token: string | undefined, socket: Socket) => Omit<ConsoleAccess, 'readOnlyReason'>;
 }
 
 const HEADERS = {
@@ -101,7 +101,7 @@ export class ConsoleHttp {
     if (kind === 'login') return this.#login(exchange, params);
     if (kind === 'logout') return this.#setCookie(exchange, '; Max-Age=0');
     const member = this.#deps.open(this.#tokenOf(request), socket);
-    const access = { ...member, refusal: this.#refusalOf(request, member) };
+    const access = { ...member, readOnlyReason: this.#readOnlyReason(request, member.user) };
     const pool = kind === 'view' ? 'view' : 'action';
     if (this.#requests[pool] >= REQUESTS_MAX)
       return failure(503, `the console is busy with ${REQUESTS_MAX} other requests`);
@@ -117,12 +117,12 @@ export class ConsoleHttp {
     }
   }
 
-  #refusalOf(request: IncomingMessage, { user, hasLeader }: Omit<ConsoleAccess, 'refusal'>): string | undefined {
+  #readOnlyReason(request: IncomingMessage, user: string | undefined): string | undefined {
     const { mode } = this.#deps;
     if (mode === 'read-only') return 'The member runs with --console=read-only.';
     if (mode === 'auto' && user === undefined && !isLocal(request))
       return "Without authentication, actions work only from the member's own machine, or with --console=on.";
-    return hasLeader ? undefined : 'Actions need a leader.';
+    return undefined;
   }
 
   async #login(exchange: Exchange, params: unknown): Promise<ConsoleReply> {

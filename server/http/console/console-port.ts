@@ -25,6 +25,8 @@ export interface ConsoleReply {
 export interface ConsoleAccess {
   /** The name of the member that serves the console. */
   readonly member: string;
+  /** The name of the cluster, for the page's header. */
+  readonly cluster: string;
   /** Undefined while authentication is disabled. */
   readonly user: string | undefined;
   /** Whether the user has the root role. Always true while authentication is disabled. */
@@ -32,21 +34,31 @@ export interface ConsoleAccess {
   /** The key prefixes that a user without the root role may read. */
   readonly readable: readonly ByteString[];
   readonly hasLeader: boolean;
-  /** Why this request may take no action, or undefined if it may. */
-  readonly refusal: string | undefined;
+  /** Why `--console` allows this request no action, or undefined if it allows them. */
+  readonly readOnlyReason: string | undefined;
   /** Calls the member's gRPC services with the user's credentials. */
   readonly transport: InProcessTransport;
 
   /** Writes one line to the audit log. */
   audit(action: string, target: string, outcome: string): void;
+  /** Counts the objects of the screens with these names. Only the root role gets more than the members. */
+  counts(): Readonly<Record<string, number>>;
+  mayWrite(range: { readonly key: Buffer; readonly rangeEnd: Buffer }): boolean;
+  mayRevoke(lease: bigint): boolean;
+  /** Returns up to `limit` names of readable locks that start with `prefix` and contain `part`. */
+  searchLocks(search: { prefix: ByteString; part: ByteString; limit: number }): readonly ByteString[];
+  /** Returns up to `limit` readable locks that the client of this name holds or awaits. */
+  locksOf(client: string, limit: number): readonly ClientLock[];
+  /** Fetches the leases that the client of this name renews from the leader. Needs the root role. */
+  leasesOf(client: string): Promise<readonly bigint[]>;
   /** Counts the clients that wait for a lock or a semaphore. */
   lockWaiters(): number;
   /** Returns the recent former holders of a lock, oldest first. Needs read permission for the lock. */
   formerHolders(name: ByteString): readonly FormerHolder[];
   /** Returns undefined if the lease does not exist. Needs read permission for its keys. */
   lease(id: bigint): LeaseFacts | undefined;
-  /** Lists up to `limit` open sessions whose ID is at least `from`. Needs the root role. */
-  sessions(from: number, limit: number): readonly SessionFacts[];
+  /** Lists up to `limit` open sessions whose ID is at least `from`, of all clients or one. Needs the root role. */
+  sessions(from: number, limit: number, client?: string): readonly SessionFacts[];
   /** Fetches the last keepalive of these leases from the leader. Needs the root role. */
   renewals(leases: readonly bigint[]): Promise<readonly Renewal[]>;
   /** Fetches the watch streams of each member that lag the most. Needs the root role. */
@@ -62,6 +74,15 @@ export interface FormerHolder {
   readonly from: number;
   readonly to: number;
   readonly end: 'released' | 'expired' | 'forced';
+}
+
+export interface ClientLock {
+  readonly name: ByteString;
+  /** 0 for a waiter. */
+  readonly token: number;
+  /** The arrival number of the acquire request. */
+  readonly place: number;
+  readonly ageMs: number;
 }
 
 export interface LeaseFacts {
@@ -87,6 +108,8 @@ export interface MemberWatches {
   readonly problem: string | undefined;
   readonly streams: readonly {
     readonly caller: string;
+    /** Empty if the client has sent no name. */
+    readonly client: string;
     readonly watchers: number;
     /** How many revisions the stream's slowest watcher is behind the member. */
     readonly lag: number;

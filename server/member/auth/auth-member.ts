@@ -23,6 +23,8 @@ export interface Credentials {
   /** Returns the common name of the client's verified certificate, if there is one. */
   readonly certificateName: () => string | undefined;
   readonly address: () => string;
+  /** Returns the name that the client has sent for diagnostics, or an empty string. It proves nothing. */
+  readonly clientName?: () => string;
   /** Returns the call's W3C `traceparent` header, unvalidated, if there is one. */
   readonly traceparent?: () => string | undefined;
 }

@@ -91,6 +91,8 @@ export interface Renewal {
   readonly ageMs: number;
   /** Address of the renewing client. Empty if the member that forwarded the renewal did not include it. */
   readonly caller: string;
+  /** The name of the renewing client. Empty if it sent none. */
+  readonly client: string;
 }
 
 export const RENEWALS_MAX = 1_000;

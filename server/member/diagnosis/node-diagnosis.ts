@@ -5,6 +5,7 @@ import type { Stats } from '../../stats/stats.js';
 import type { LastMinute } from '../../stats/timings.js';
 import { isLearner } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
+import { parseRenewerLabel } from '../../lib/renewer-label.js';
 import type { Caller } from '../../state/model/caller.js';
 import { SESSIONS_MAX } from '../../state/session/session-limits.js';
 import type { MemberStore } from '../../storage/member-store.js';
@@ -184,7 +185,7 @@ export class NodeDiagnosis implements Diagnosis {
     const now = clock.now();
     const renewals = leases.flatMap((lease): readonly Renewal[] => {
       const { renewedAt, renewedBy = '' } = node.timedLease(lease) ?? {};
-      return renewedAt === undefined ? [] : [{ lease, ageMs: now - renewedAt, caller: renewedBy }];
+      return renewedAt === undefined ? [] : [{ lease, ageMs: now - renewedAt, ...parseRenewerLabel(renewedBy) }];
     });
     return { isLeader: node.core.role === 'leader', renewals };
   }

@@ -1,6 +1,7 @@
 /** Extracts a client's token, certificate name, address and trace context from the headers of a call. */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { CLIENT_NAME_HEADER, decodeClientName } from '#common/client-name.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 
 /** Request headers or gRPC metadata, with lowercase names. */
@@ -18,6 +19,7 @@ export function credentialsIn(metadata: CallMetadata, socket: Socket | undefined
     certificateName: () =>
       socket instanceof TLSSocket && socket.authorized ? commonName(socket.getPeerCertificate()) : undefined,
     address: () => address,
+    clientName: () => decodeClientName(metadata[CLIENT_NAME_HEADER]),
     traceparent: () => textIn(metadata['traceparent']),
   };
 }

@@ -3,6 +3,7 @@
  * are pending, which also happens when the client does not read, so the memory per stream is bounded. Responses that
  * are ready together are written together. A stream with bound leases gets one extra response per leader change.
  */
+import { renewerLabel } from '../../lib/renewer-label.js';
 import type { LeaseBinding } from '@quorate/proto/etcd/lease.js';
 import { soon } from '../../lib/soon.js';
 import type { BoundLeases } from '../../member/bound-leases.js';
@@ -44,10 +45,12 @@ export class KeepAliveStream implements StreamReader {
   #isHalfClosed = false;
   #isBlocked = false;
   #isOver = false;
+  readonly #label: string;
 
   constructor(stream: MessageStream, deps: KeepAliveDeps) {
     this.#stream = stream;
     this.#deps = deps;
+    this.#label = renewerLabel(stream.credentials.address(), stream.credentials.clientName?.() ?? '');
   }
 
   halfClosed(): void {
@@ -75,7 +78,6 @@ export class KeepAliveStream implements StreamReader {
   message(bytes: Buffer): void {
     if (this.#isOver) return;
     const { limiter, leases, caller } = this.#deps;
-    const address = this.#stream.credentials.address();
     try {
       limiter.enter(bytes.length);
     } catch (error) {
@@ -91,7 +93,7 @@ export class KeepAliveStream implements StreamReader {
     };
     try {
       const { ID, binding } = decodeRenewal(bytes);
-      leases.keepAlive(ID, { caller, address }, binding && this.#bind(ID, binding)).then((result) => {
+      leases.keepAlive(ID, { caller, address: this.#label }, binding && this.#bind(ID, binding)).then((result) => {
         renewal.result = result;
         this.#flushSoon();
       }, failed);

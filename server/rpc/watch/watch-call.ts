@@ -98,9 +98,10 @@ export class WatchCall implements StreamReader {
   }
 
   /** The client's address, and how far its watchers are behind. `lag` counts revisions. */
-  get progress(): { caller: string; watchers: number; lag: number; queuedBytes: number } {
+  get progress(): { caller: string; client: string; watchers: number; lag: number; queuedBytes: number } {
     const { watchers, lag, queued } = this.#stream;
-    return { caller: this.#call.credentials.address(), watchers, lag, queuedBytes: queued.bytes };
+    const { address, clientName } = this.#call.credentials;
+    return { caller: address(), client: clientName?.() ?? '', watchers, lag, queuedBytes: queued.bytes };
   }
 
   /** Ends the call with an error. Outputs that have not been written yet are dropped. */

@@ -433,6 +433,8 @@ export interface DelegateRequest {
   transferTo: bigint;
   /** Whether to list the watch streams that lag the most. */
   watches: boolean;
+  /** If not empty, the leader returns the last keepalives of up to 1,000 leases that the client of this name renews. */
+  client: string;
 }
 
 /** The results of the delegated tasks. */
@@ -453,6 +455,8 @@ export interface WatchLag {
   lag: number;
   /** The size of the events that wait to be sent. */
   queuedBytes: number;
+  /** The name that the client has sent. May be empty. */
+  client: string;
 }
 
 /** Confirms that a snapshot was received. */
@@ -3004,7 +3008,7 @@ export const InspectReply: MessageFns<InspectReply> = {
 };
 
 function createBaseDelegateRequest(): DelegateRequest {
-  return { hello: undefined, leases: [], transferTo: 0n, watches: false };
+  return { hello: undefined, leases: [], transferTo: 0n, watches: false, client: "" };
 }
 
 export const DelegateRequest: MessageFns<DelegateRequest> = {
@@ -3030,6 +3034,9 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     }
     if (message.watches !== false) {
       writer.uint32(32).bool(message.watches);
+    }
+    if (message.client !== "") {
+      writer.uint32(42).string(message.client);
     }
     return writer;
   },
@@ -3089,6 +3096,14 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
             message.watches = reader.bool();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3112,6 +3127,7 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
       ? BigInt(object.transferTo)
       : 0n;
     message.watches = object.watches ?? false;
+    message.client = object.client ?? "";
     return message;
   },
 };
@@ -3184,7 +3200,7 @@ export const DelegateReply: MessageFns<DelegateReply> = {
 };
 
 function createBaseWatchLag(): WatchLag {
-  return { caller: "", watchers: 0, lag: 0, queuedBytes: 0 };
+  return { caller: "", watchers: 0, lag: 0, queuedBytes: 0, client: "" };
 }
 
 export const WatchLag: MessageFns<WatchLag> = {
@@ -3200,6 +3216,9 @@ export const WatchLag: MessageFns<WatchLag> = {
     }
     if (message.queuedBytes !== 0) {
       writer.uint32(33).double(message.queuedBytes);
+    }
+    if (message.client !== "") {
+      writer.uint32(42).string(message.client);
     }
     return writer;
   },
@@ -3249,6 +3268,14 @@ export const WatchLag: MessageFns<WatchLag> = {
             message.queuedBytes = reader.double();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3270,6 +3297,7 @@ export const WatchLag: MessageFns<WatchLag> = {
     message.watchers = object.watchers ?? 0;
     message.lag = object.lag ?? 0;
     message.queuedBytes = object.queuedBytes ?? 0;
+    message.client = object.client ?? "";
     return message;
   },
 };

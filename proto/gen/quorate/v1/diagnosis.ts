@@ -309,6 +309,8 @@ export interface Renewal {
   ageMs: bigint;
   /** The renewing client's address, as seen by the member that it is connected to. May be empty. */
   caller: string;
+  /** The name that the renewing client has sent. May be empty. */
+  client: string;
 }
 
 /** Selects the data to collect. */
@@ -2039,7 +2041,7 @@ export const RenewalsResponse: MessageFns<RenewalsResponse> = {
 };
 
 function createBaseRenewal(): Renewal {
-  return { lease: 0n, ageMs: 0n, caller: "" };
+  return { lease: 0n, ageMs: 0n, caller: "", client: "" };
 }
 
 export const Renewal: MessageFns<Renewal> = {
@@ -2058,6 +2060,9 @@ export const Renewal: MessageFns<Renewal> = {
     }
     if (message.caller !== "") {
       writer.uint32(26).string(message.caller);
+    }
+    if (message.client !== "") {
+      writer.uint32(34).string(message.client);
     }
     return writer;
   },
@@ -2099,6 +2104,14 @@ export const Renewal: MessageFns<Renewal> = {
             message.caller = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2119,6 +2132,7 @@ export const Renewal: MessageFns<Renewal> = {
     message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
     message.ageMs = (object.ageMs !== undefined && object.ageMs !== null) ? BigInt(object.ageMs) : 0n;
     message.caller = object.caller ?? "";
+    message.client = object.client ?? "";
     return message;
   },
 };

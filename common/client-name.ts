@@ -1,0 +1,14 @@
+/** The header in which the SDK sends its name on watch and keepalive streams, for diagnostics. */
+export const CLIENT_NAME_HEADER = 'quorate-client';
+
+/** Returns the header's value. Header values are limited to ASCII. */
+export function encodeClientName(name: string): string {
+  return Buffer.from(name).toString('base64url');
+}
+
+/** The length of the header's value from which a member ignores the rest: 120 bytes of a name. */
+const ENCODED_LENGTH_MAX = 160;
+
+export function decodeClientName(value: unknown): string {
+  return typeof value === 'string' ? Buffer.from(value.slice(0, ENCODED_LENGTH_MAX), 'base64url').toString() : '';
+}

@@ -1,0 +1,116 @@
+/** The screens of clients: their sessions and watches, and what one client holds and awaits. */
+import { formatSize, splitFullName } from '../../ctl/inspect/index.js';
+import type { ClientLock, MemberWatches, SessionFacts } from '../../server/http/console/console-port.js';
+import type { Block, Table } from '../protocol.js';
+import { clientLink, code, duration, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
+import { leaseTable } from './leases.js';
+import { encodeName, type Request, type View } from './request.js';
+
+/** The most locks, leases and sessions that the screen of one client reads. */
+const OWNED_MAX = 1_000;
+
+export const clients: View = async (request) => {
+  const sessions = request.access.sessions(request.number('from', 0), PAGE_ROWS + 1);
+  return {
+    title: 'Clients',
+    blocks: [
+      sessionTable({ rows: sessions.slice(0, PAGE_ROWS), pages: pageLinks(request, sessions[PAGE_ROWS]?.id) }),
+      ...watchBlocks(request, await request.access.watches()),
+    ],
+  };
+};
+
+export const client: View = async (request) => {
+  const { access } = request;
+  const name = request.required('name');
+  const locks = access.locksOf(name, OWNED_MAX);
+  const held = locks.filter(({ token }) => token > 0);
+  const awaited = locks.filter(({ token }) => token === 0);
+  return {
+    title: name,
+    parents: access.isRoot ? [{ text: 'Clients', to: { screen: 'clients' } }] : [],
+    blocks: [
+      ...(locks.length < OWNED_MAX ? [] : [notice('neutral', `Only the first ${OWNED_MAX} locks are listed.`)]),
+      lockTable(request, 'Holds', held, 'The client holds no lock and leads no election.'),
+      lockTable(request, 'Awaits', awaited, 'The client waits for no lock and no election.'),
+      ...(access.isRoot ? await connectionBlocks(request, name) : []),
+    ],
+  };
+};
+
+function lockTable(request: Request, title: 'Holds' | 'Awaits', locks: readonly ClientLock[], empty: string): Table {
+  return table({
+    ...{ title, empty, ...paged(request, locks, title.toLowerCase()) },
+    id: ({ name, place }) => `${place} ${name}`,
+    columns: {
+      Name: ({ name }) => {
+        const bytes = Buffer.from(name, 'latin1');
+        return code(bytes, { screen: 'lock', name: encodeName(bytes) });
+      },
+      Kind: ({ name }) =>
+        splitFullName(name, ['mutex', 'rwLock', 'semaphore', 'cron', 'once', 'feed', 'election'])?.kind,
+      ...(title === 'Holds' && { Token: ({ token }: ClientLock) => token }),
+      For: ({ ageMs }) => coarseDuration(ageMs),
+    },
+  });
+}
+
+/** The leases lead to the client's keys, such as its jobs, partitions and registrations. */
+async function connectionBlocks(request: Request, name: string): Promise<readonly Block[]> {
+  const { access } = request;
+  const [leases, watches] = await Promise.all([access.leasesOf(name).catch(() => undefined), access.watches()]);
+  const { rows, pages } = paged(request, leases ?? [], 'leases');
+  const empty = leases === undefined ? 'The leader did not respond.' : 'The client renews no lease.';
+  const own = watches.map((one) => ({ ...one, streams: one.streams.filter((stream) => stream.client === name) }));
+  return [
+    await leaseTable(request, rows, { title: 'Leases, with its jobs, partitions and registrations', pages, empty }),
+    sessionTable(paged(request, access.sessions(0, OWNED_MAX, name), 'sessions')),
+    ...watchBlocks(request, own),
+  ];
+}
+
+function sessionTable(page: { readonly rows: readonly SessionFacts[]; readonly pages: Table['pages'] }): Table {
+  return table({
+    ...{ title: 'Sessions', ...page },
+    id: ({ id }) => id,
+    empty: "No session is open. Each client of Quorate's SDK has one; etcd clients have none.",
+    example: "const client = await connect('127.0.0.1:2379', { name: 'billing' })",
+    columns: {
+      Client: ({ clientName }) => clientLink(clientName),
+      Session: ({ id }) => String(id),
+      User: ({ user }) => (user === '' ? undefined : code(user)),
+      'Last write': ({ idleMs }) => `${coarseDuration(idleMs)} ago`,
+    },
+  });
+}
+
+/** The cluster's replicated clock has a resolution of ten seconds. */
+function coarseDuration(ms: number): string | undefined {
+  return ms < 10_000 ? '<10s' : duration(ms);
+}
+
+function watchBlocks(request: Request, members: readonly MemberWatches[]): readonly Block[] {
+  const streams = members
+    .flatMap(({ member, streams: own }) => own.map((stream, place) => ({ ...stream, member, place })))
+    .toSorted((a, b) => b.lag - a.lag || b.queuedBytes - a.queuedBytes);
+  return [
+    table({
+      title: 'Watch streams, the highest lag first',
+      ...paged(request, streams, 'streams'),
+      id: ({ member, place }) => `${member} ${place}`,
+      empty: 'No watch stream is open.',
+      example: "quoratectl watch --prefix ''",
+      columns: {
+        Client: (stream) => clientLink(stream.client),
+        Address: ({ caller }) => code(caller),
+        Member: ({ member }) => code(member),
+        Watchers: ({ watchers }) => watchers,
+        'Lag in revisions': ({ lag }) => (lag === 0 ? 0 : state('warning', lag.toLocaleString('en'))),
+        Buffered: ({ queuedBytes }) => formatSize(queuedBytes),
+      },
+    }),
+    ...members.flatMap(({ member, problem }) =>
+      problem === undefined ? [] : [notice('warning', `The watch streams of ${member} are missing.`, problem)],
+    ),
+  ];
+}
