@@ -30,7 +30,8 @@ export function applyGrant(store: Store, command: GrantCommand, timeMs: number):
 }
 
 function effectsOf(result: CommandResult, changes: GrantChanges | Refusal): Effects | Refusal {
-  return 'ok' in changes ? changes : { result, events: [], writes: changes.writes, grantNames: changes.names };
+  if ('ok' in changes) return changes;
+  return { result, events: [], writes: changes.writes, grantNames: changes.names, lostGrants: changes.lost };
 }
 
 function acquire({ grants, leases }: Store, request: GrantAcquireCommand, timeMs: number): Effects | Refusal {

@@ -52,6 +52,7 @@ export function revokeLease(
     events,
     writes: [...writes, { kind: 'deleteLease', id }, ...grants.writes],
     grantNames: grants.names,
+    lostGrants: grants.lost,
   };
 }
 
@@ -94,7 +95,8 @@ export function expireLeases(
   // End all leases in one call, so that no lock is granted to a waiter whose lease also expires here.
   const grants = store.grants.endLeases(expired, 'leaseExpired', timeMs);
   for (const write of grants.writes) writes.push(write);
-  return { result: { kind: 'leaseExpire', expired }, events, writes, grantNames: grants.names };
+  const result = { kind: 'leaseExpire', expired } as const;
+  return { result, events, writes, grantNames: grants.names, lostGrants: grants.lost };
 }
 
 /** Stores the remaining TTLs for the next leader. A value that is not below the full TTL clears the checkpoint. */

@@ -510,10 +510,14 @@ export class StateMachine {
     const admission = this.#sessions.admit(stamp, this.#userIdOf(caller), this.level >= FREED_ON_CLOSE_LEVEL);
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
-    const { outcome, revision, events, writes, grantNames } = this.#applyOfSession(command, entryIndex, caller);
+    const { outcome, revision, events, writes, grantNames, lostGrants } = this.#applyOfSession(
+      command,
+      entryIndex,
+      caller,
+    );
     assert(isSessionOutcome(outcome), 'session write has an unexpected result kind', { kind: command.kind });
     const kept = this.#sessions.keep(stamp, outcome, revision);
-    return { outcome, revision, events, writes: [...writes, kept], grantNames };
+    return { outcome, revision, events, writes: [...writes, kept], grantNames, lostGrants };
   }
 
   /** Returns the caller's user ID, or 0 if the caller is not a user or authentication is disabled. */
@@ -538,9 +542,16 @@ export class StateMachine {
     return 'ok' in effects ? this.#refused(effects) : this.#applied(effects.result, effects);
   }
 
-  #applied(result: CommandResult, { events, writes, grantNames = [] }: Omit<Effects, 'result'>): Applied {
+  #applied(result: CommandResult, { events, writes, grantNames = [], lostGrants }: Omit<Effects, 'result'>): Applied {
     const changedNames = grantNames.length === 0 ? undefined : grantNames;
-    return { outcome: { ok: true, result }, revision: this.revision, events, writes, grantNames: changedNames };
+    return {
+      outcome: { ok: true, result },
+      revision: this.revision,
+      events,
+      writes,
+      grantNames: changedNames,
+      lostGrants,
+    };
   }
 
   #refused(refusal: Refusal): Applied {

@@ -1,10 +1,11 @@
 /** Listeners for changes to locks and auth data, which read the new state themselves, and for applied commands. */
 import type { ByteString } from '../../lib/bytes.js';
+import type { LogIndex } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { Command } from '../../state/model/command.js';
 import type { Applied } from '../../state/model/result.js';
 
-type AppliedListener = (command: Command, applied: Applied, caller: Caller) => void;
+type AppliedListener = (command: Command, applied: Applied, caller: Caller, index: LogIndex) => void;
 
 export class StateListeners {
   readonly #byName = new Map<ByteString, Set<() => void>>();
@@ -32,8 +33,8 @@ export class StateListeners {
     for (const kind of kinds) this.#onApplied.set(kind, listener);
   }
 
-  applied(command: Command, applied: Applied, caller: Caller): void {
-    this.#onApplied.get(command.kind)?.(command, applied, caller);
+  applied(command: Command, applied: Applied, caller: Caller, index: LogIndex): void {
+    this.#onApplied.get(command.kind)?.(command, applied, caller, index);
   }
 
   grantsChanged(names: readonly ByteString[]): void {

@@ -39,6 +39,8 @@ export interface GrantChanges {
   /** The lock names whose holders or waiters changed, sorted. */
   readonly names: readonly ByteString[];
   readonly writes: readonly StateWrite[];
+  /** The holders that were removed without their release. */
+  readonly lost?: readonly GrantEntry[];
 }
 
 export const NO_GRANT_CHANGES: GrantChanges = { names: [], writes: [] };
@@ -174,7 +176,7 @@ export class GrantTable {
     const entry = this.#queues.get(name)?.held(token);
     if (entry === undefined) return refuse('GRANT_NOT_FOUND', `token ${token} is not current`);
     this.#end(entry, 'forced');
-    return this.#finish(timeMs);
+    return { ...this.#finish(timeMs), lost: [entry] };
   }
 
   /** Replaces the value that a holder publishes, like Proclaim in etcd's elections. */
@@ -195,8 +197,10 @@ export class GrantTable {
    * waiter whose lease is also ending.
    */
   endLeases(leases: readonly bigint[], end: 'leaseRevoked' | 'leaseExpired', timeMs: number): GrantChanges {
+    const lost = leases.flatMap((lease) => [...(this.#leases.get(lease)?.values() ?? [])].filter(isHeld));
     for (const lease of leases) for (const entry of this.#leases.get(lease)?.values() ?? []) this.#end(entry, end);
-    return this.#finish(timeMs);
+    const changes = this.#finish(timeMs);
+    return lost.length === 0 ? changes : { ...changes, lost };
   }
 
   /**

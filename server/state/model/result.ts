@@ -177,12 +177,14 @@ export interface Applied<Result extends CommandResult = CommandResult> {
   readonly events: readonly Event[];
   /** The lock names whose holders or waiters changed, sorted. Undefined if there are none. */
   readonly grantNames?: readonly ByteString[] | undefined;
+  /** The holders that the command removed without their release: by force, or by ending their lease. */
+  readonly lostGrants?: readonly GrantEntry[] | undefined;
   /** Records that must be stored in one atomic batch together with the applied index. */
   readonly writes: readonly StateWrite[];
 }
 
 /** The result and the changes of a command that succeeded. */
-export interface Effects extends Pick<Applied, 'events' | 'writes' | 'grantNames'> {
+export interface Effects extends Pick<Applied, 'events' | 'writes' | 'grantNames' | 'lostGrants'> {
   readonly result: CommandResult;
 }
 

@@ -351,8 +351,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/lease-commands.ts',
-        find: "return { result: { kind: 'leaseExpire', expired }, events, writes, grantNames: grants.names };",
-        replace: "return { result: { kind: 'leaseExpire', expired }, events, writes, grantNames: [] };",
+        find: 'return { result, events, writes, grantNames: grants.names,',
+        replace: 'return { result, events, writes, grantNames: [],',
       },
     ],
   },
