@@ -62,16 +62,19 @@ export interface FindingBlock {
   readonly advice: string;
 }
 
-/** Cumulative totals and current values of the whole cluster. The page computes rates from consecutive samples. */
+/** The load of the whole cluster in up to one hour. Each series has one value per step, or null if there is none. */
 export interface Sample {
   readonly kind: 'charts';
-  /** The members whose totals are included. Rates need two samples of the same members. */
-  readonly members: string;
-  readonly requests: number;
-  readonly timedRequests: number;
-  readonly requestMs: number;
-  readonly syncMs: number | null;
-  readonly lockWaiters: number;
+  /** The start of the first step. The last step is still in progress. */
+  readonly fromMs: number;
+  readonly stepMs: number;
+  /** Requests per second. */
+  readonly requests: readonly (number | null)[];
+  readonly latencyMs: readonly (number | null)[];
+  readonly syncMs: readonly (number | null)[];
+  readonly lockWaiters: readonly (number | null)[];
+  /** Whether the data of a member is missing for some of the time. */
+  readonly isPartial: boolean;
 }
 
 export interface Diagram {

@@ -104,6 +104,14 @@ export interface ClusterEvent {
   readonly text: string;
   /** The locks or users that the event concerns. With authentication enabled, only root sees them. */
   readonly names: string;
+  /** The full name of a lost lock, if the user may read it. This field and those below are empty up to release 0.2.0. */
+  readonly lock: Uint8Array;
+  /** The metadata of the holder that lost `lock`, by default its client's name. */
+  readonly client: string;
+  /** The user whose request caused the event. With authentication enabled, only root sees it. */
+  readonly user: string;
+  /** The index of the log entry that caused the event, or 0 if there is none. It is the same on every member. */
+  readonly logIndex: number;
 }
 
 /** The last keepalive of a lease. `caller` is the address of the client that sent it, and may be empty. */
@@ -165,7 +173,7 @@ export class Diagnosis {
     }));
   }
 
-  /** Returns a member's newest `limit` events after event number `after`, oldest first. Default: all (up to 1,000). */
+  /** Returns a member's newest `limit` events after event number `after`, oldest first. Default: all (up to 1,200). */
   async events(
     options: AdminCallOptions & { readonly after?: number; readonly limit?: number } = {},
   ): Promise<readonly ClusterEvent[]> {

@@ -39,6 +39,7 @@ const DEADLOCKS_MAX = 10;
 const ENDS: Readonly<Record<FormerHolder['end'], Cell>> = {
   released: state('neutral', 'released'),
   expired: state('warning', 'lease expired'),
+  revoked: state('warning', 'lease revoked'),
   forced: state('warning', 'forced'),
 };
 
@@ -212,7 +213,7 @@ function historyOf(request: Request, fullName: Buffer, granted: Queue['granted']
     table({
       ...{ title: 'Former holders', rows, pages },
       id: ({ token }) => token,
-      empty: 'None. A member remembers the last 1,000 holders of all locks since it started.',
+      empty: 'None. A member remembers up to 1,000 releases and 1,000 lost locks since it started.',
       columns: {
         Holder: (one) => code(nameOf(one)),
         Token: ({ token }) => token,

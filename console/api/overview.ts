@@ -29,7 +29,7 @@ export const overview: View = async ({ cluster, access }) => {
       verdictOf(view, findings),
       ...blocks.slice(0, FINDINGS_MAX),
       ...(omitted > 0 ? [notice('neutral', `\`quoratectl doctor\` lists ${pluralize(omitted, 'more finding')}.`)] : []),
-      sampleOf(view.members, access.lockWaiters()),
+      await sampleOf(view.members, access),
       facts({
         Revision: own?.header.revision,
         'Raft term': own?.header.raftTerm,

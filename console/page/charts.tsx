@@ -1,63 +1,37 @@
-/** The charts of the overview. The page collects their data while it is open: members keep no time series. */
+/** The charts of the overview. */
 import type { JSX } from 'preact';
-import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import UPlot from 'uplot';
 import type { Sample } from '../protocol.js';
-import { clockText } from './cells.js';
 
-/** Five minutes of samples. */
-const POINTS_MAX = 150;
-const SPAN_SECONDS_MIN = 30;
-/** No rate is computed over a longer gap, as after the tab was hidden. */
-const GAP_SECONDS_MAX = 15;
+const SPAN_SECONDS_MIN = 300;
+/** The distances between axis labels, in seconds. The labels show whole minutes. */
+const TICK_SECONDS = [60, 120, 300, 600, 900, 1_800, 3_600];
 const HEIGHT = 120;
 const CHARTS = [
-  { title: 'Requests', unit: 'per second' },
-  { title: 'Latency', unit: 'ms, mean' },
-  { title: 'Disk sync', unit: 'ms, 99th percentile' },
-  { title: 'Lock waits', unit: 'clients waiting' },
+  { series: 'requests', title: 'Requests', unit: 'per second' },
+  { series: 'latencyMs', title: 'Latency', unit: 'ms, mean' },
+  { series: 'syncMs', title: 'Disk sync', unit: 'ms, 99th percentile' },
+  { series: 'lockWaiters', title: 'Lock waits', unit: 'clients waiting' },
 ] as const;
-
-interface Point {
-  readonly seconds: number;
-  readonly sample: Sample;
-  /** One value for each of CHARTS. */
-  readonly values: readonly (number | null)[];
-}
-
-/** Outside the component, so that the history survives a visit to another screen. */
-let history: readonly Point[] = [];
-
-function record(sample: Sample): readonly Point[] {
-  const last = history.at(-1);
-  if (last?.sample === sample) return history;
-  const seconds = Date.now() / 1_000;
-  const elapsed = seconds - (last?.seconds ?? 0);
-  // Totals start again from 0 when a member restarts.
-  const before =
-    last?.sample.members === sample.members && sample.requests >= last.sample.requests && elapsed < GAP_SECONDS_MAX
-      ? last.sample
-      : undefined;
-  const timed = sample.timedRequests - (before?.timedRequests ?? Infinity);
-  const rate = before === undefined ? null : (sample.requests - before.requests) / elapsed;
-  const latency = before === undefined || timed <= 0 ? null : Math.max(0, sample.requestMs - before.requestMs) / timed;
-  const recent = history.filter((point) => seconds - point.seconds < 2 * POINTS_MAX).slice(1 - POINTS_MAX);
-  history = [...recent, { seconds, sample, values: [rate, latency, sample.syncMs, sample.lockWaiters] }];
-  return history;
-}
+const MINUTES = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' });
+const ZONE = new Intl.DateTimeFormat('en-GB', { timeZoneName: 'short' });
 
 export function Charts({ sample }: { readonly sample: Sample }): JSX.Element {
-  const points = useMemo(() => record(sample), [sample]);
+  const seconds = sample.requests.map((_, step) => (sample.fromMs + step * sample.stepMs) / 1_000);
+  const zone = ZONE.formatToParts().find(({ type }) => type === 'timeZoneName')?.value;
   return (
-    <div class="charts">
-      {CHARTS.map((chart, place) => (
-        <Chart
-          key={chart.title}
-          {...chart}
-          data={[points.map(({ seconds }) => seconds), points.map(({ values }) => values[place] ?? null)]}
-        />
-      ))}
-    </div>
+    <>
+      <div class="charts">
+        {CHARTS.map(({ series, title, unit }) => (
+          <Chart key={series} title={title} unit={unit} data={[seconds, [...sample[series]]]} />
+        ))}
+      </div>
+      <p class="muted">
+        Chart times are in {zone}.
+        {sample.isPartial && ' Some data is missing: a member has restarted, is unreachable or runs an older release.'}
+      </p>
+    </>
   );
 }
 
@@ -118,9 +92,10 @@ function optionsFor(element: HTMLElement): UPlot.Options {
       {
         ...axis,
         size: 20,
-        space: 90,
+        space: 70,
+        incrs: TICK_SECONDS,
         grid: { show: false },
-        values: (_, ticks) => ticks.map((at) => clockText(at * 1_000)),
+        values: (_, ticks) => ticks.map((at) => MINUTES.format(at * 1_000)),
       },
       { ...axis, size: 44, space: 28, grid, values: (_, ticks) => ticks.map(numberText) },
     ],

@@ -108,9 +108,12 @@ function evidence(view: ClusterView): string {
   const all = members
     .flatMap(({ name, events }) => events.map((event) => ({ ...event, by: name })))
     .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs);
-  // A full store compacts often, and those events would displace the alarm's.
-  const compaction = all.findLast(({ kind }) => kind === 'history-compacted');
-  const happened = all.filter((event) => event.kind !== compaction?.kind || event === compaction).slice(-LAST_EVENTS);
+  // Compactions and lost locks can be frequent, and would displace an alarm or an election.
+  const isFrequent = (kind: string): boolean => kind === 'history-compacted' || kind.startsWith('grant');
+  const newest = new Map(all.map((event) => [event.kind, event]));
+  const happened = all
+    .filter((event) => !isFrequent(event.kind) || newest.get(event.kind) === event)
+    .slice(-LAST_EVENTS);
   const events = happened.map(({ wallTimeMs, by, text }) =>
     oneLine(`${new Date(wallTimeMs).toISOString()} ${by}: ${text}`),
   );

@@ -84,6 +84,15 @@ export const healthCommands: readonly CommandSpec[] = [
     load: async () => (await import('../commands/diagnosis.js')).doctor,
   },
   {
+    name: 'events',
+    args: '',
+    summary: 'list elections, alarms, lost locks and other events of the cluster',
+    details: 'Merges the events that the members keep in memory, oldest first. Works without a leader.',
+    options: [{ name: 'since', value: 'TIME', summary: 'only events of this last period, such as 1h' }],
+    isRepeatable: true,
+    load: async () => (await import('../commands/events.js')).events,
+  },
+  {
     name: 'top',
     args: '',
     summary: 'show live request rates and latencies',

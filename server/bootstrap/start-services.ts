@@ -72,7 +72,8 @@ export async function startServices(
   const sources = { config, node, member, links: transport, transport: transportTap, clusterId, diskCallMs };
   let gate: InitialRoot | undefined;
   const isEnablingAuth = (): boolean => gate?.isOpen === false;
-  const diagnosis = createDiagnosis({ ...opened, ...context, ...sources, space, times, guard, isEnablingAuth });
+  const states = { space, times, guard, isEnablingAuth, lockWaiters: () => page.grants.lockWaiters };
+  const diagnosis = createDiagnosis({ ...opened, ...context, ...sources, ...states });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ guard, node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;

@@ -6,6 +6,7 @@
 import type { ByteString } from '../lib/bytes.js';
 import { type Clock, wallTimeOf } from '../lib/clock.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
+import { groupOf, keepRare } from '../stats/lock-groups.js';
 import type { Command } from '../state/model/command.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
@@ -51,11 +52,19 @@ interface Times {
 interface FormerHolder extends Pick<GrantEntry, 'metadata' | 'token'> {
   readonly from: number;
   readonly to: number;
-  readonly end: Exclude<GrantEndCause, 'gave_up'>;
+  readonly end: Exclude<GrantEndCause, 'gave_up'> | 'revoked';
 }
 
-/** The number of former holders that a member remembers, over all locks. */
-const FORMER_HOLDERS_MAX = 1_000;
+interface Ended {
+  readonly held: Times;
+  readonly until: number;
+  readonly end: FormerHolder['end'];
+}
+
+/** The number of holders that a member remembers after their release, over all locks. */
+const RELEASED_MAX = 1_000;
+/** The same limit for holders that lost their lock. At the limit, half of them are dropped, the rare ones last. */
+const LOST_MAX = 1_000;
 
 const SECONDS = exponentialBounds(0.001, 4, 12);
 
@@ -67,9 +76,10 @@ export class GrantStats {
   /** The waiting acquire requests by arrival number (`place`), oldest first. */
   readonly #waiting = new Map<number, Times>();
   readonly #held = new Map<number, Times>();
-  /** A ring buffer, whose oldest item is at `#formerCount % FORMER_HOLDERS_MAX` once it is full. */
-  readonly #former: { readonly held: Times; readonly until: number; readonly end: FormerHolder['end'] }[] = [];
-  #formerCount = 0;
+  /** A ring buffer, whose oldest item is at `#releasedCount % RELEASED_MAX` once it is full. */
+  readonly #released: Ended[] = [];
+  #releasedCount = 0;
+  #lost: Ended[] = [];
 
   constructor(clock: Pick<Clock, 'now' | 'wallTime'>) {
     this.#clock = clock;
@@ -119,7 +129,7 @@ export class GrantStats {
 
   /** Returns the remembered former holders of the lock `name`, oldest first. */
   formerHolders(name: ByteString): readonly FormerHolder[] {
-    return this.#former
+    return [...this.#released, ...this.#lost]
       .filter(({ held }) => held.entry.names.includes(name))
       .map(({ held: { entry, since }, until, end }) => {
         const from = wallTimeOf(since, this.#clock);
@@ -162,13 +172,20 @@ export class GrantStats {
   #ended(place: number, command: Command, now: number, isCounted: boolean): void {
     const held = this.#held.get(place);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
-    if (held !== undefined) {
-      this.#former[this.#formerCount % FORMER_HOLDERS_MAX] = { held, until: now, end: releaseCause(command) };
-      this.#formerCount += 1;
-    }
+    if (held !== undefined)
+      this.#remember({ held, until: now, end: command.kind === 'leaseRevoke' ? 'revoked' : releaseCause(command) });
     if (!isKnown || !isCounted) return;
     this.ended[held === undefined ? 'gave_up' : releaseCause(command)] += 1;
     if (held !== undefined) this.holds[held.kind].add((now - held.since) / 1000);
+  }
+
+  #remember(ended: Ended): void {
+    if (ended.end === 'released') {
+      this.#released[this.#releasedCount % RELEASED_MAX] = ended;
+      this.#releasedCount += 1;
+    } else if (this.#lost.push(ended) >= LOST_MAX) {
+      this.#lost = keepRare(this.#lost, LOST_MAX / 2, ({ held }) => groupOf(held.entry.names[0] ?? ''));
+    }
   }
 }
 
@@ -177,7 +194,7 @@ function distributions(): Readonly<Record<GrantKind, Histogram>> {
   return { mutex: empty(), rw_lock: empty(), semaphore: empty(), election: empty() };
 }
 
-function releaseCause({ kind }: Command): FormerHolder['end'] {
+function releaseCause({ kind }: Command): Exclude<GrantEndCause, 'gave_up'> {
   if (kind === 'leaseExpire') return 'expired';
   return kind === 'grantForce' ? 'forced' : 'released';
 }

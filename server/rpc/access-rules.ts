@@ -89,7 +89,7 @@ add(CoordinationDefinition, {
   force: 'change',
   describe: 'request',
 });
-// In Look, Events and Collect responses, only root sees the fields that identify clients: see member/diagnosis.
+// In Look, Events and Collect responses, the fields that identify clients need more rights: see member/diagnosis.
 add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere', collect: 'userHere' });
 
 /** Returns a method path's rule. Throws if there is none, so an unguarded unary method fails at startup. */

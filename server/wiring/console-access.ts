@@ -42,7 +42,7 @@ export interface ConsoleSources {
 }
 
 const ADMINISTER = { kind: 'administer' } as const;
-const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false, client: '' };
+const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false, client: '', load: false };
 /** The most watch streams that one member lists. */
 const WATCH_STREAMS_MAX = 200;
 const CATCH_UP_MS = 3_000;
@@ -58,6 +58,7 @@ export async function performTask(sources: ConsoleSources, task: DelegatedTask):
   return {
     renewals: diagnosis.renewals(leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
     watches: task.watches ? watchCalls.slowest(WATCH_STREAMS_MAX) : [],
+    load: task.load ? [...diagnosis.loadHistory()] : [],
   };
 }
 
@@ -101,7 +102,11 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
       transport: onBehalfOf(inProcess, metadata, socket),
       audit: (action, target, outcome) =>
         audit(logger, { path: `/console/${action}`, user, credentials, target }, outcome),
-      lockWaiters: () => grantStats.lockWaiters,
+      loadHistory: (id) =>
+        delegate(id, { load: true }).then(
+          ({ load }) => load,
+          () => [],
+        ),
       formerHolders(name) {
         need({ kind: 'readGrants', key: name, rangeEnd: '' });
         return grantStats.formerHolders(name);

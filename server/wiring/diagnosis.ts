@@ -11,7 +11,7 @@ import type { PortCertificates } from './certificates.js';
 import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 
-type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
+type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs' | 'lockWaiters';
 
 export interface DiagnosisSources extends Pick<NodeDiagnosisDeps, Known> {
   readonly config: ServerConfig;

@@ -16,7 +16,7 @@ const VARIANTS = [
   { name: 'dark', colorScheme: 'dark', viewport: { width: 1200, height: 720 } },
   { name: 'phone', colorScheme: 'light', viewport: { width: 375, height: 740 } },
 ] as const;
-/** The page collects the data of the charts while it is open. */
+/** The members collect the data of the charts under load for this long. */
 const CHARTS_MS = 32_000;
 
 const [cluster, browser] = await Promise.all([Cluster.start({ program: 'quorate' }), launch()]);

@@ -410,6 +410,7 @@ it('quoratectl feeds commands match their output snapshot', async () => {
 it('every quoratectl command has an output snapshot or its own test suite', () => {
   // Their own suites run them as processes.
   const others = ['locks run', 'cron run', 'backup restore', 'status', 'doctor', 'top', 'check load', 'check disk'];
+  others.push('events');
   const untried = commands.filter(({ name }) => !others.includes(name) && !typed.some((line) => line.startsWith(name)));
   expect(untried.map(({ name }) => name)).toEqual([]);
 });

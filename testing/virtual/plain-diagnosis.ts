@@ -19,6 +19,7 @@ export function plainDiagnosis({ kv, ...deps }: PlainDiagnosisDeps): NodeDiagnos
     diskCallMs: () => 0,
     certificateEndsMs: () => 0,
     watchersBehind: () => kv.watchersBehind,
+    lockWaiters: () => 0,
     hotPrefixes: () => kv.hotPrefixes,
     problemOf: () => undefined,
     warnings: () => [],

@@ -4,7 +4,10 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Renewal } from '../../member/diagnosis/diagnosis.js';
+import type { LoadPeriod } from '../../member/diagnosis/load-history.js';
 import type { InProcessTransport } from '../../rpc/call/in-process.js';
+
+export type { LoadPeriod } from '../../member/diagnosis/load-history.js';
 
 /** What console/api exports. Neither function rejects. `params` is the request's JSON body, which is not validated yet. */
 export interface ConsoleApi {
@@ -51,8 +54,8 @@ export interface ConsoleAccess {
   locksOf(client: string, limit: number): readonly ClientLock[];
   /** Fetches the leases that the client of this name renews from the leader. Needs the root role. */
   leasesOf(client: string): Promise<readonly bigint[]>;
-  /** Counts the clients that wait for a lock or a semaphore. */
-  lockWaiters(): number;
+  /** Fetches a member's load in the last hour. It is empty if the member does not respond or runs an older release. */
+  loadHistory(member: bigint): Promise<readonly LoadPeriod[]>;
   /** Returns the recent former holders of a lock, oldest first. Needs read permission for the lock. */
   formerHolders(name: ByteString): readonly FormerHolder[];
   /** Returns undefined if the lease does not exist. Needs read permission for its keys. */
@@ -73,7 +76,7 @@ export interface FormerHolder {
   /** When the lock was acquired and when it ended, in Unix milliseconds. */
   readonly from: number;
   readonly to: number;
-  readonly end: 'released' | 'expired' | 'forced';
+  readonly end: 'released' | 'expired' | 'revoked' | 'forced';
 }
 
 export interface ClientLock {

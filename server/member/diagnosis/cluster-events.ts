@@ -1,7 +1,14 @@
 /** A bounded log of the cluster events that this member has observed. It is in memory only, so a restart clears it. */
+import type { ByteString } from '../../lib/bytes.js';
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
+import { groupOf, keepRare } from '../../stats/lock-groups.js';
 
+/** The limit of all events except those about lost locks. */
 export const EVENTS_MAX = 1_000;
+/** Events about lost locks have their own limit, because clients can cause any number of them. */
+export const LOCK_EVENTS_MAX = 200;
+/** At that limit they are reduced to this number, so that the selection does not run for each event. */
+const LOCK_EVENTS_KEPT = 150;
 
 /** The event kinds are public API and never change their meaning. diagnosis.proto documents each. */
 export type EventKind =
@@ -16,7 +23,10 @@ export type EventKind =
   | 'snapshot-sent'
   | 'snapshot-failed'
   | 'snapshot-installed'
+  | 'grant-expired'
+  | 'grant-revoked'
   | 'grant-forced'
+  | 'grants-lost'
   | 'leases-expired'
   | 'history-compacted'
   | 'alarm-raised'
@@ -24,7 +34,15 @@ export type EventKind =
   | 'users-changed'
   | 'warning';
 
-export interface ClusterEvent {
+/** The log entry that caused an event. */
+export interface EventOrigin {
+  /** 0 if the event has no log entry. */
+  readonly logIndex: number;
+  /** The user who sent the command, or an empty string. */
+  readonly user: string;
+}
+
+export interface ClusterEvent extends EventOrigin {
   /** A sequence number that increases by one with each event. */
   readonly number: number;
   readonly wallTimeMs: number;
@@ -32,7 +50,15 @@ export interface ClusterEvent {
   readonly text: string;
   /** The lock and user names involved. They are separate from `text` because only administrators may see them. */
   readonly names: string;
+  /** The lost lock and its holder. Empty for other events. */
+  readonly lock: ByteString;
+  readonly client: string;
 }
+
+/** The fields of an event that need a permission. */
+export type EventNames = Pick<ClusterEvent, 'names' | 'lock' | 'client' | 'user'>;
+
+type Details = Partial<EventNames & EventOrigin>;
 
 interface KeptEvent extends Omit<ClusterEvent, 'wallTimeMs'> {
   readonly at: number;
@@ -41,22 +67,35 @@ interface KeptEvent extends Omit<ClusterEvent, 'wallTimeMs'> {
 export class ClusterEvents {
   readonly #clock: Pick<Clock, 'now' | 'wallTime'>;
   readonly #events: KeptEvent[] = [];
+  #lockEvents: KeptEvent[] = [];
   #lastNumber = 0;
 
   constructor(clock: Pick<Clock, 'now' | 'wallTime'>) {
     this.#clock = clock;
   }
 
-  add(kind: EventKind, text: string, names = ''): void {
+  /** Adds an event. Its user is appended to its names. */
+  add(
+    kind: EventKind,
+    text: string,
+    { names = '', lock = '', client = '', user = '', logIndex = 0 }: Details = {},
+  ): void {
     this.#lastNumber += 1;
-    this.#events.push({ number: this.#lastNumber, at: this.#clock.now(), kind, text, names });
-    if (this.#events.length > EVENTS_MAX) this.#events.shift();
+    const allNames = [names, user && `by ${JSON.stringify(user)}`].filter((part) => part !== '').join(', ');
+    const details = { names: allNames, lock, client, user, logIndex };
+    const event = { number: this.#lastNumber, at: this.#clock.now(), kind, text, ...details };
+    if (!kind.startsWith('grant')) {
+      if (this.#events.push(event) > EVENTS_MAX) this.#events.shift();
+    } else if (this.#lockEvents.push(event) > LOCK_EVENTS_MAX) {
+      this.#lockEvents = keepRare(this.#lockEvents, LOCK_EVENTS_KEPT, (one) => [one.kind, ...groupOf(one.lock)]);
+    }
   }
 
   /** Returns the newest `max` events whose number is greater than `number`, oldest first. */
-  after(number: number, max = EVENTS_MAX): readonly ClusterEvent[] {
-    return this.#events
+  after(number: number, max = Infinity): readonly ClusterEvent[] {
+    return [...this.#events, ...this.#lockEvents]
       .filter((event) => event.number > number)
+      .sort((a, b) => a.number - b.number)
       .slice(-max)
       .map(({ at, ...event }) => ({ ...event, wallTimeMs: wallTimeOf(at, this.#clock) }));
   }

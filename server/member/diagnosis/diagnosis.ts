@@ -6,7 +6,8 @@ import type { Role } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { SpaceUse } from '../maintenance/space-warnings.js';
 import type { Header } from '../member.js';
-import type { ClusterEvent } from './cluster-events.js';
+import type { ClusterEvent, EventNames } from './cluster-events.js';
+import type { LoadPeriod } from './load-history.js';
 import type { SlowRequest } from './slow-requests.js';
 
 export type { ClusterEvent } from './cluster-events.js';
@@ -99,8 +100,12 @@ export const RENEWALS_MAX = 1_000;
 
 export interface Diagnosis {
   report(caller: Caller): Promise<MemberReport>;
-  /** Returns the newest `max` events numbered above `after`. Only administrators see lock and user names. */
+  /** Returns the newest `max` events numbered above `after`. It omits the names that `caller` may not see. */
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[];
+  /** Removes the names that `caller` may not see. A user without the root role sees only readable locks and their clients. */
+  redact<Event extends EventNames>(event: Event, caller: Caller): Event;
+  /** Returns the member's load in the last hour, oldest first. */
+  loadHistory(): readonly LoadPeriod[];
   /** Returns each lease's last renewal, known only on the leader. Throws INVALID_LEASE above RENEWALS_MAX leases. */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };
   /** Returns whether `caller` is an administrator. It uses local state, because there may be no leader. */

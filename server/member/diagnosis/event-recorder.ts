@@ -1,9 +1,8 @@
 /** Records cluster events: notable applied commands, membership changes, peer outages, snapshots and new warnings. */
-import { bytesFrom } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
+import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
-import type { Leadership } from '../../node/status-notifier.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
 import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
@@ -11,9 +10,11 @@ import type { Caller } from '../../state/model/caller.js';
 import type { AlarmType, AuthChange, Command } from '../../state/model/command.js';
 import type { Applied, MemberInfo } from '../../state/model/result.js';
 import { PeriodicTask } from '../periodic-task.js';
-import type { ClusterEvents } from './cluster-events.js';
+import type { CatchUp } from './catch-up.js';
+import type { ClusterEvents, EventOrigin } from './cluster-events.js';
 import type { Contact, Contacts } from './contacts.js';
 import { durationText, nameIn } from './format.js';
+import { type LossCause, LostLocks } from './lost-locks.js';
 
 export interface EventRecorderDeps {
   readonly node: Pick<
@@ -22,7 +23,9 @@ export interface EventRecorderDeps {
   >;
   readonly contacts: Contacts;
   readonly events: ClusterEvents;
+  readonly catchUp: Pick<CatchUp, 'isLate'>;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly electionMs: number;
   readonly nameOf: (id: NodeId) => string;
   readonly warnings: () => readonly string[];
@@ -40,7 +43,20 @@ const ALARMS: Readonly<Record<AlarmType, Readonly<Record<'raise' | 'clear', stri
   },
 };
 
-const RECORDED_COMMANDS = ['grantForce', 'changeAuth', 'changeAlarm', 'leaseExpire'] as const;
+const RECORDED_COMMANDS = [
+  'grantForce',
+  'changeAuth',
+  'changeAlarm',
+  'changeMember',
+  'leaseExpire',
+  'leaseRevoke',
+] as const;
+
+const LOSS_CAUSES: Partial<Readonly<Record<Command['kind'], LossCause>>> = {
+  leaseExpire: 'expired',
+  leaseRevoke: 'revoked',
+  grantForce: 'forced',
+};
 
 const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
   enable: 'authentication was enabled',
@@ -59,11 +75,14 @@ const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
 export class EventRecorder extends PeriodicTask {
   readonly #deps: EventRecorderDeps;
   readonly #expiry: MassExpiry;
+  readonly #lostLocks: LostLocks;
   readonly #failures: LogThrottle;
   readonly #startedAt: number;
   readonly #lost = new Set<NodeId>();
   #members: readonly MemberInfo[];
   #conf: ConfState;
+  /** The log entries of the membership changes that are applied but not recorded yet, by member ID. */
+  readonly #memberOrigins = new Map<NodeId, EventOrigin>();
   /** The current warnings with their digits removed, so that a changing number does not count as a new warning. */
   #warned: readonly string[] = [];
 
@@ -72,18 +91,27 @@ export class EventRecorder extends PeriodicTask {
     const { node, clock, events } = deps;
     this.#deps = deps;
     this.#expiry = new MassExpiry(clock);
+    this.#lostLocks = new LostLocks(deps);
     this.#failures = new LogThrottle(clock, FAILURE_MS);
     this.#startedAt = clock.now();
     this.#members = node.machine.members();
     this.#conf = node.core.conf;
-    node.onLeadershipChange((leadership) => this.#membersChanged(leadership));
+    node.onLeadershipChange(({ members }) => this.#membersChanged(members));
     node.onEvents(
       () => undefined,
-      () => events.add('snapshot-installed', `this member installed a snapshot at revision ${node.machine.revision}`),
+      () => {
+        events.add('snapshot-installed', `this member installed a snapshot at revision ${node.machine.revision}`);
+        this.#membersChanged(node.machine.members(), true);
+      },
     );
-    node.stateListeners.onApplied(RECORDED_COMMANDS, (command, applied, caller) =>
-      this.#applied(command, applied, caller),
+    node.stateListeners.onApplied(RECORDED_COMMANDS, (command, applied, caller, index) =>
+      this.#applied(command, applied, caller, index),
     );
+  }
+
+  override stop(): void {
+    super.stop();
+    this.#lostLocks.flush();
   }
 
   snapshotSent(to: NodeId, index: LogIndex): void {
@@ -108,6 +136,7 @@ export class EventRecorder extends PeriodicTask {
         `${expired} leases expired within seconds, because their clients did not renew them`,
       );
     }
+    this.#lostLocks.check();
     this.#checkWarnings();
   }
 
@@ -135,45 +164,53 @@ export class EventRecorder extends PeriodicTask {
     this.#warned = patterns;
   }
 
-  #membersChanged({ members }: Leadership): void {
-    const { node, contacts, events } = this.#deps;
+  /** The changes in a snapshot are not recorded, because their time is unknown. */
+  #membersChanged(members: readonly MemberInfo[], isFromSnapshot = false): void {
+    const { node, contacts, events, catchUp } = this.#deps;
     const { conf } = node.core;
     if (members === this.#members && conf === this.#conf) return;
+    const record = (id: NodeId, text: string): void => {
+      const origin = this.#memberOrigins.get(id);
+      if (!isFromSnapshot && !catchUp.isLate(origin?.logIndex ?? Infinity)) events.add('member-changed', text, origin);
+    };
     // A joining member learns of all existing members at once. Do not report them as having just joined.
     if (this.#members.length === 0) this.#members = members;
     for (const former of this.#members) {
       if (members.some(({ id }) => id === former.id)) continue;
-      events.add('member-changed', `${nameIn(this.#members, former.id)} was removed from the cluster`);
+      record(former.id, `${nameIn(this.#members, former.id)} was removed from the cluster`);
       contacts.forget(former.id);
       this.#lost.delete(former.id);
     }
     for (const member of members) {
       const former = this.#members.find(({ id }) => id === member.id);
       const change = describeMemberChange(former, member, this.#conf, conf);
-      if (change !== undefined) events.add('member-changed', `${nameIn(members, member.id)} ${change}`);
+      if (change !== undefined) record(member.id, `${nameIn(members, member.id)} ${change}`);
     }
     this.#members = members;
     this.#conf = conf;
+    this.#memberOrigins.clear();
   }
 
-  #applied(command: Command, { outcome, writes }: Applied, caller: Caller): void {
-    const { events, nameOf } = this.#deps;
-    if (!outcome.ok) return;
-    if (command.kind === 'grantForce') {
-      const names = `${JSON.stringify(bytesFrom(command.name).toString())}, token ${command.token}${this.#by(caller)}`;
-      events.add('grant-forced', 'an operator forcibly released a grant', names);
-    } else if (command.kind === 'changeAuth') {
-      events.add('users-changed', AUTH_CHANGES[command.change.kind], `${namesIn(command.change)}${this.#by(caller)}`);
+  #applied(
+    command: Command,
+    { outcome, writes, isReplay, lostGrants }: Applied,
+    caller: Caller,
+    logIndex: LogIndex,
+  ): void {
+    const { node, events, nameOf, catchUp } = this.#deps;
+    if (!outcome.ok || isReplay === true) return;
+    const origin = { logIndex, user: node.machine.auth.userOf(caller)?.name ?? '' };
+    if (command.kind === 'changeMember') this.#memberOrigins.set(command.id, origin);
+    if (catchUp.isLate(logIndex)) return;
+    const cause = LOSS_CAUSES[command.kind];
+    if (cause !== undefined && lostGrants !== undefined) this.#lostLocks.add(lostGrants, cause, origin);
+    if (command.kind === 'changeAuth') {
+      events.add('users-changed', AUTH_CHANGES[command.change.kind], { ...origin, names: namesIn(command.change) });
     } else if (command.kind === 'changeAlarm' && writes.length > 0) {
       const { member, type } = command.alarm;
       const kind = command.change === 'raise' ? 'alarm-raised' : 'alarm-cleared';
-      events.add(kind, `${nameOf(member)} ${ALARMS[type][command.change]}`);
+      events.add(kind, `${nameOf(member)} ${ALARMS[type][command.change]}`, origin);
     } else if (outcome.result.kind === 'leaseExpire') this.#expiry.expired(outcome.result.expired.length);
-  }
-
-  #by(caller: Caller): string {
-    const user = this.#deps.node.machine.auth.userOf(caller);
-    return user === undefined ? '' : `, by ${JSON.stringify(user.name)}`;
   }
 }
 

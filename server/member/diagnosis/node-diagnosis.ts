@@ -12,7 +12,8 @@ import type { MemberStore } from '../../storage/member-store.js';
 import type { PressureEvent } from '../maintenance/pressure-compaction.js';
 import type { Header } from '../member.js';
 import { type MemberDeps, Requests } from '../requests.js';
-import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
+import { CatchUp } from './catch-up.js';
+import { type ClusterEvent, ClusterEvents, type EventNames } from './cluster-events.js';
 import { EventRecorder } from './event-recorder.js';
 import { Contacts } from './contacts.js';
 import {
@@ -26,6 +27,7 @@ import {
 } from './diagnosis.js';
 import { Elections } from './elections.js';
 import { LeaderlessLog } from './leaderless-log.js';
+import { LoadHistory, type LoadPeriod } from './load-history.js';
 import type { TransportTap } from './transport-tap.js';
 import { SlowCauses } from './slow-causes.js';
 import { SlowLog } from './slow-log.js';
@@ -48,6 +50,7 @@ export interface NodeDiagnosisDeps extends MemberDeps {
   /** Returns the earliest expiry of the TLS certificates, in Unix milliseconds, or 0 without TLS. */
   readonly certificateEndsMs: () => number;
   readonly watchersBehind: () => number;
+  readonly lockWaiters: () => number;
   readonly hotPrefixes: () => MemberReport['folders'];
   /** Returns why a peer is not connected, if known. */
   readonly problemOf: (peer: NodeId) => string | undefined;
@@ -71,11 +74,12 @@ export class NodeDiagnosis implements Diagnosis {
   readonly #slow: SlowRequests;
   readonly #slowLog: SlowLog;
   readonly #leaderlessLog: LeaderlessLog;
+  readonly #load: LoadHistory;
   #dataBytes = 0;
 
   /** Must be created before the node starts. */
   constructor(deps: NodeDiagnosisDeps) {
-    const { node, transport, stats, clock, electionMs, diskCallMs, warnings } = deps;
+    const { node, transport, stats, clock, electionMs, diskCallMs, warnings, logger } = deps;
     this.#deps = deps;
     this.#requests = new Requests(deps);
     this.#startedAt = clock.now();
@@ -84,10 +88,12 @@ export class NodeDiagnosis implements Diagnosis {
     const shared = { node, contacts: this.#contacts, events: this.#events, clock, electionMs };
     const nameOf = (id: NodeId): string => nameIn(node.machine.members(), id);
     const elections = new Elections({ ...shared, nameOf, diskCallMs });
-    const recorder = new EventRecorder({ ...shared, nameOf, warnings });
+    const catchUp = new CatchUp(node);
+    const recorder = new EventRecorder({ ...shared, nameOf, warnings, catchUp, logger });
     const causes = new SlowCauses(clock);
     this.#elections = elections;
     this.#recorder = recorder;
+    this.#load = new LoadHistory(deps);
     this.#slowLog = new SlowLog(deps);
     this.#leaderlessLog = new LeaderlessLog({ ...deps, leaderlessReason: () => elections.leaderlessReason() });
     this.#slow = new SlowRequests({
@@ -107,7 +113,10 @@ export class NodeDiagnosis implements Diagnosis {
     });
     transport.listener = {
       sent: (to, message) => elections.sent(to, message),
-      received: (from, message) => elections.received(from, message),
+      received: (from, message) => {
+        catchUp.received(message);
+        elections.received(from, message);
+      },
       exited: (peer) => elections.exited(peer),
       snapshotSent: (to, index) => recorder.snapshotSent(to, index),
       snapshotFailed: (to, error) => recorder.snapshotFailed(to, error),
@@ -119,11 +128,13 @@ export class NodeDiagnosis implements Diagnosis {
     const { name, version } = this.#deps.facts;
     this.#events.add('member-started', `${name === '' ? 'this member' : name} has started with version ${version}`);
     this.#recorder.start();
+    this.#load.start();
     this.#leaderlessLog.start();
   }
 
   stop(): void {
     this.#recorder.stop();
+    this.#load.stop();
     this.#leaderlessLog.stop();
     this.#slowLog.stop();
   }
@@ -173,8 +184,18 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[] {
-    const events = this.#events.after(after, max);
-    return this.isRoot(caller) ? events : events.map((event) => ({ ...event, names: '' }));
+    return this.#events.after(after, max).map((event) => this.redact(event, caller));
+  }
+
+  redact<Event extends EventNames>(event: Event, caller: Caller): Event {
+    if (this.isRoot(caller)) return event;
+    const read = { kind: 'readGrants', key: event.lock, rangeEnd: '' } as const;
+    const mayRead = event.lock !== '' && this.#deps.node.machine.authorize(caller, read) === undefined;
+    return { ...event, names: '', user: '', ...(!mayRead && { lock: '', client: '' }) };
+  }
+
+  loadHistory(): readonly LoadPeriod[] {
+    return this.#load.periods();
   }
 
   renewals(leases: readonly bigint[]): { isLeader: boolean; renewals: readonly Renewal[] } {

@@ -11,12 +11,11 @@ import {
   type RequestTotals,
   type Timings,
 } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { bytesFrom } from '../../lib/bytes.js';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
-import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
 import type { ClusterEvent, Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
 import { headerToWire } from '../kv/kv-response.js';
@@ -45,7 +44,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = 
   serve(look, async (_, { options }) => reportToWire(await diagnosis.report(options.caller ?? NOBODY)));
 
   serve(events, async ({ after, limit }, { options }) => {
-    const items = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
+    const items = diagnosis.events(clampedInteger(after), limit === 0 ? Infinity : limit, options.caller ?? NOBODY);
     return {
       header: headerToWire(diagnosis.header()),
       events: items.map(eventToWire),
@@ -80,7 +79,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = 
     const self = { ...own, id: header.memberId, name: own.look.name, problem: '' };
     return {
       header: headerToWire(header),
-      members: [self, ...(diagnosis.isRoot(caller) ? others : others.map(redact))],
+      members: [self, ...(diagnosis.isRoot(caller) ? others : others.map((other) => redact(other, diagnosis, caller)))],
     };
   });
 }
@@ -98,18 +97,28 @@ function newest<T>(items: readonly T[], count: number): T[] {
   return items.slice(Math.max(0, items.length - count));
 }
 
-/** Removes the fields that only root may see from a peer's report, as NodeDiagnosis does for this member's own. */
-function redact({ look, events, ...member }: CollectedMember): CollectedMember {
+/** Removes the fields that `caller` may not see from a peer's report, as NodeDiagnosis does for this member's own. */
+function redact({ look, events, ...member }: CollectedMember, diagnosis: Diagnosis, caller: Caller): CollectedMember {
   const slowRequests = look?.slowRequests.map((request) => ({ ...request, caller: '' })) ?? [];
   return {
     ...member,
     look: look && { ...look, slowRequests, folders: [] },
-    events: events.map((event) => ({ ...event, names: '' })),
+    events: events.map((event) => {
+      const { lock, ...names } = diagnosis.redact({ ...event, lock: byteStringFrom(event.lock) }, caller);
+      return { ...names, lock: bytesFrom(lock) };
+    }),
   };
 }
 
 function eventToWire(event: ClusterEvent): WireEvent {
-  return { ...event, number: BigInt(event.number), wallTimeMs: wholeMs(event.wallTimeMs) };
+  const { number, wallTimeMs, logIndex, lock } = event;
+  return {
+    ...event,
+    number: BigInt(number),
+    wallTimeMs: wholeMs(wallTimeMs),
+    logIndex: BigInt(logIndex),
+    lock: bytesFrom(lock),
+  };
 }
 
 const ROLES: Readonly<Record<MemberReport['role'], MemberRole>> = {

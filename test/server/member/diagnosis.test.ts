@@ -268,7 +268,7 @@ describe('the cluster event log', () => {
     const ring = new ClusterEvents({ now: () => 0, wallTime: () => 7 });
     for (let count = 0; count < EVENTS_MAX + 5; count += 1) ring.add('warning', `${count}`);
     expect(ring.after(0)).toHaveLength(EVENTS_MAX);
-    expect(ring.after(0)[0]).toEqual({ number: 6, wallTimeMs: 7, kind: 'warning', text: '5', names: '' });
+    expect(ring.after(0)[0]).toMatchObject({ number: 6, wallTimeMs: 7, kind: 'warning', text: '5', names: '' });
     expect(ring.after(EVENTS_MAX + 3).map(({ number }) => number)).toEqual([EVENTS_MAX + 4, EVENTS_MAX + 5]);
     expect(ring.after(0, 1).map(({ number }) => number)).toEqual([EVENTS_MAX + 5]);
   });

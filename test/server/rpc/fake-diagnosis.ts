@@ -8,6 +8,8 @@ const unexpected = (): never => {
 export const NO_DIAGNOSIS: Diagnosis = {
   report: unexpected,
   events: unexpected,
+  redact: unexpected,
+  loadHistory: unexpected,
   renewals: unexpected,
   isRoot: unexpected,
   header: unexpected,

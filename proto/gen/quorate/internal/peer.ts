@@ -435,6 +435,8 @@ export interface DelegateRequest {
   watches: boolean;
   /** If not empty, the leader returns the last keepalives of up to 1,000 leases that the client of this name renews. */
   client: string;
+  /** Whether to return the member's load in the last hour. */
+  load: boolean;
 }
 
 /** The results of the delegated tasks. */
@@ -443,6 +445,26 @@ export interface DelegateReply {
   renewals: Renewal[];
   /** The watch streams, the one with the highest lag first. */
   watches: WatchLag[];
+  /** Consecutive periods, oldest first. */
+  load: LoadPeriod[];
+}
+
+/** A member's load during about ten seconds. */
+export interface LoadPeriod {
+  /** How long ago the period ended. */
+  ageMs: number;
+  /** The length of the period. */
+  durationMs: number;
+  /** The number of completed requests. */
+  requests: number;
+  /** The number of requests whose latency was measured. */
+  timedRequests: number;
+  /** The total latency of those requests. */
+  requestMs: number;
+  /** The 99th percentile of the disk syncs in the minute before the end, or 0 if there were none. */
+  syncMs: number;
+  /** The number of clients that waited for a lock or a semaphore at the end. */
+  lockWaiters: number;
 }
 
 /** The progress of one client's watch stream. */
@@ -3008,7 +3030,7 @@ export const InspectReply: MessageFns<InspectReply> = {
 };
 
 function createBaseDelegateRequest(): DelegateRequest {
-  return { hello: undefined, leases: [], transferTo: 0n, watches: false, client: "" };
+  return { hello: undefined, leases: [], transferTo: 0n, watches: false, client: "", load: false };
 }
 
 export const DelegateRequest: MessageFns<DelegateRequest> = {
@@ -3037,6 +3059,9 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
     }
     if (message.client !== "") {
       writer.uint32(42).string(message.client);
+    }
+    if (message.load !== false) {
+      writer.uint32(48).bool(message.load);
     }
     return writer;
   },
@@ -3104,6 +3129,14 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
             message.client = reader.string();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.load = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3128,12 +3161,13 @@ export const DelegateRequest: MessageFns<DelegateRequest> = {
       : 0n;
     message.watches = object.watches ?? false;
     message.client = object.client ?? "";
+    message.load = object.load ?? false;
     return message;
   },
 };
 
 function createBaseDelegateReply(): DelegateReply {
-  return { renewals: [], watches: [] };
+  return { renewals: [], watches: [], load: [] };
 }
 
 export const DelegateReply: MessageFns<DelegateReply> = {
@@ -3143,6 +3177,9 @@ export const DelegateReply: MessageFns<DelegateReply> = {
     }
     for (const v of message.watches) {
       WatchLag.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.load) {
+      LoadPeriod.encode(v!, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -3176,6 +3213,14 @@ export const DelegateReply: MessageFns<DelegateReply> = {
             message.watches.push(WatchLag.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.load.push(LoadPeriod.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3195,6 +3240,134 @@ export const DelegateReply: MessageFns<DelegateReply> = {
     const message = createBaseDelegateReply();
     message.renewals = object.renewals?.map((e) => Renewal.fromPartial(e)) || [];
     message.watches = object.watches?.map((e) => WatchLag.fromPartial(e)) || [];
+    message.load = object.load?.map((e) => LoadPeriod.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseLoadPeriod(): LoadPeriod {
+  return { ageMs: 0, durationMs: 0, requests: 0, timedRequests: 0, requestMs: 0, syncMs: 0, lockWaiters: 0 };
+}
+
+export const LoadPeriod: MessageFns<LoadPeriod> = {
+  encode(message: LoadPeriod, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ageMs !== 0) {
+      writer.uint32(13).float(message.ageMs);
+    }
+    if (message.durationMs !== 0) {
+      writer.uint32(21).float(message.durationMs);
+    }
+    if (message.requests !== 0) {
+      writer.uint32(29).float(message.requests);
+    }
+    if (message.timedRequests !== 0) {
+      writer.uint32(37).float(message.timedRequests);
+    }
+    if (message.requestMs !== 0) {
+      writer.uint32(45).float(message.requestMs);
+    }
+    if (message.syncMs !== 0) {
+      writer.uint32(53).float(message.syncMs);
+    }
+    if (message.lockWaiters !== 0) {
+      writer.uint32(56).uint32(message.lockWaiters);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LoadPeriod {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLoadPeriod();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 13) {
+              break;
+            }
+
+            message.ageMs = reader.float();
+            continue;
+          }
+          case 2: {
+            if (tag !== 21) {
+              break;
+            }
+
+            message.durationMs = reader.float();
+            continue;
+          }
+          case 3: {
+            if (tag !== 29) {
+              break;
+            }
+
+            message.requests = reader.float();
+            continue;
+          }
+          case 4: {
+            if (tag !== 37) {
+              break;
+            }
+
+            message.timedRequests = reader.float();
+            continue;
+          }
+          case 5: {
+            if (tag !== 45) {
+              break;
+            }
+
+            message.requestMs = reader.float();
+            continue;
+          }
+          case 6: {
+            if (tag !== 53) {
+              break;
+            }
+
+            message.syncMs = reader.float();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.lockWaiters = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LoadPeriod>): LoadPeriod {
+    return LoadPeriod.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LoadPeriod>): LoadPeriod {
+    const message = createBaseLoadPeriod();
+    message.ageMs = object.ageMs ?? 0;
+    message.durationMs = object.durationMs ?? 0;
+    message.requests = object.requests ?? 0;
+    message.timedRequests = object.timedRequests ?? 0;
+    message.requestMs = object.requestMs ?? 0;
+    message.syncMs = object.syncMs ?? 0;
+    message.lockWaiters = object.lockWaiters ?? 0;
     return message;
   },
 };

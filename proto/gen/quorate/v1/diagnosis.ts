@@ -268,7 +268,10 @@ export interface ClusterEvent {
    *   snapshot-sent       this member sent a snapshot to a lagging peer
    *   snapshot-failed     sending a snapshot failed
    *   snapshot-installed  this member installed a snapshot from a peer
+   *   grant-expired       a lock, permit or leadership ended, because its lease expired or its client disconnected
+   *   grant-revoked       a lock, permit or leadership ended, because its lease was revoked
    *   grant-forced        an operator forcibly released a lock, permit or leadership
+   *   grants-lost         the number of such losses that exceeded the rate limit of the three kinds above
    *   leases-expired      many leases expired within seconds
    *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm
    *   alarm-raised        a member ran out of space or has corrupt data
@@ -281,6 +284,17 @@ export interface ClusterEvent {
   text: string;
   /** The names of the affected locks or users, for display. With authentication, only root sees them. */
   names: string;
+  /**
+   * The full name of the lost lock. With authentication, it needs read permission for the lock. Releases up to 0.2.0
+   * lack this field and those below.
+   */
+  lock: Buffer;
+  /** The metadata of the holder that lost the lock, by default its client's name. It is visible together with `lock`. */
+  client: string;
+  /** The user whose request caused the event. With authentication, only root sees it. */
+  user: string;
+  /** The index of the log entry that caused the event, or 0 if there is none. It is the same on every member. */
+  logIndex: bigint;
 }
 
 /** Selects the leases to report on. */
@@ -1777,7 +1791,17 @@ export const EventsResponse: MessageFns<EventsResponse> = {
 };
 
 function createBaseClusterEvent(): ClusterEvent {
-  return { number: 0n, wallTimeMs: 0n, kind: "", text: "", names: "" };
+  return {
+    number: 0n,
+    wallTimeMs: 0n,
+    kind: "",
+    text: "",
+    names: "",
+    lock: Buffer.alloc(0),
+    client: "",
+    user: "",
+    logIndex: 0n,
+  };
 }
 
 export const ClusterEvent: MessageFns<ClusterEvent> = {
@@ -1802,6 +1826,21 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
     }
     if (message.names !== "") {
       writer.uint32(42).string(message.names);
+    }
+    if (message.lock.length !== 0) {
+      writer.uint32(50).bytes(message.lock);
+    }
+    if (message.client !== "") {
+      writer.uint32(58).string(message.client);
+    }
+    if (message.user !== "") {
+      writer.uint32(66).string(message.user);
+    }
+    if (message.logIndex !== 0n) {
+      if (BigInt.asUintN(64, message.logIndex) !== message.logIndex) {
+        throw new globalThis.Error("value provided for field message.logIndex of type uint64 too large");
+      }
+      writer.uint32(72).uint64(message.logIndex);
     }
     return writer;
   },
@@ -1859,6 +1898,38 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
             message.names = reader.string();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.lock = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.logIndex = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1883,6 +1954,10 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
     message.kind = object.kind ?? "";
     message.text = object.text ?? "";
     message.names = object.names ?? "";
+    message.lock = object.lock ?? Buffer.alloc(0);
+    message.client = object.client ?? "";
+    message.user = object.user ?? "";
+    message.logIndex = (object.logIndex !== undefined && object.logIndex !== null) ? BigInt(object.logIndex) : 0n;
     return message;
   },
 };
@@ -2384,7 +2459,10 @@ export const DiagnosisDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
+    /**
+     * Returns the cluster events that this member has observed since it started: up to 200 about lost locks, and the last
+     * 1,000 others. It omits the events of log entries that the member applied late, as after a restart.
+     */
     events: {
       name: "Events",
       requestType: EventsRequest as typeof EventsRequest,
@@ -2430,7 +2508,10 @@ export const DiagnosisService = {
     responseSerialize: (value: LookResponse): Buffer => Buffer.from(LookResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LookResponse => LookResponse.decode(value),
   },
-  /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
+  /**
+   * Returns the cluster events that this member has observed since it started: up to 200 about lost locks, and the last
+   * 1,000 others. It omits the events of log entries that the member applied late, as after a restart.
+   */
   events: {
     path: "/quorate.v1.Diagnosis/Events" as const,
     requestStream: false as const,
@@ -2468,7 +2549,10 @@ export const DiagnosisService = {
 export interface DiagnosisServer extends UntypedServiceImplementation {
   /** Returns the member's current status and statistics. */
   look: handleUnaryCall<LookRequest, LookResponse>;
-  /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
+  /**
+   * Returns the cluster events that this member has observed since it started: up to 200 about lost locks, and the last
+   * 1,000 others. It omits the events of log entries that the member applied late, as after a restart.
+   */
   events: handleUnaryCall<EventsRequest, EventsResponse>;
   /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals: handleUnaryCall<RenewalsRequest, RenewalsResponse>;
@@ -2493,7 +2577,10 @@ export interface DiagnosisClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LookResponse) => void,
   ): ClientUnaryCall;
-  /** Returns the cluster events that this member has observed since it started, up to the last 1,000. */
+  /**
+   * Returns the cluster events that this member has observed since it started: up to 200 about lost locks, and the last
+   * 1,000 others. It omits the events of log entries that the member applied late, as after a restart.
+   */
   events(
     request: EventsRequest,
     callback: (error: ServiceError | null, response: EventsResponse) => void,
