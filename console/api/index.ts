@@ -4,10 +4,12 @@ import { type Exit, Failure, toFailure, formatBytes, jsonText } from '../../ctl/
 import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.js';
 import type { ActionReply, Text, ViewReply } from '../protocol.js';
 import { code, printable } from './blocks.js';
-import { events, members, overview, removeMember, transferLeadership } from './cluster.js';
+import { events } from './events.js';
 import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
 import { clients, lease, leases, revokeLease } from './leases.js';
 import { forceRelease, lock, locks } from './locks.js';
+import { members, removeMember, transferLeadership } from './members.js';
+import { overview } from './overview.js';
 import { type Act, encodeName, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
 import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';

@@ -1,93 +1,20 @@
-/** The screens Overview, Members and Events. They show what `quoratectl doctor` and `status` show. */
+/** The Members screen. It shows what `quoratectl status` shows. */
 import {
   appliedOf,
   clusterFindings,
-  collectClusterView,
   collectedMembers,
-  formatConclusion,
-  type Finding,
-  runChecks,
   findMember,
   formatSize,
   isReachable,
   leaderOf,
   type MemberView,
-  pluralize,
   roleOf,
   SILENCE_MS,
 } from '../../ctl/inspect/index.js';
-import type { Action, Diagram, Notice, Sample, Tone } from '../protocol.js';
-import { buttons, code, duration, facts, notice, paged, state, table } from './blocks.js';
+import type { Action, Diagram, Tone } from '../protocol.js';
+import { buttons, code, duration, notice, paged, state, table } from './blocks.js';
+import { findingNotices } from './findings.js';
 import type { Act, Request, View } from './request.js';
-
-const FINDINGS_MAX = 20;
-const EVENT_TONES: Readonly<Record<string, Tone>> = {
-  'leader-lost': 'warning',
-  'election-failed': 'warning',
-  'peer-lost': 'warning',
-  'snapshot-failed': 'warning',
-  'grant-forced': 'warning',
-  'leases-expired': 'warning',
-  warning: 'warning',
-  'alarm-raised': 'critical',
-  'leader-known': 'good',
-  'peer-found': 'good',
-  'alarm-cleared': 'good',
-};
-
-export const overview: View = async ({ cluster, access }) => {
-  const view = await collectClusterView(cluster, collectedMembers);
-  const findings = runChecks(view);
-  const level = findings[0]?.level ?? 'hint';
-  const own = view.members.find(({ status }) => status !== undefined)?.report;
-  const omitted = findings.length - FINDINGS_MAX;
-  return {
-    title: 'Overview',
-    blocks: [
-      notice(level === 'hint' ? 'good' : level, formatConclusion(view, findings)),
-      ...findingNotices(findings.slice(0, FINDINGS_MAX)),
-      ...(omitted > 0 ? [notice('neutral', `\`quoratectl doctor\` lists ${pluralize(omitted, 'more finding')}.`)] : []),
-      sampleOf(view.members, access.lockWaiters()),
-      facts({
-        Revision: own?.header.revision,
-        'Raft term': own?.header.raftTerm,
-        Sessions: own?.sessions,
-        Data:
-          own && `${formatSize(own.quotaUsedBytes)}${own.quotaBytes > 0 ? ` of ${formatSize(own.quotaBytes)}` : ''}`,
-        Release: own?.version,
-      }),
-    ],
-  };
-};
-
-/** Findings that differ only in their subject, such as the full disks of three members, share one notice. */
-function findingNotices(findings: readonly Finding[]): readonly Notice[] {
-  const notices = new Map<string, Notice>();
-  for (const { level, what, effect, advice } of findings) {
-    const key = JSON.stringify([level, effect, advice]);
-    const earlier = notices.get(key);
-    const title = earlier === undefined ? what : `${earlier.title}\n${what}`;
-    const lines = [effect && `Effect: ${effect}`, advice && `What to do: ${advice}`];
-    notices.set(key, notice(level === 'hint' ? 'neutral' : level, title, ...lines));
-  }
-  return [...notices.values()];
-}
-
-function sampleOf(members: readonly MemberView[], lockWaiters: number): Sample {
-  const reports = members.flatMap(({ report }) => report ?? []);
-  const sum = (field: 'ended' | 'timed' | 'ms'): number =>
-    reports.flatMap(({ requests }) => requests).reduce((total, kind) => total + kind[field], 0);
-  const syncs = reports.flatMap(({ syncs: timings }) => (timings?.count ? timings.p99Ms : []));
-  return {
-    kind: 'charts',
-    members: reports.map(({ header }) => header.memberId).join(),
-    requests: sum('ended'),
-    timedRequests: sum('timed'),
-    requestMs: sum('ms'),
-    syncMs: syncs.length === 0 ? null : Math.max(...syncs),
-    lockWaiters,
-  };
-}
 
 export const members: View = async (request) => {
   const { members: all, endpoints } = await collectedMembers(request.cluster);
@@ -204,40 +131,4 @@ export const removeMember: Act = async (request) => {
   const { id, name } = await memberOf(request);
   await request.cluster.admin.members.remove(id);
   return { done: `The member ${name || id} was removed.` };
-};
-
-export const events: View = async (request) => {
-  const { members: all } = await collectedMembers(request.cluster);
-  const search = request.text('search').toLowerCase();
-  const member = request.text('member');
-  const found = all
-    .filter(({ name }) => member === '' || name === member)
-    .flatMap(({ name, events: own }) => own.map((event) => ({ ...event, member: name })))
-    .filter(({ kind, text, names }) => `${kind} ${text} ${names}`.toLowerCase().includes(search))
-    .toSorted((a, b) => b.wallTimeMs - a.wallTimeMs || b.number - a.number);
-  const absent = all.filter((one) => !isReachable(one)).map(({ name }) => name);
-  return {
-    title: 'Events',
-    filters: [
-      { name: 'search', label: 'Search', placeholder: 'leader, alarm, forced' },
-      { name: 'member', label: 'Member', options: [['', 'all'], ...all.map(({ name }) => [name, name] as const)] },
-    ],
-    blocks: [
-      ...(absent.length === 0
-        ? []
-        : [notice('warning', `The events of ${absent.join(', ')} are missing: no response.`)]),
-      table({
-        title: 'Events, newest first',
-        ...paged(request, found),
-        id: ({ member: name, number }) => `${name} ${number}`,
-        empty: 'No event matches. Each member keeps its events until it restarts.',
-        columns: {
-          Time: ({ wallTimeMs: at }) => ({ at }),
-          Member: ({ member: name }) => code(name),
-          Kind: ({ kind }) => state(EVENT_TONES[kind] ?? 'neutral', kind),
-          Event: ({ text, names }) => (names === '' ? text : `${text}: ${names}`),
-        },
-      }),
-    ],
-  };
 };
