@@ -18,4 +18,5 @@ export {
   toInstanceRecord,
   withDrainRequest,
 } from './registry/records.js';
-export { isName, type KeyLayout } from './runtime/records.js';
+export { isName } from './runtime/records.js';
+export type { KeyLayout } from '#common/recipe-layouts.js';

@@ -96,6 +96,7 @@ export async function startServices(
   promotions.start();
   for (const task of maintenance.tasks) task.start();
   diagnosis.start();
+  void member.recipes.ready();
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   scaleDown.begin();
   const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });

@@ -37,6 +37,7 @@ import {
   type WatchStream,
 } from './member.js';
 import { RangeReader } from './range-reader.js';
+import { RecipeIndex } from './recipe-index.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
 import { unwrapCursor, outcomeToError, type Maybe, Requests } from './requests.js';
@@ -51,6 +52,7 @@ export interface KvMemberOptions {
 
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
+  readonly recipes: RecipeIndex;
   readonly #node: RaftNode;
   readonly #clock: Clock;
   /** Builds responses. The session API shares it, so that the memory limits apply to all range reads together. */
@@ -75,6 +77,7 @@ export class KvMember implements Member, WatchSource {
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
     this.#requests = new Requests({ node, clock, clusterId });
     this.admin = new AdminMember(node, store, clock, this.#requests, removed);
+    this.recipes = new RecipeIndex(node, clock);
     this.replies = new Replies(node, this.#ranges, (revision) => this.header(revision));
   }
 

@@ -2,12 +2,10 @@
  * Encodes and decodes the values of a schedule's keys. An unreadable value, as after a manual edit, counts as absent,
  * and the next instance rewrites it.
  */
-import type { KeyLayout } from '../runtime/records.js';
 import { MISSED_MAX, type Spec, specFrom } from './spec.js';
-import { ROOT, slotIn, slotText } from './schedule-keys.js';
+import { slotIn, slotText } from './schedule-keys.js';
 
-/** Every schedule has at least one of these keys. */
-export const SCHEDULE_LAYOUT: KeyLayout = { directory: ROOT, keys: 'spec|last' };
+export { SCHEDULE_LAYOUT } from '#common/recipe-layouts.js';
 
 /** The value of a schedule's `last` key: the newest scheduled time that an instance claimed or recorded as missed. */
 export interface Last {

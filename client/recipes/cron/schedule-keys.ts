@@ -7,9 +7,10 @@
  *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
  *   runs/SLOT     the run record
  */
+import { SCHEDULE_LAYOUT } from '#common/recipe-layouts.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 
-export const ROOT = 'cron/';
+export const ROOT = SCHEDULE_LAYOUT.directory;
 /** The exclusive end of the key range that holds all schedules. */
 export const END = afterAll(ROOT);
 /** The length of an ISO 8601 timestamp, which is constant through the year 9999. */

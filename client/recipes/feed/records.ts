@@ -1,11 +1,11 @@
 /** The stored form of a feed: the key `feed/NAME/cursor`. The active consumer holds the lock `feed/NAME`. */
-import { type CursorRecord, FEED_DIRECTORY, isCursorKey, isEncodedCursor } from '#common/feed-cursor.js';
+import { type CursorRecord, isCursorKey, isEncodedCursor } from '#common/feed-cursor.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { type KeyLayout, parseJsonObject } from '../runtime/records.js';
+import { parseJsonObject } from '../runtime/records.js';
 
 export { cursorKey, encodeCursor } from '#common/feed-cursor.js';
 
-export const FEED_LAYOUT: KeyLayout = { directory: FEED_DIRECTORY, keys: 'cursor' };
+export { FEED_LAYOUT } from '#common/recipe-layouts.js';
 
 export function decodeCursor(text: string): CursorRecord | undefined {
   const { revision, synced, prefix, pending } = parseJsonObject(text);

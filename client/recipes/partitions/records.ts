@@ -1,5 +1,5 @@
 /** The stored form of a partition set: `partitions/NAME/workers/LEASE`, and the empty `partitions/NAME/owners/INDEX`. */
-import { type KeyLayout, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+import { parseJsonObject, stringOrUndefined } from '../runtime/records.js';
 
 export interface WorkerRecord {
   /** The name of the worker's client. */
@@ -10,7 +10,7 @@ export interface WorkerRecord {
   readonly expected?: number | undefined;
 }
 
-export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners)/[^/]+' };
+export { PARTITIONS_LAYOUT } from '#common/recipe-layouts.js';
 export const PARTITIONS_MAX = 4_096;
 /** The directory of the workers' keys, relative to the prefix of the partition set. */
 export const WORKERS = 'workers/';

@@ -4,7 +4,7 @@
  */
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { isName, type KeyLayout, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+import { isName, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
 
 /** A job is stored as one line of JSON with these fields, followed by its payload. */
 export interface StoredJob {
@@ -41,10 +41,7 @@ export type QueueKeys = Readonly<
   Record<'prefix' | 'depth' | 'ready' | 'delayed' | 'active' | 'dead' | 'ids' | 'idle' | 'consumers', string>
 >;
 
-export const QUEUE_LAYOUT: KeyLayout = {
-  directory: 'queue/',
-  keys: 'depth|(?:ready|delayed|active|dead|ids|idle|consumers)/.+',
-};
+export { QUEUE_LAYOUT } from '#common/recipe-layouts.js';
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
 /** With the longest ID and payload, a job still fits into the server's limit, even if JSON escapes every character. */
 const ERROR_LENGTH_MAX = 500;

@@ -1,5 +1,5 @@
 /** The stored form of a service: one JSON object per instance, in `registry/SERVICE/ID`. */
-import { type KeyLayout, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+import { parseJsonObject, stringOrUndefined } from '../runtime/records.js';
 
 /** `ready` instances get traffic. A `failing` one has failed its check, and a `draining` one is about to stop. */
 export type InstanceState = 'ready' | 'failing' | 'draining';
@@ -21,7 +21,7 @@ export interface Ownership {
   readonly drain: boolean;
 }
 
-export const REGISTRY_LAYOUT: KeyLayout = { directory: 'registry/', keys: '[^/]+' };
+export { REGISTRY_LAYOUT } from '#common/recipe-layouts.js';
 /** The most bytes of an address and its metadata. Every observer holds a copy. */
 export const RECORD_BYTES_MAX = 16 * 1024;
 const STATES: readonly InstanceState[] = ['ready', 'failing', 'draining'];

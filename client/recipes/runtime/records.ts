@@ -1,13 +1,5 @@
 /** Shared helpers for the recipes' stored formats. Decoders never throw, because any program can write to their keys. */
 
-/** The keys of a recipe, which have the form `DIRECTORY/NAME/KEY` inside a namespace. */
-export interface KeyLayout {
-  /** The recipe's directory with its slash, such as `cron/`. */
-  readonly directory: string;
-  /** A regular expression for the part of a key after `NAME/`. */
-  readonly keys: string;
-}
-
 export const NAME_BYTES_MAX = 128;
 
 /** Whether `name` can be one segment of a key. */

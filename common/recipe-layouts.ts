@@ -1,0 +1,32 @@
+/** Where the recipes keep their keys: `NAMESPACE`, a directory, `NAME/`, and the rest. Clients write them, and members index them. */
+import { FEED_DIRECTORY } from './feed-cursor.js';
+
+export interface KeyLayout {
+  /** The recipe's directory with its slash, such as `cron/`. */
+  readonly directory: string;
+  /** A regular expression for the part of a key after `NAME/`. */
+  readonly keys: string;
+}
+
+/** Every schedule has at least one of these keys. */
+export const SCHEDULE_LAYOUT: KeyLayout = { directory: 'cron/', keys: 'spec|last' };
+export const QUEUE_LAYOUT: KeyLayout = {
+  directory: 'queue/',
+  keys: 'depth|(?:ready|delayed|active|dead|ids|idle|consumers)/.+',
+};
+export const FEED_LAYOUT: KeyLayout = { directory: FEED_DIRECTORY, keys: 'cursor' };
+export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners)/[^/]+' };
+export const REGISTRY_LAYOUT: KeyLayout = { directory: 'registry/', keys: '[^/]+' };
+
+export const RECIPE_LAYOUTS: readonly KeyLayout[] = [
+  SCHEDULE_LAYOUT,
+  QUEUE_LAYOUT,
+  FEED_LAYOUT,
+  PARTITIONS_LAYOUT,
+  REGISTRY_LAYOUT,
+];
+
+/** Matches the keys of a layout. The groups are the prefix of the object's keys, and the namespace. */
+export function layoutPattern({ directory, keys }: KeyLayout): RegExp {
+  return new RegExp(`^((.*)${directory}[^/]+/)(?:${keys})$`, 's');
+}
