@@ -2,6 +2,7 @@
  * The stored form of a queue. The server's operations `enqueue` and `claim` own the keys `ready/`, `idle/`, `active/`,
  * `ids/` and `depth`. Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION` and `consumers/LEASE`.
  */
+import { QUEUE_LAYOUT } from '#common/recipe-layouts.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { isName, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
@@ -41,7 +42,7 @@ export type QueueKeys = Readonly<
   Record<'prefix' | 'depth' | 'ready' | 'delayed' | 'active' | 'dead' | 'ids' | 'idle' | 'consumers', string>
 >;
 
-export { QUEUE_LAYOUT } from '#common/recipe-layouts.js';
+export { QUEUE_LAYOUT };
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
 /** With the longest ID and payload, a job still fits into the server's limit, even if JSON escapes every character. */
 const ERROR_LENGTH_MAX = 500;
