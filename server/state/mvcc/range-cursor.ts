@@ -11,7 +11,7 @@ import { isInMemory, type KeyHistory, type PastVersion, type SelectedVersion } f
 import { exclusiveEnd, isSingleKey } from '../model/key-range.js';
 import type { Pin } from './pins.js';
 import { planRange, type RangePlan } from './range-plan.js';
-import { RECORD_BYTES, type RevisionRecord } from './revision.js';
+import { afterAllOf, RECORD_BYTES, type RevisionRecord } from './revision.js';
 import { SlicedSort } from './sliced-sort.js';
 import type { Store } from './store.js';
 
@@ -51,6 +51,7 @@ export class RangeCursor {
   /** The key at which the next step resumes scanning the range for matching keys (the `select` phase). */
   #nextKey: ByteString;
   #count = 0;
+  #mayCountRest = true;
   #pastCount = 0;
   #valueBytes = 0;
   #versions: SelectedVersion[] = [];
@@ -191,14 +192,31 @@ export class RangeCursor {
       return 1;
     }
     let visited = 0;
+    let isCounted = false;
     const next = this.#store.scanAt(this.#at, this.#nextKey, exclusiveEnd(this.#query), max, (history) => {
       visited += 1;
       this.#select(history);
-      return true;
+      if (this.#mayCountRest && this.#versions.length >= this.#plan.selectMax)
+        isCounted = this.#countAfter(history.key);
+      return !isCounted;
     });
     if (next === undefined) this.#nextPhase();
     else this.#nextKey = next;
     return visited;
+  }
+
+  /**
+   * A read that has reached its limit only counts the remaining keys. If it reads the current state and more than a slice
+   * remains, the index of the live keys counts them without visiting each. Returns whether it did.
+   */
+  #countAfter(key: ByteString): boolean {
+    this.#mayCountRest = false;
+    const { main, sub } = afterAllOf(this.#store.revision);
+    if (this.#at.main !== main || this.#at.sub !== sub) return false;
+    const rest = this.#store.liveKeys.count(`${key}\0`, exclusiveEnd(this.#query));
+    if (rest <= RANGE_SLICE_KEYS) return false;
+    this.#count += rest;
+    return true;
   }
 
   #select(history: KeyHistory): void {
