@@ -219,6 +219,7 @@ function serve(given: ServeDeps): Pick<Serving, 'server' | 'services'> & { reado
     ...LIMITS,
     member: kv,
     watches: kv,
+    keyspace: kv.keyspace,
     leases,
     sessions: new NodeSessionMember({ ...deps, kv, leases }),
     grants: new NodeGrantMember(deps),

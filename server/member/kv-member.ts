@@ -19,6 +19,7 @@ import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
 import { AdminMember } from './admin-member.js';
+import { KeyspaceMember } from './keyspace-member.js';
 import { Replies, map } from './replies.js';
 import {
   type Consistency,
@@ -53,6 +54,7 @@ export interface KvMemberOptions {
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
   readonly recipes: RecipeIndex;
+  readonly keyspace: KeyspaceMember;
   readonly #node: RaftNode;
   readonly #clock: Clock;
   /** Builds responses. The session API shares it, so that the memory limits apply to all range reads together. */
@@ -78,6 +80,7 @@ export class KvMember implements Member, WatchSource {
     this.#requests = new Requests({ node, clock, clusterId });
     this.admin = new AdminMember(node, store, clock, this.#requests, removed);
     this.recipes = new RecipeIndex(node, clock);
+    this.keyspace = new KeyspaceMember({ node, store, clock, requests: this.#requests, recipes: this.recipes });
     this.replies = new Replies(node, this.#ranges, (revision) => this.header(revision));
   }
 

@@ -11,6 +11,7 @@ import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
 import { methodPath } from './call/registry.js';
 import type { AccessRule } from './call/unary-calls.js';
 
@@ -89,6 +90,7 @@ add(CoordinationDefinition, {
   force: 'change',
   describe: 'request',
 });
+add(KeyspaceDefinition, { children: 'request', usage: 'request', history: 'request', recipes: 'request' });
 // In Look, Events and Collect responses, only root sees the fields that identify clients: see member/diagnosis.
 add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere', collect: 'userHere' });
 

@@ -9,6 +9,7 @@ import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../lib/clock.js';
 import type { HeapAccount } from '../lib/heap-account.js';
@@ -18,6 +19,7 @@ import type { Random } from '../lib/random.js';
 import type { AuthMember } from '../member/auth/auth-member.js';
 import type { Diagnosis } from '../member/diagnosis/diagnosis.js';
 import type { GrantMember } from '../member/grant-member.js';
+import type { KeyspaceMember } from '../member/keyspace-member.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Member, WatchSource } from '../member/member.js';
 import type { SessionMember } from '../member/session-member.js';
@@ -29,6 +31,7 @@ import { serveCluster } from './admin/cluster-service.js';
 import { serveCoordination } from './coordination/coordination-service.js';
 import { serveElections } from './coordination/election-service.js';
 import { type ReportExchange, serveDiagnosis } from './admin/diagnosis-service.js';
+import { serveKeyspace } from './kv/keyspace-service.js';
 import { serveKv } from './kv/kv-service.js';
 import { serveRangeStream } from './kv/range-stream.js';
 import { LeaderLoss } from './call/leader-loss.js';
@@ -50,6 +53,8 @@ export interface ClientServicesOptions {
   readonly sessions: SessionMember;
   readonly grants: GrantMember;
   readonly auth: AuthMember;
+  /** Default: the Keyspace service is not served. */
+  readonly keyspace?: KeyspaceMember | undefined;
   /** Limits the memory of requests and connections. Default: the budget of a large heap. */
   readonly heap?: HeapAccount;
   readonly clock: Clock;
@@ -96,6 +101,7 @@ export const servedServices = [
   SessionDefinition,
   CoordinationDefinition,
   DiagnosisDefinition,
+  KeyspaceDefinition,
 ];
 
 /** Registers every method of the client API, whichever transport will carry its calls. */
@@ -114,6 +120,7 @@ export function registerClientServices(
   const calls = new UnaryCalls({ ...deps, methods, longCalls, member, ruleOf: accessRuleOf });
   serveKv(calls, member, options);
   serveRangeStream({ ...deps, member });
+  if (options.keyspace !== undefined) serveKeyspace(calls, options.keyspace);
   serveLeases(calls, leases, deps);
   const recipe = { kv: member, watches, leases };
   serveLocks(calls, recipe, options);

@@ -9,6 +9,7 @@ import { memberName } from '../lib/member-name.js';
 import { AlarmTable, type AlarmView } from './alarms.js';
 import { type Action, authorize } from './auth/authorize.js';
 import { AuthTable, type AuthView } from './auth/auth-table.js';
+import type { KeyRights } from './auth/key-rights.js';
 import { type Caller, MEMBER, NOBODY } from './model/caller.js';
 import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn, unknownKind } from './check-request.js';
 import { isSessionWrite } from './model/command-kinds.js';
@@ -34,8 +35,11 @@ import type { LeaseView } from './lease/lease-table.js';
 import { MemberTable } from './members.js';
 import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
+import { type HistoryPage, type HistoryQuery, selectHistoryPage } from './mvcc/history-page.js';
 import { HistoryProfile } from './mvcc/history-profile.js';
+import { type Children, type ChildrenQuery, listChildren } from './mvcc/list-children.js';
 import type { Pin } from './mvcc/pins.js';
+import { type UsageQuery, UsageScan } from './mvcc/usage-scan.js';
 import { WriteSize } from './mvcc/write-size.js';
 import { PreparedDeletion } from './prepared-deletion.js';
 import { chunkEnd } from './mvcc/range-chunk.js';
@@ -339,6 +343,19 @@ export class StateMachine {
   /** Returns the stored size of the version of `key` at position `at`, without reading it, or 0 if there is none. */
   bytesAt(key: ByteString, at: Revision): number {
     return this.#store.keys.get(key)?.bytesAt(at) ?? 0;
+  }
+
+  children(query: ChildrenQuery): Children {
+    return listChildren(this.#store, query);
+  }
+
+  historyPage(query: HistoryQuery): HistoryPage {
+    return selectHistoryPage(this.#store, query);
+  }
+
+  /** Starts to sum the bytes by prefix of the keys that `rights` allow to read. */
+  openUsageScan(query: UsageQuery, rights: KeyRights): UsageScan {
+    return new UsageScan(this.#store, query, rights);
   }
 
   hasKey(key: ByteString): boolean {

@@ -57,6 +57,7 @@ export function openClientPort(deps: ClientPortDeps, config: ServerConfig): Prom
   return startClientServer({
     member,
     watches: member,
+    keyspace: member.keyspace,
     leases,
     sessions: new NodeSessionMember({ node, clock, clusterId, kv: member, leases }),
     grants: new NodeGrantMember({ node, clock, clusterId }),

@@ -152,7 +152,7 @@ const wireCauses: Readonly<Record<DeleteCause, Event_DeleteCause>> = {
   leaseRevoked: Event_DeleteCause.LEASE_REVOKED,
 };
 
-function eventToWire({ type, kv, prevKv, cause }: Event, withPrevKv: boolean): WireEvent {
+export function eventToWire({ type, kv, prevKv, cause }: Event, withPrevKv: boolean): WireEvent {
   return {
     type: type === 'put' ? Event_EventType.PUT : Event_EventType.DELETE,
     kv: keyValueToWire(kv),

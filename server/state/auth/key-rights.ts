@@ -30,6 +30,16 @@ export class KeyRights {
     return this.isRoot || covers(this.#read, range);
   }
 
+  /** Returns the first span of keys in [from, to) that the user may read. An undefined `to` means no upper bound. */
+  firstReadable(from: ByteString, to: ByteString | undefined): Readonly<Interval> | undefined {
+    const read = this.isRoot ? [{ from, to }] : this.#read;
+    const endsBefore = (end: ByteString | undefined): boolean => end !== undefined && end <= from;
+    const first = read[countLeading(read.length, (at) => endsBefore(read[at]?.to))];
+    if (first === undefined || (to !== undefined && (first.from >= to || from >= to))) return undefined;
+    const endsFirst = first.to !== undefined && (to === undefined || first.to < to);
+    return { from: first.from > from ? first.from : from, to: endsFirst ? first.to : to };
+  }
+
   mayWrite(range: KeyRange): boolean {
     return this.isRoot || covers(this.#write, range);
   }

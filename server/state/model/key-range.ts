@@ -23,7 +23,7 @@ export function singleKeyRange(key: ByteString): KeyRange {
   return { key, rangeEnd: '' };
 }
 
-/** Returns the range of all keys that start with `prefix`, which must not be empty. */
+/** Returns the range of all keys that start with `prefix`. For an empty one, the range's `key` is not a valid key. */
 export function prefixKeyRange(prefix: ByteString): KeyRange {
   let last = prefix.length - 1;
   while (last >= 0 && prefix.charCodeAt(last) === 0xff) last -= 1;

@@ -101,6 +101,17 @@ export class KeyHistory {
     };
   }
 
+  /**
+   * Visits the versions and tombstones from the position `at` backward, until `visit` returns false. Without `at`, it
+   * starts at the newest one.
+   */
+  visitVersions(at: Revision | undefined, visit: (main: number, sub: number, bytes: number) => boolean): void {
+    const hasLatest = at === undefined || isVisibleAt(at, this.#latest.modRevision, this.#sub);
+    if (hasLatest && !visit(this.#latest.modRevision, this.#sub, storedBytes(this.#latest))) return;
+    for (let entry = hasLatest ? this.#olderCount - 1 : this.#olderAt(at); entry >= 0; entry -= 1)
+      if (!visit(this.#number(entry, 0), this.#number(entry, 1), this.#number(entry, 3))) return;
+  }
+
   /** Returns the stored size of the version that a read at position `at` sees, or 0 if the key does not exist there. */
   bytesAt(at: Revision): number {
     if (isVisibleAt(at, this.#latest.modRevision, this.#sub))

@@ -17,6 +17,7 @@ import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition, GrantOrder } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { bytesFrom } from '../../../server/lib/bytes.js';
 import { type Method, pathOf, type Service } from './call-rules.js';
@@ -45,6 +46,7 @@ const LOCK = LockDefinition.methods;
 const ELECTION = ElectionDefinition.methods;
 const COORDINATION = CoordinationDefinition.methods;
 const DIAGNOSIS = DiagnosisDefinition.methods;
+const KEYSPACE = KeyspaceDefinition.methods;
 const CLUSTER = ClusterDefinition.methods;
 const MAINTENANCE = MaintenanceDefinition.methods;
 const AUTH = AuthDefinition.methods;
@@ -124,6 +126,10 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(SessionDefinition, SessionDefinition.methods.exchange, () => ({
     frame: { $case: 'open', value: { protocolVersion: 1 } },
   })),
+  request(KeyspaceDefinition, KEYSPACE.children, (generator) => ({ prefix: bytesFrom(`${generator.name()}/`) })),
+  request(KeyspaceDefinition, KEYSPACE.usage, (generator) => ({ prefix: bytesFrom(`${generator.name()}/`) })),
+  request(KeyspaceDefinition, KEYSPACE.history, (generator) => ({ key: bytesFrom(generator.key()) })),
+  request(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   request(DiagnosisDefinition, DIAGNOSIS.look, nothing),
   request(DiagnosisDefinition, DIAGNOSIS.events, (generator) => ({
     after: BigInt(generator.below(3)),

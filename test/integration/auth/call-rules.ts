@@ -25,9 +25,10 @@ import {
   type GrantDescribeRequest,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
 import { type Request, SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { byteStringFrom as text } from '../../../server/lib/bytes.js';
-import { keysIn, OPEN_END, type Span } from './key-space.js';
+import { keysIn, keysOfName, OPEN_END, type Span } from './key-space.js';
 import type { Attached, Rights } from './rights.js';
 
 /** An authenticated user. */
@@ -191,6 +192,7 @@ const LOCK = LockDefinition.methods;
 const ELECTION = ElectionDefinition.methods;
 const COORDINATION = CoordinationDefinition.methods;
 const DIAGNOSIS = DiagnosisDefinition.methods;
+const KEYSPACE = KeyspaceDefinition.methods;
 const CLUSTER = ClusterDefinition.methods;
 const MAINTENANCE = MaintenanceDefinition.methods;
 const AUTH = AuthDefinition.methods;
@@ -235,6 +237,15 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(CoordinationDefinition, COORDINATION.describe, mayDescribe),
   rule(CoordinationDefinition, COORDINATION.observe, ({ rights }, { name }) => rights.readsNames([text(name)])),
   rule(SessionDefinition, SessionDefinition.methods.exchange, anyUser),
+  // The prefixes of these requests are lock names with a slash.
+  rule(KeyspaceDefinition, KEYSPACE.children, ({ rights }, { prefix }) =>
+    rights.readsNames([text(prefix).slice(0, -1)]),
+  ),
+  rule(KeyspaceDefinition, KEYSPACE.usage, ({ rights }, { prefix }) =>
+    keysOfName(text(prefix).slice(0, -1)).some((key) => rights.reads(key)),
+  ),
+  rule(KeyspaceDefinition, KEYSPACE.history, ({ rights }, { key }) => rights.reads(text(key))),
+  rule(KeyspaceDefinition, KEYSPACE.recipes, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.look, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.events, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.collect, anyUser),

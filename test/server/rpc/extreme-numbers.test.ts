@@ -7,6 +7,7 @@ import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
 import { afterAll, expect, it } from 'vitest';
 import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
 import { callOn } from './call-on.js';
@@ -27,6 +28,7 @@ const services = [
   MaintenanceDefinition,
   CoordinationDefinition,
   DiagnosisDefinition,
+  KeyspaceDefinition,
 ];
 const methods = services.flatMap((service) =>
   Object.values(service.methods)

@@ -152,6 +152,7 @@ async function startMember({
   const server = await startClientServer({
     member: kv,
     watches: kv,
+    keyspace: kv.keyspace,
     leases,
     sessions: new NodeSessionMember({ node, clock: systemClock, clusterId: 0xc1n, kv, leases }),
     grants: new NodeGrantMember({ node, clock: systemClock, clusterId: 0xc1n }),

@@ -9,6 +9,7 @@ import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition, GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
 import { type Method, pathOf, type Service } from '../../auth/call-rules.js';
 import { ALL_KEYS, encoded, LEASES, lockOf, type PartialOf, ROLE, ROOT } from './data.js';
 import * as kv from './kv-requests.js';
@@ -45,6 +46,7 @@ const LEASE = LeaseDefinition.methods;
 const ELECTION = ElectionDefinition.methods;
 const COORDINATION = CoordinationDefinition.methods;
 const DIAGNOSIS = DiagnosisDefinition.methods;
+const KEYSPACE = KeyspaceDefinition.methods;
 const CLUSTER = ClusterDefinition.methods;
 const MAINTENANCE = MaintenanceDefinition.methods;
 const AUTH = AuthDefinition.methods;
@@ -99,6 +101,10 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(CoordinationDefinition, COORDINATION.force, () => ({ name: lockOf(0), token: 1n })),
   rpc(CoordinationDefinition, COORDINATION.describe, (draw) => ({ order: draw.pick(0, 1, 2), limit: draw.pick(0, 2) })),
   rpc(CoordinationDefinition, COORDINATION.observe, () => ({ name: lockOf(0) }), { ...STAY, isLeftOpen: true }),
+  rpc(KeyspaceDefinition, KEYSPACE.children),
+  rpc(KeyspaceDefinition, KEYSPACE.usage, () => ({ depth: 100 })),
+  rpc(KeyspaceDefinition, KEYSPACE.history, () => ({ key: Buffer.from('k') })),
+  rpc(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   rpc(DiagnosisDefinition, DIAGNOSIS.look),
   rpc(DiagnosisDefinition, DIAGNOSIS.events),
   rpc(DiagnosisDefinition, DIAGNOSIS.collect, () => ({ eventsLimit: 1_000 })),

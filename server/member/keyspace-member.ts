@@ -1,0 +1,175 @@
+/** Serves the Keyspace service: directories, the bytes per prefix, the history of a key, and the objects of the recipes. */
+import { assert } from '#common/assert.js';
+import type { ByteString } from '../lib/bytes.js';
+import type { Clock } from '../lib/clock.js';
+import { QuorateError } from '../lib/quorate-error.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { Action } from '../state/auth/authorize.js';
+import { KeyRights } from '../state/auth/key-rights.js';
+import { MEMBER, NOBODY } from '../state/model/caller.js';
+import { exclusiveEnd, type KeyRange, prefixKeyRange, singleKeyRange } from '../state/model/key-range.js';
+import type { Event } from '../state/model/result.js';
+import type { HistoryQuery } from '../state/mvcc/history-page.js';
+import type { Children, ChildrenQuery } from '../state/mvcc/list-children.js';
+import { afterAllOf } from '../state/mvcc/revision.js';
+import type { UsageQuery, UsageScan } from '../state/mvcc/usage-scan.js';
+import type { StateMachine } from '../state/state-machine.js';
+import type { MemberStore } from '../storage/member-store.js';
+import type { Consistency, Header, RequestOptions } from './member.js';
+import type { RecipeIndex, RecipeObjects } from './recipe-index.js';
+import type { Requests } from './requests.js';
+
+export const USAGE_SCANS_MAX = 2;
+/** A slice takes about a millisecond. One call runs a limited number of them, so that it ends well within a timeout. */
+export const USAGE_SLICE_VERSIONS = 4_096;
+export const USAGE_CALL_SLICES = 16;
+/** The heap of a version loaded from disk, without its key and value. */
+const LOADED_VERSION_BYTES = 300;
+const ALL_RIGHTS = new KeyRights(true, []);
+
+export interface UsageReply extends Pick<UsageScan, 'groups' | 'total' | 'nextKey'> {
+  readonly header: Header;
+  /** Whether the caller may not read every key with the prefix. */
+  readonly isRestricted: boolean;
+}
+
+export interface HistoryReply {
+  readonly header: Header;
+  /** Newest first. */
+  readonly events: readonly Event[];
+  readonly more: boolean;
+  /** 0 if the history is complete. */
+  readonly compactRevision: number;
+}
+
+export interface KeyspaceDeps {
+  readonly node: RaftNode;
+  readonly store: MemberStore;
+  readonly clock: Clock;
+  readonly requests: Requests;
+  readonly recipes: RecipeIndex;
+}
+
+export class KeyspaceMember {
+  readonly #deps: KeyspaceDeps;
+  #scans = 0;
+
+  constructor(deps: KeyspaceDeps) {
+    this.#deps = deps;
+  }
+
+  children(
+    query: ChildrenQuery,
+    consistency: Consistency,
+    options: RequestOptions,
+  ): Promise<Children & { readonly header: Header }> {
+    const { requests, node } = this.#deps;
+    return requests.read(readOf(rangeOf(query.prefix)), consistency, options, () => ({
+      header: requests.header(),
+      ...node.machine.children(query),
+    }));
+  }
+
+  /** Measures a part of the keys that the caller may read. Rejects with TOO_MANY_REQUESTS at the limit of scans. */
+  usage(query: UsageQuery, consistency: Consistency, options: RequestOptions): Promise<UsageReply> {
+    return this.#deps.requests.read({ kind: 'anyUser' }, consistency, options, () => this.#scan(query, options));
+  }
+
+  history(query: HistoryQuery, consistency: Consistency, options: RequestOptions): Promise<HistoryReply> {
+    const action = readOf(singleKeyRange(query.key));
+    return this.#deps.requests.read(action, consistency, options, () => this.#readHistory(query, options));
+  }
+
+  /** Returns the objects in a recipe's directory of which the caller may read all keys. */
+  recipes(
+    directory: string,
+    consistency: Consistency,
+    options: RequestOptions,
+  ): Promise<RecipeObjects & { readonly header: Header }> {
+    const { requests, recipes, node } = this.#deps;
+    return requests.read({ kind: 'anyUser' }, consistency, options, async () => {
+      const { machine } = node;
+      const rights = this.#rightsOf(options);
+      await recipes.ready();
+      this.#assertCurrent(machine);
+      const { objects, isComplete } = recipes.list(directory);
+      const readable = objects.filter(({ prefix }) => rights.mayRead(prefixKeyRange(prefix)));
+      return { header: requests.header(), objects: readable, isComplete };
+    });
+  }
+
+  async #scan(query: UsageQuery, options: RequestOptions): Promise<UsageReply> {
+    const { node, clock, requests } = this.#deps;
+    const { machine } = node;
+    const rights = this.#rightsOf(options);
+    const range = rangeOf(query.prefix);
+    if (rights.firstReadable(range.key, exclusiveEnd(range)) === undefined)
+      requests.assertAllowed(readOf(range), options);
+    if (this.#scans >= USAGE_SCANS_MAX)
+      throw new QuorateError('TOO_MANY_REQUESTS', `${this.#scans} scans are running, at most ${USAGE_SCANS_MAX}`);
+    const scan = machine.openUsageScan(query, rights);
+    this.#scans += 1;
+    try {
+      for (
+        let slices = 0;
+        scan.nextKey !== undefined && (slices < USAGE_CALL_SLICES || scan.isWithinKey);
+        slices += 1
+      ) {
+        await new Promise<void>((resolve) => clock.defer(resolve));
+        this.#assertCurrent(machine);
+        scan.step(USAGE_SLICE_VERSIONS);
+      }
+    } finally {
+      this.#scans -= 1;
+    }
+    const { groups, total, nextKey } = scan;
+    return { header: requests.header(), groups, total, nextKey, isRestricted: !rights.mayRead(range) };
+  }
+
+  async #readHistory(query: HistoryQuery, options: RequestOptions): Promise<HistoryReply> {
+    const { node, store, requests } = this.#deps;
+    const { machine } = node;
+    const header = requests.header();
+    const { compactedRevision } = machine;
+    const { revisions, bytes, more } = machine.historyPage(query);
+    options.memory?.reserve(bytes + revisions.length * LOADED_VERSION_BYTES);
+    const pin = machine.pin(afterAllOf(Math.max(compactedRevision, 0)));
+    try {
+      await node.written();
+      const records = await store.readRevisions(revisions);
+      this.#assertCurrent(machine);
+      const events = records.map((record): Event => {
+        assert(record?.kv.key === query.key, 'a kept revision is not on disk', { compactedRevision });
+        const { tombstone, ...version } = record;
+        return { ...version, type: tombstone ? 'delete' : 'put', prevKv: undefined };
+      });
+      // Revision 1 is the empty store, so compacting it removes nothing.
+      return { header, events, more, compactRevision: compactedRevision > 1 ? compactedRevision : 0 };
+    } finally {
+      pin.release();
+    }
+  }
+
+  #rightsOf({ caller = NOBODY }: RequestOptions): KeyRights {
+    const { auth } = this.#deps.node.machine;
+    if (!auth.isEnabled || caller === MEMBER) return ALL_RIGHTS;
+    const user = auth.userOf(caller);
+    return user === undefined ? new KeyRights(false, []) : auth.rightsOf(user);
+  }
+
+  #assertCurrent(machine: StateMachine): void {
+    const { node } = this.#deps;
+    if (node.machine === machine && node.isServing) return;
+    throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state under this read');
+  }
+}
+
+/** The empty key does not exist, and a permission for all keys starts at the zero byte. */
+function rangeOf(prefix: ByteString): KeyRange {
+  return { ...prefixKeyRange(prefix), key: prefix || '\0' };
+}
+
+/** A watch is the action that needs only read permission for a range. */
+function readOf(range: KeyRange): Action {
+  return { kind: 'watch', ...range };
+}

@@ -1,0 +1,136 @@
+/** The gRPC service quorate.v1.Keyspace. Converts requests, calls the member, and converts the results. */
+import {
+  ChildrenResponse,
+  HistoryResponse,
+  KeyspaceDefinition,
+  type PrefixUsage,
+  RecipesResponse,
+  UsageResponse,
+} from '@quorate/proto/quorate/v1/keyspace.js';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
+import { QuorateError } from '../../lib/quorate-error.js';
+import type { KeyspaceMember } from '../../member/keyspace-member.js';
+import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../member/member.js';
+import type { Usage } from '../../state/mvcc/usage-scan.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
+import { encodeMessage } from '../framing/codec.js';
+import { eventToWire } from '../watch/watch-response.js';
+import { headerToWire } from './kv-response.js';
+import { estimateKvBytes } from './large-response.js';
+
+/** The most children, groups or events of a response. */
+const ROWS_MAX = 1_000;
+/** The encoded size of a child, group or object, without its path. */
+const ROW_BYTES = 32;
+/** The heap of a child or group while the member collects them. A scan holds twice as many groups as it returns. */
+const ROW_HEAP_BYTES = 128;
+
+interface Read {
+  readonly serializable: boolean;
+}
+
+export function serveKeyspace(calls: UnaryCalls, member: KeyspaceMember): void {
+  const { children, usage, history, recipes } = KeyspaceDefinition.methods;
+  const traits = { isForLearners: ({ serializable }: Read) => serializable };
+
+  calls.serve(
+    KeyspaceDefinition,
+    children,
+    async (request, context) => {
+      const query = {
+        prefix: byteStringFrom(request.prefix),
+        dirBytes: Math.min(request.directoryBytes, request.prefix.length),
+        fromKey: byteStringFrom(request.fromKey),
+        limit: rowsOf(request.limit),
+      };
+      const reply = await member.children(query, consistencyOf(request), context.options);
+      context.reserve(reply.children.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
+      return encodeMessage(ChildrenResponse, {
+        header: headerToWire(reply.header),
+        children: reply.children.map(({ path, keys }) => ({ path: bytesFrom(path), keys: BigInt(keys) })),
+        nextKey: bytesFrom(reply.next ?? ''),
+      });
+    },
+    { ...traits, workBytes: ROWS_MAX * ROW_HEAP_BYTES },
+  );
+
+  calls.serve(
+    KeyspaceDefinition,
+    usage,
+    async (request, context) => {
+      const query = {
+        prefix: byteStringFrom(request.prefix),
+        fromKey: byteStringFrom(request.fromKey),
+        depth: request.depth || 1,
+        limit: rowsOf(request.limit),
+      };
+      const reply = await member.usage(query, consistencyOf(request), context.options);
+      context.reserve(reply.groups.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
+      return encodeMessage(UsageResponse, {
+        header: headerToWire(reply.header),
+        groups: reply.groups.map(usageToWire),
+        total: usageToWire(reply.total),
+        nextKey: bytesFrom(reply.nextKey ?? ''),
+        isRestricted: reply.isRestricted,
+      });
+    },
+    { ...traits, workBytes: 2 * ROWS_MAX * ROW_HEAP_BYTES },
+  );
+
+  calls.serve(
+    KeyspaceDefinition,
+    history,
+    async (request, context) => {
+      const { key, beforeRevision, limit } = request;
+      if (key.length === 0) throw new QuorateError('EMPTY_KEY');
+      if (beforeRevision < 0n) throw new QuorateError('INVALID_REVISION', `${beforeRevision}, at least 0`);
+      const query = { key: byteStringFrom(key), before: Number(beforeRevision) || Infinity, limit: rowsOf(limit) };
+      const reply = await member.history(query, consistencyOf(request), context.options);
+      context.reserve(estimateKvBytes(reply.events.map(({ kv }) => kv)));
+      return encodeMessage(HistoryResponse, {
+        header: headerToWire(reply.header),
+        events: reply.events.map((event) => eventToWire(event, false)),
+        more: reply.more,
+        compactRevision: BigInt(reply.compactRevision),
+      });
+    },
+    traits,
+  );
+
+  calls.serve(
+    KeyspaceDefinition,
+    recipes,
+    async (request, context) => {
+      const reply = await member.recipes(request.directory, consistencyOf(request), context.options);
+      context.reserve(reply.objects.reduce((bytes, { prefix }) => bytes + ROW_BYTES + prefix.length, 0));
+      return encodeMessage(RecipesResponse, {
+        header: headerToWire(reply.header),
+        objects: reply.objects.map(({ namespace, name }) => ({
+          namespace: bytesFrom(namespace),
+          name: bytesFrom(name),
+        })),
+        isComplete: reply.isComplete,
+      });
+    },
+    traits,
+  );
+}
+
+function consistencyOf({ serializable }: Read): Consistency {
+  return serializable ? SERIALIZABLE : LINEARIZABLE;
+}
+
+function rowsOf(limit: number): number {
+  return Math.min(limit || ROWS_MAX, ROWS_MAX);
+}
+
+function usageToWire({ path, isPrefix, keys, liveBytes, historyVersions, historyBytes }: Usage): PrefixUsage {
+  return {
+    path: bytesFrom(path),
+    isPrefix,
+    keys: BigInt(keys),
+    liveBytes: BigInt(liveBytes),
+    historyVersions: BigInt(historyVersions),
+    historyBytes: BigInt(historyBytes),
+  };
+}
