@@ -1,6 +1,13 @@
 /** One request to the console's API: its validated parameters, and its access to the cluster as the logged-in user. */
 import { KVDefinition, RangeRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import {
+  ChildrenRequest,
+  HistoryRequest,
+  KeyspaceDefinition,
+  RecipesRequest,
+  UsageRequest,
+} from '@quorate/proto/quorate/v1/keyspace.js';
 import { createSessionlessClient } from '../../client/connect.js';
 import type { Client, InProcessMember } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
@@ -151,6 +158,14 @@ const LOCAL_READS: Readonly<Record<string, (request: Uint8Array) => Uint8Array>>
   },
   [`/${CoordinationDefinition.fullName}/Describe`]: (bytes) =>
     GrantDescribeRequest.encode({ ...GrantDescribeRequest.decode(bytes), serializable: true }).finish(),
+  [`/${KeyspaceDefinition.fullName}/Children`]: (bytes) =>
+    ChildrenRequest.encode({ ...ChildrenRequest.decode(bytes), serializable: true }).finish(),
+  [`/${KeyspaceDefinition.fullName}/Usage`]: (bytes) =>
+    UsageRequest.encode({ ...UsageRequest.decode(bytes), serializable: true }).finish(),
+  [`/${KeyspaceDefinition.fullName}/History`]: (bytes) =>
+    HistoryRequest.encode({ ...HistoryRequest.decode(bytes), serializable: true }).finish(),
+  [`/${KeyspaceDefinition.fullName}/Recipes`]: (bytes) =>
+    RecipesRequest.encode({ ...RecipesRequest.decode(bytes), serializable: true }).finish(),
 };
 
 /** Returns a transport that rewrites the requests of some methods, and reports the size of each response. */

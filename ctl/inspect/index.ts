@@ -32,6 +32,7 @@ export {
 } from './grants.js';
 export { type Change, readHistory } from './key-history.js';
 export { listDir } from './key-tree.js';
+export { type Group, readUsage, shareText, type Size } from './key-usage.js';
 export { type Entry, readRange } from './keys.js';
 export { formatLeaseId, parseLeaseId } from './leases.js';
 export { findMember } from './members.js';

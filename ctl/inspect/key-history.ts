@@ -1,8 +1,12 @@
-/** Reads a key's history, including deletions, by watching it from the oldest revision. This also works with etcd. */
+/**
+ * Reads a key's history, including deletions, from a member's index. With etcd and older members, it watches the key from
+ * the oldest revision, which replays the history of all keys.
+ */
 import type { Admin, Stream } from '@quorate/client';
 import { type Event, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchDefinition, WatchRequest, type WatchResponse } from '@quorate/proto/etcd/watch.js';
-import { Failure } from '../core/failure.js';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
+import { Failure, ignoreUnimplemented } from '../core/failure.js';
 import { Entry, readRange } from './keys.js';
 import { singleKey } from './ranges.js';
 
@@ -29,6 +33,7 @@ const causes: Readonly<Record<number, string>> = {
   [Event_DeleteCause.LEASE_REVOKED]: 'leaseRevoked',
 };
 
+const CALL_CHANGES_MAX = 1_000;
 /** Interval between progress requests on the watch stream. */
 const PROGRESS_INTERVAL_MS = 100;
 /**
@@ -49,6 +54,32 @@ export async function readHistory(
   timeoutMs: number,
   page: HistoryPage = { before: Infinity, limit: Infinity },
 ): Promise<KeyHistory> {
+  return (await readIndexed(admin, key, page).catch(ignoreUnimplemented)) ?? replayHistory(admin, key, timeoutMs, page);
+}
+
+async function readIndexed(admin: Admin, key: Buffer, { before, limit }: HistoryPage): Promise<KeyHistory> {
+  const changes: Change[] = [];
+  let first: Omit<KeyHistory, 'changes'> | undefined;
+  for (;;) {
+    const below = changes.at(-1)?.revision ?? before;
+    const { response } = await admin.rpc.read(KeyspaceDefinition, 'history', {
+      key,
+      beforeRevision: below === Infinity ? 0n : BigInt(Math.max(1, below)),
+      limit: Math.min(limit - changes.length, CALL_CHANGES_MAX),
+    });
+    const compactedRevision = Number(response.compactRevision);
+    first ??= { compactedRevision, revision: Number(response.header?.revision ?? 0n) };
+    if (compactedRevision !== first.compactedRevision) throw compactedMeanwhile();
+    changes.push(...response.events.map(changeFromEvent));
+    if (!response.more || changes.length >= limit) return { ...first, changes: changes.slice(0, limit).toReversed() };
+  }
+}
+
+function compactedMeanwhile(): Failure {
+  return new Failure('failed', 'the history was compacted while it was read', { hint: 'try again' });
+}
+
+async function replayHistory(admin: Admin, key: Buffer, timeoutMs: number, page: HistoryPage): Promise<KeyHistory> {
   const single = singleKey(key);
   const now = await readRange(admin, single);
   const [last] = now.entries;
@@ -58,9 +89,7 @@ export async function readHistory(
   const begin = await readRange(admin, single, { revision: BigInt(first) });
   const before = begin.entries.map((entry) => changeFromEntry(entry));
   const after = first < now.revision ? await watchChanges(admin, now.member, key, first + 1, goal, timeoutMs) : [];
-  if (typeof after === 'number') {
-    throw new Failure('failed', 'the history was compacted while it was read', { hint: 'try again' });
-  }
+  if (typeof after === 'number') throw compactedMeanwhile();
   const changes = [...before.filter(({ revision }) => revision < page.before), ...after].slice(-page.limit);
   return { changes, compactedRevision: first, revision: now.revision };
 }

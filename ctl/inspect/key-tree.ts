@@ -1,4 +1,6 @@
 /** Lists keys as directories separated by `/`. The keys of a large subdirectory are counted without being read. */
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
+import { ignoreUnimplemented } from '../core/failure.js';
 import type { ClusterAccess } from './cluster.js';
 import { readRange } from './keys.js';
 import { endOfPrefix, keyAfter, prefixRange } from './ranges.js';
@@ -30,10 +32,37 @@ const PAGE = 1_000;
 
 /** Lists the direct children of `dir` at one revision. `dir` is empty or ends with a slash. */
 export async function listDir(
+  cluster: ClusterAccess,
+  dir: Buffer,
+  serializable: boolean,
+  page: DirPage = {},
+): Promise<Listing> {
+  const { prefix = dir, from, limit = Infinity } = page;
+  const namespace = Buffer.from(cluster.namespace);
+  const request = {
+    prefix: Buffer.concat([namespace, prefix]),
+    directoryBytes: namespace.length + dir.length,
+    fromKey: Buffer.concat([namespace, from ?? prefix]),
+    limit: Math.min(limit, PAGE),
+    serializable,
+  };
+  const answer = await cluster.admin.rpc.read(KeyspaceDefinition, 'children', request).catch(ignoreUnimplemented);
+  const next = answer?.response.nextKey.length ? answer.response.nextKey.subarray(namespace.length) : undefined;
+  // A member lists only its current state, so a listing of several pages reads the keys at one revision instead.
+  if (answer === undefined || (next !== undefined && limit > PAGE)) return scanDir(cluster, dir, serializable, page);
+  const children = answer.response.children.map(({ path, keys }) => ({
+    path: path.subarray(namespace.length),
+    keys: keys === 0n ? undefined : Number(keys),
+  }));
+  return { children, next, revision: Number(answer.response.header?.revision ?? 0n), member: answer.endpoint };
+}
+
+/** Lists a directory with Range calls, which etcd and older members serve too. */
+async function scanDir(
   { admin, namespace }: ClusterAccess,
   dir: Buffer,
   serializable: boolean,
-  { prefix = dir, from, limit = Infinity }: DirPage = {},
+  { prefix = dir, from, limit = Infinity }: DirPage,
 ): Promise<Listing> {
   const options = { serializable, namespace, keysOnly: true };
   const whole = prefixRange(prefix);

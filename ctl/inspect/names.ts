@@ -10,6 +10,7 @@ export interface Candidate {
 }
 
 const TIMEOUT_MS = 300;
+const KEYS_MAX = 1_000;
 
 /** Returns shell completions for the argument placeholder `what`, such as LOCK. `typed` is the partial word. */
 export async function fetchCompletions(cluster: Cluster, what: string, typed: string): Promise<readonly Candidate[]> {
@@ -30,7 +31,10 @@ export async function fetchCompletions(cluster: Cluster, what: string, typed: st
     case 'KEY':
     case 'DIR': {
       const dir = typed.slice(0, typed.lastIndexOf('/') + 1);
-      const { children } = await listDir(cluster, Buffer.from(dir), true);
+      const { children } = await listDir(cluster, Buffer.from(dir), true, {
+        prefix: Buffer.from(typed),
+        limit: KEYS_MAX,
+      });
       return children.map(({ path, keys }) => ({
         word: path.toString('utf8'),
         meaning: keys === undefined ? '' : `${keys} keys`,

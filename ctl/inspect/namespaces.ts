@@ -1,6 +1,8 @@
-/** Finds the client namespaces that use a recipe. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
+/** Finds the client namespaces that use a recipe: in a member's index, or else with a bounded scan of the keys. */
 import type { Admin } from '@quorate/client';
-import type { KeyLayout } from '@quorate/client/internal/records';
+import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
+import { type KeyLayout, layoutPattern } from '#common/recipe-layouts.js';
+import { ignoreUnimplemented } from '../core/failure.js';
 import { tryDecodeUtf8 } from '../output/text.js';
 import { readRange } from './keys.js';
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.js';
@@ -10,13 +12,40 @@ const SCAN_PAGES_MAX = 50;
 /** Limits the work of a listing, which may open one connection per namespace, one after another. */
 const NAMESPACES_MAX = 100;
 
-/** Returns the non-empty namespaces that have keys of the layout. If the list may be incomplete, `gap` names the limit reached. */
-export async function scanNamespaces(
-  admin: Admin,
-  { directory, keys }: KeyLayout,
-  pageKeys = SCAN_PAGE_KEYS,
-): Promise<{ namespaces: readonly string[]; gap: string | undefined }> {
-  const pattern = new RegExp(`^((.*)${directory}[^/]+/)(?:${keys})$`, 's');
+export interface Namespaces {
+  /** Without the empty namespace. */
+  readonly namespaces: readonly string[];
+  /**
+   * The names of the objects per namespace, including the empty one, as they are spelled in the keys. Undefined for etcd
+   * and members without an index.
+   */
+  readonly names?: ReadonlyMap<string, readonly string[]>;
+  /** The limit that was reached, if the list may be incomplete. */
+  readonly gap: string | undefined;
+}
+
+/**
+ * Returns the namespaces with objects of the layout that the user may read. With etcd and members without an index, it
+ * needs permission to read all keys.
+ */
+export async function scanNamespaces(admin: Admin, layout: KeyLayout): Promise<Namespaces> {
+  const { directory } = layout;
+  const answer = await admin.rpc.read(KeyspaceDefinition, 'recipes', { directory }).catch(ignoreUnimplemented);
+  if (answer === undefined) return scanKeys(admin, layout);
+  const names = new Map<string, string[]>();
+  for (const object of answer.response.objects) {
+    const [namespace, name] = [tryDecodeUtf8(object.namespace), tryDecodeUtf8(object.name)];
+    if (namespace === undefined || name === undefined) continue;
+    if (!names.has(namespace)) names.set(namespace, []);
+    names.get(namespace)?.push(name);
+  }
+  const gap = answer.response.isComplete ? undefined : "the member's index of names is full or being rebuilt";
+  return { ...limited([...names.keys()].filter(Boolean), gap), names };
+}
+
+/** Finds the namespaces without an index. */
+export async function scanKeys(admin: Admin, layout: KeyLayout, pageKeys = SCAN_PAGE_KEYS): Promise<Namespaces> {
+  const pattern = layoutPattern(layout);
   const found = new Set<string>();
   const pending = [prefixRange(Buffer.alloc(0))];
   for (let pages = 0; pages < SCAN_PAGES_MAX; pages += 1) {
@@ -31,12 +60,17 @@ export async function scanNamespaces(
     if (!more || !first || !last) continue;
     // Skip the other keys of the same name, such as the jobs of a queue.
     const key = named === undefined ? keyAfter(last.key) : endOfPrefix(Buffer.from(named));
-    pending.push(...splitRange({ ...range, key }, commonDirectory(first.key, last.key), directory));
+    pending.push(...splitRange({ ...range, key }, commonDirectory(first.key, last.key), layout.directory));
   }
-  const namespaces = [...found].toSorted().slice(0, NAMESPACES_MAX);
-  if (found.size > NAMESPACES_MAX) return { namespaces, gap: `the limit is ${NAMESPACES_MAX} namespaces` };
   const gap = `the search stops after ${SCAN_PAGES_MAX} pages of ${pageKeys} keys`;
-  return { namespaces, gap: pending.length > 0 ? gap : undefined };
+  return limited([...found], pending.length > 0 ? gap : undefined);
+}
+
+function limited(found: readonly string[], gap: string | undefined): Namespaces {
+  return {
+    namespaces: found.toSorted().slice(0, NAMESPACES_MAX),
+    gap: found.length > NAMESPACES_MAX ? `the limit is ${NAMESPACES_MAX} namespaces` : gap,
+  };
 }
 
 function commonDirectory(first: Buffer, last: Buffer): Buffer {

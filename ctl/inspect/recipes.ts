@@ -6,7 +6,7 @@ import { tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { childrenOf } from './key-tree.js';
 import { type Found, type ReadOptions, readRange } from './keys.js';
-import { scanNamespaces } from './namespaces.js';
+import { type Namespaces, scanNamespaces } from './namespaces.js';
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from './ranges.js';
 
 /** The most instances, workers, owners or consumers that are read for one name. */
@@ -39,7 +39,7 @@ export interface RecipeList<Info> {
 
 /** Lists the objects of the selected namespace, or of every namespace if none is selected. */
 export async function listRecipe<Info>(cluster: ClusterAccess, recipe: Recipe<Info>): Promise<RecipeList<Info>> {
-  const scan =
+  const scan: Namespaces | undefined =
     cluster.namespace === ''
       ? await scanNamespaces(cluster.admin, recipe).catch(ignore('PERMISSION_DENIED'))
       : { namespaces: [], gap: undefined };
@@ -47,7 +47,10 @@ export async function listRecipe<Info>(cluster: ClusterAccess, recipe: Recipe<In
   let gap = scan === undefined ? 'this user may not read all keys' : scan.gap;
   for (const namespace of [cluster.namespace, ...(scan?.namespaces ?? [])]) {
     await withScope(cluster, namespace, async (scope) => {
-      const { names, isComplete } = await namesIn(scope, recipe.directory);
+      // A user who may read no object gets the permission error of the search.
+      const indexed = scan?.names?.size ? (scan.names.get(namespace) ?? []).filter(isName) : undefined;
+      const { names, isComplete } =
+        indexed === undefined ? await namesIn(scope, recipe.directory) : firstNames(indexed);
       if (!isComplete) gap = `the limit is ${NAMES_MAX} names per namespace`;
       const prefix = namespace === cluster.namespace ? '' : namespace + recipe.directory;
       for (const name of names) {
@@ -89,11 +92,17 @@ async function withScope<Result>(
   }
 }
 
+interface Names {
+  readonly names: readonly string[];
+  readonly isComplete: boolean;
+}
+
+function firstNames(names: readonly string[]): Names {
+  return { names: names.slice(0, NAMES_MAX), isComplete: names.length <= NAMES_MAX };
+}
+
 /** Returns the names in a recipe's directory. Each page starts after all keys of the last name, such as a queue's jobs. */
-async function namesIn(
-  { admin, namespace }: Scope,
-  directory: string,
-): Promise<{ readonly names: readonly string[]; readonly isComplete: boolean }> {
+async function namesIn({ admin, namespace }: Scope, directory: string): Promise<Names> {
   const names: string[] = [];
   let range = prefixRange(Buffer.from(directory));
   for (let pages = 0; pages < NAME_PAGES_MAX && names.length <= NAMES_MAX; pages += 1) {
@@ -105,7 +114,7 @@ async function namesIn(
       ...directories.map(({ path }) => tryDecodeUtf8(path.subarray(directory.length, -1)) ?? '').filter(isName),
     );
     const last = children.at(-1);
-    if (!more || last === undefined) return { names: names.slice(0, NAMES_MAX), isComplete: names.length <= NAMES_MAX };
+    if (!more || last === undefined) return firstNames(names);
     range = { ...range, key: last.keys === undefined ? keyAfter(last.path) : endOfPrefix(last.path) };
   }
   return { names: names.slice(0, NAMES_MAX), isComplete: false };

@@ -15,14 +15,16 @@ export interface ScheduleList {
 
 /** Lists the schedules of the selected namespace, or of every namespace if none is selected. */
 export async function listSchedules(cluster: ClusterAccess): Promise<ScheduleList> {
-  const schedules = [...(await schedulesIn(cluster, cluster.namespace))];
-  if (cluster.namespace !== '') return { schedules, gap: undefined };
+  if (cluster.namespace !== '') return { schedules: await schedulesIn(cluster, cluster.namespace), gap: undefined };
   const scan = await scanNamespaces(cluster.admin, SCHEDULE_LAYOUT).catch(ignore('PERMISSION_DENIED'));
-  if (scan === undefined) return { schedules, gap: 'this user may not read all keys' };
-  for (const namespace of scan.namespaces) {
-    for (const info of await schedulesIn(cluster, namespace)) {
-      schedules.push({ ...info, name: `${namespace}${SCHEDULE_LAYOUT.directory}${info.name}` });
-    }
+  if (scan === undefined) return { schedules: await schedulesIn(cluster, ''), gap: 'this user may not read all keys' };
+  const schedules: ScheduleInfo[] = [];
+  // Listing needs permission for a namespace's whole directory. A user who may read no schedule gets the error.
+  const readable = (namespace: string): Promise<readonly ScheduleInfo[] | undefined> =>
+    schedulesIn(cluster, namespace).catch(scan.names?.size ? ignore('PERMISSION_DENIED') : undefined);
+  for (const namespace of ['', ...scan.namespaces]) {
+    const prefix = namespace === '' ? '' : namespace + SCHEDULE_LAYOUT.directory;
+    for (const info of (await readable(namespace)) ?? []) schedules.push({ ...info, name: prefix + info.name });
   }
   return { schedules, gap: scan.gap };
 }

@@ -20,6 +20,10 @@ export class Output {
     this.#hasColors = hasColors && format === 'table';
   }
 
+  get isTable(): boolean {
+    return this.#format === 'table';
+  }
+
   /** Prints a command's complete result. */
   async show(view: View): Promise<void> {
     if (this.#format === 'jsonl') return this.#host.print((view.items ?? [view.json]).map(line).join(''));

@@ -97,6 +97,21 @@ bytes, without a trailing newline.`,
     load: async () => (await import('../commands/key-tree.js')).tree,
   },
   {
+    name: 'du',
+    args: '[PREFIX]',
+    summary: 'show the bytes per prefix, the largest first',
+    details: `LIVE is the size of the current values, and HISTORY that of the old versions and deletions, which a compaction
+frees. Sizes are those that the quota counts: each version takes its key, its value and 48 bytes. A member scans the
+keys that you may read, in slices. The command does not work with etcd.`,
+    options: [
+      { name: 'depth', value: 'COUNT', summary: 'number of key segments to group by (default: 1)' },
+      { name: 'limit', value: 'COUNT', summary: 'number of rows (default: 20, at most 1000)' },
+      localOption,
+      consistency,
+    ],
+    load: async () => (await import('../commands/key-usage.js')).du,
+  },
+  {
     name: 'watch',
     args: 'KEY [END]',
     summary: 'print the changes of a key or range as they happen',

@@ -1,7 +1,7 @@
 /** quoratectl against programs that connect with a client namespace. */
 import { type Client, connect, createAdmin, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { scanNamespaces } from '../../ctl/inspect/namespaces.js';
+import { scanKeys } from '../../ctl/inspect/namespaces.js';
 import { SCHEDULE_LAYOUT } from '../../client/recipes/records.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
@@ -97,7 +97,7 @@ it('quoratectl stops searching the keys for namespaces at a page limit, and mark
     .then(...puts)
     .commit();
   const admin = createAdmin(server.clientUrls, { timeout: 60_000 });
-  const scan = await scanNamespaces(admin, SCHEDULE_LAYOUT, 2).finally(() => admin.close());
+  const scan = await scanKeys(admin, SCHEDULE_LAYOUT, 2).finally(() => admin.close());
   expect(scan).toEqual({ namespaces: ['orders/'], gap: 'the search stops after 50 pages of 2 keys' });
 });
 

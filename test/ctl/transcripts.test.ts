@@ -100,6 +100,8 @@ it('quoratectl key-value commands match their output snapshot', async () => {
   await text.all('get nothing');
   await text.all('ls');
   await text.all('ls shop');
+  await text.all('du shop/');
+  await text.one('du --limit 1');
   await text.all('tree');
   await text.one('tree --depth 1');
   await text.all('txn', 'value("greeting") = "hello there"\n\nput sold yes\nget greeting\n\nget greeting\n');

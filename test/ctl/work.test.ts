@@ -214,7 +214,7 @@ it('quoratectl list commands print names with their namespace, and show commands
   for (const [group, name] of Object.entries(names)) {
     expect((await run(`${group} list -o raw --user root:secret`)).output).toBe(`app/${name}\n`);
     expect((await run(`${group} show app/${name} --user app:secret`)).code).toBe(0);
-    expect((await run(`${group} list --user app:secret`)).code).toBe(6);
+    expect((await run(`${group} list -o raw --user app:secret`)).output).toBe(`app/${name}\n`);
   }
 });
 
@@ -231,7 +231,7 @@ it('quoratectl lists queues without reading all jobs of a long queue', async () 
   let keys = 0;
   const read = async (...args: Parameters<Admin['rpc']['read']>): Promise<unknown> => {
     const result = await root.rpc.read(...args);
-    keys += (result.response as { readonly kvs: readonly unknown[] }).kvs.length;
+    keys += (result.response as { readonly kvs?: readonly unknown[] }).kvs?.length ?? 0;
     return result;
   };
   const cluster = { admin: { rpc: { read } }, namespace: '' } as unknown as Cluster;
@@ -239,8 +239,7 @@ it('quoratectl lists queues without reading all jobs of a long queue', async () 
     root.close(),
   );
   expect(rows).toEqual([{ name: 'app/queue/deep' }, { name: 'app/queue/mail' }]);
-  // One page of the search for namespaces, and one page of the search for names.
-  expect(keys).toBeLessThan(1_200);
+  expect(keys).toBe(0);
 });
 
 it("quoratectl's service, partition, queue and feed listings tolerate foreign and malformed records", async () => {
