@@ -5,12 +5,13 @@ import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/
 import type { ActionReply, Text, ViewReply } from '../protocol.js';
 import { code, printable } from './blocks.js';
 import { events } from './events.js';
+import { prefixRoute } from './key-routes.js';
 import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
 import { clients, lease, leases, revokeLease } from './leases.js';
 import { forceRelease, lock, locks } from './locks.js';
 import { members, removeMember, transferLeadership } from './members.js';
 import { overview } from './overview.js';
-import { type Act, encodeName, type Params, parseParams, Request, type View } from './request.js';
+import { type Act, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
 import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';
 
@@ -119,7 +120,7 @@ function consoleFailure(error: unknown): Failure {
 function suggestionsFor(screen: string, { readable }: ConsoleAccess): readonly Text[] {
   return readable.flatMap((first) => {
     const bytes = Buffer.from(first, 'latin1');
-    if (screen === 'keys') return [code(bytes, { screen, search: encodeName(bytes) })];
+    if (screen === 'keys') return [code(bytes, prefixRoute(bytes))];
     return NAMESPACED.includes(screen) ? [code(bytes, { screen, namespace: formatBytes(bytes) })] : [];
   });
 }

@@ -3,7 +3,6 @@ import { cmp, del, type Op, put, revision as revisionOf } from '../../client/ind
 import {
   type Change,
   type Entry,
-  escapeMultiline,
   Failure,
   formatBytes,
   formatSize,
@@ -14,28 +13,57 @@ import {
   tryDecodeUtf8,
   usageError,
 } from '../../ctl/inspect/index.js';
-import type { Action, Block, Screen, Text } from '../protocol.js';
+import type { Action, Block, Filter, Screen } from '../protocol.js';
 import { buttons, code, facts, notice, PAGE_ROWS, pageLinks, state, table, tabs } from './blocks.js';
+import { keyRoute, parentsOf, prefixOf, prefixRoute } from './key-routes.js';
+import { sizeBlocks } from './key-sizes.js';
+import {
+  compared,
+  editable,
+  edited,
+  ENCODINGS,
+  indentedJson,
+  invisibleParts,
+  shown,
+  VALUE_BYTES_MAX,
+} from './key-values.js';
 import { type Act, bytesOfId, encodeName, type Request, TIMEOUT_MS, type View } from './request.js';
 
-/** The part of a value that the console shows. A larger value cannot be edited. */
-const VALUE_BYTES_MAX = 64 * 1024;
 /** Fewer than other pages have, because each change is read with its whole value. */
 const HISTORY_ROWS = 20;
-const JSON_DEPTH_MAX = 16;
-const PARENTS_MAX = 8;
 const KEYS_REFRESH_MS = 5_000;
+const VIEW_FILTER: Filter = {
+  name: 'view',
+  label: 'Show',
+  options: [
+    ['', 'Names'],
+    ['size', 'Size, the largest first'],
+  ],
+};
 const CAUSES: Readonly<Record<string, string>> = { leaseExpired: 'lease expired', leaseRevoked: 'lease revoked' };
 
 export const keys: View = async (request) => {
-  const prefix = bytesOfId(request.text('search'));
+  const view = request.oneOf('view', ['names', 'size']);
+  const prefix = prefixOf(request);
   const dir = prefix.subarray(0, prefix.lastIndexOf('/') + 1);
-  const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS };
-  const { children, next } = await listDir({ ...request.cluster, namespace: '' }, dir, true, page);
-  const history = {
-    text: 'Show the history of this key',
-    to: { screen: 'key', key: encodeName(prefix), tab: 'history' },
+  return {
+    title: dir.length === 0 ? 'Keys' : formatBytes(dir),
+    parents: dir.length === 0 ? [] : parentsOf(dir.subarray(0, -1), view),
+    filters: [{ name: 'search', label: 'Key starts with', placeholder: 'config/' }, VIEW_FILTER],
+    blocks: await (view === 'size' ? sizeBlocks : nameBlocks)(request, prefix, dir.length),
+    // Measuring scans every key with the prefix, so it runs only on request.
+    refreshMs: view === 'size' ? 0 : KEYS_REFRESH_MS,
   };
+};
+
+async function nameBlocks(request: Request, prefix: Buffer, dirBytes: number): Promise<readonly Block[]> {
+  const page = { prefix, from: bytesOfId(request.text('from')), limit: PAGE_ROWS };
+  const { children, next } = await listDir(
+    { ...request.cluster, namespace: '' },
+    prefix.subarray(0, dirBytes),
+    true,
+    page,
+  );
   const rows = table({
     title: 'Folders and keys',
     rows: children,
@@ -45,40 +73,14 @@ export const keys: View = async (request) => {
     example: 'quoratectl put greeting hello',
     columns: {
       Name: ({ path, keys: count }) =>
-        code(
-          path.subarray(dir.length),
-          count === undefined ? { screen: 'key', key: encodeName(path) } : { screen: 'keys', search: encodeName(path) },
-        ),
+        code(path.subarray(dirBytes), count === undefined ? keyRoute(path) : prefixRoute(path)),
       Type: ({ keys: count }) => (count === undefined ? 'key' : 'folder'),
       Keys: ({ keys: count }) => count,
     },
   });
-  return {
-    title: dir.length === 0 ? 'Keys' : formatBytes(dir),
-    parents: dir.length === 0 ? [] : parentsOf(dir.subarray(0, -1)),
-    filters: [{ name: 'search', label: 'Key starts with', placeholder: 'config/' }],
-    blocks: [
-      rows,
-      ...(children.length === 0 && prefix.length > 0 ? [notice('neutral', 'Was this key deleted?', history)] : []),
-    ],
-    refreshMs: KEYS_REFRESH_MS,
-  };
-};
-
-/** Returns links to the folders that contain `key`. */
-function parentsOf(key: Buffer): readonly Text[] {
-  const parents: Text[] = [{ text: 'Keys', to: { screen: 'keys' } }];
-  for (
-    let start = 0, slash = key.indexOf('/', 1);
-    slash !== -1 && parents.length < PARENTS_MAX;
-    slash = key.indexOf('/', start + 1)
-  ) {
-    parents.push(
-      code(key.subarray(start, slash + 1), { screen: 'keys', search: encodeName(key.subarray(0, slash + 1)) }),
-    );
-    start = slash + 1;
-  }
-  return parents;
+  if (children.length > 0 || prefix.length === 0) return [rows];
+  const history = { text: 'Show the history of this key', to: keyRoute(prefix, 'history') };
+  return [rows, notice('neutral', 'Was this key deleted?', history)];
 }
 
 export const key: View = async (request) => {
@@ -114,12 +116,14 @@ export const key: View = async (request) => {
 function valueBlocks(request: Request, entry: Entry | undefined): readonly Block[] {
   if (entry === undefined) return [];
   const { value } = entry;
-  const json = value.length > VALUE_BYTES_MAX ? undefined : indentedJson(tryDecodeUtf8(value));
+  const json = indentedJson(value);
   const format = request.oneOf('format', [tryDecodeUtf8(value) === undefined ? 'hex' : 'text', 'text', 'json', 'hex']);
-  const content = format === 'json' && json !== undefined ? escapeMultiline(json) : shown(value, format === 'hex');
+  const content = format === 'json' && json !== undefined ? json : shown(value, format === 'hex');
+  const invisible = format === 'hex' ? [] : invisibleParts(value);
   return [
     tabs(request, 'format', format, { text: 'Text', ...(json !== undefined && { json: 'JSON' }), hex: 'Hex' }),
     { kind: 'value', content },
+    ...(invisible.length > 0 ? [notice('neutral', `The value ${invisible.join(', and ')}.`)] : []),
     ...(value.length > VALUE_BYTES_MAX
       ? [
           notice(
@@ -129,29 +133,6 @@ function valueBlocks(request: Request, entry: Entry | undefined): readonly Block
         ]
       : []),
   ];
-}
-
-/** Returns undefined if the text is not JSON, or if indenting it would change a number or make it too long. */
-function indentedJson(text: string | undefined): string | undefined {
-  const isShallow = (value: unknown, depth: number): boolean =>
-    typeof value !== 'object' ||
-    value === null ||
-    (depth > 0 && Object.values(value).every((item) => isShallow(item, depth - 1)));
-  try {
-    const value: unknown = JSON.parse(text ?? '');
-    return isShallow(value, JSON_DEPTH_MAX) && !/\d{16}/.test(text ?? '')
-      ? JSON.stringify(value, undefined, 2)
-      : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function shown(value: Buffer, isHex = tryDecodeUtf8(value) === undefined): string {
-  const part = value.subarray(0, VALUE_BYTES_MAX);
-  if (isHex)
-    return part.toString('hex').replace(/(..)(?!$)/g, (byte, _, at: number) => byte + (at % 32 === 30 ? '\n' : ' '));
-  return escapeMultiline(tryDecodeUtf8(value) === undefined ? formatBytes(part) : part.toString());
 }
 
 async function historyScreen(
@@ -167,7 +148,7 @@ async function historyScreen(
     0,
     rows.findIndex(({ revision }) => revision === request.number('revision', 0)),
   );
-  const textAt = (index: number): string => shown(all[index]?.entry?.value ?? Buffer.alloc(0));
+  const valueAt = (index: number): Buffer => all[index]?.entry?.value ?? Buffer.alloc(0);
   const selected = rows[place]?.revision;
   const list = table({
     title:
@@ -190,27 +171,23 @@ async function historyScreen(
         ),
     },
   });
-  const diff: Block = {
-    kind: 'diff',
-    title: `Change at revision ${selected}`,
-    before: textAt(place + 1),
-    content: textAt(place),
-  };
-  // Reading a history scans the store's revisions, so it is not repeated.
+  const [before, content] = compared(valueAt(place + 1), valueAt(place));
+  const isCut = Math.max(valueAt(place + 1).length, valueAt(place).length) > VALUE_BYTES_MAX;
+  const title = `Change at revision ${selected}${isCut ? `, in the first ${formatSize(VALUE_BYTES_MAX)}` : ''}`;
+  const diff: Block = { kind: 'diff', title, before, content };
+  // A page reads up to 21 whole values from disk, so it is not repeated.
   return { blocks: selected === undefined ? [list] : [diff, list], refreshMs: 0 };
 }
 
 function editAction({ key: name, value, modRevision }: Entry): Action {
-  // A text field would silently change carriage returns, and hide other control characters.
-  const text = tryDecodeUtf8(value);
-  const isText = text !== undefined && escapeMultiline(text) === text && !text.includes('\r');
+  const { content, encoding } = editable(value);
   return {
     name: 'edit-key',
-    label: isText ? 'Edit' : 'Edit as hex',
-    args: { key: encodeName(name), revision: String(modRevision), encoding: isText ? 'text' : 'hex' },
+    label: encoding === 'hex' ? 'Edit as hex' : 'Edit',
+    args: { key: encodeName(name), revision: String(modRevision), encoding },
     question: `Change the value of ${formatBytes(name)}?`,
     consequence: `The value is saved only if the key is still at revision ${modRevision}. It keeps its lease.`,
-    content: shown(value, !isText),
+    content,
   };
 }
 
@@ -247,11 +224,7 @@ function restoreAction(
 export const editKey: Act = (request) => {
   const { value } = request.params;
   if (value === undefined) throw usageError('the parameter value is missing');
-  const isHex = request.oneOf('encoding', ['text', 'hex']) === 'hex';
-  const digits = value.replace(/\s/g, '');
-  if (isHex && (digits.length % 2 === 1 || /[^\da-f]/i.test(digits)))
-    throw usageError('the value must consist of pairs of hexadecimal digits');
-  return write(request, isHex ? Buffer.from(digits, 'hex') : Buffer.from(value));
+  return write(request, edited(value, request.oneOf('encoding', ENCODINGS)));
 };
 
 export const restoreKey: Act = async (request) => {
