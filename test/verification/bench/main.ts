@@ -17,7 +17,7 @@
  * npm run bench -- scan [--rounds 3] [--keys 1000000]
  * npm run bench -- wan [--rounds 1]
  * npm run bench -- testing [--rounds 9]
- * npm run bench -- console [--minutes 10] [--rounds 15] [--part heap,puts]
+ * npm run bench -- console [--minutes 10] [--rounds 15] [--keys 500000] [--part heap,puts,cost]
  * npm run bench -- counting
  *
  * SYSTEMS are `--only rocksdb,classic-level,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
@@ -35,6 +35,7 @@ import { startWithAuth } from './auth.js';
 import { runBackups } from './backup.js';
 import { withBusyProcesses } from './busy-processes.js';
 import { compare, type Load, type Schedule } from './compare.js';
+import { runConsoleCost } from './console-cost.js';
 import { runConsole } from './console.js';
 import type { Contender } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
@@ -156,8 +157,10 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   },
   testing: async () => console.log(await runTestCluster(rounds(9))),
   async console() {
-    const parts = chosen('part', values.part, ['heap', 'puts']);
-    console.log(await runConsole(positive('minutes', values.minutes ?? '10'), rounds(15), parts));
+    const parts = chosen('part', values.part, ['heap', 'puts', 'cost']);
+    if (parts.some((part) => part !== 'cost'))
+      console.log(await runConsole(positive('minutes', values.minutes ?? '10'), rounds(15), parts));
+    if (parts.includes('cost')) console.log(await runConsoleCost(positive('keys', values.keys ?? '500000'), rounds(5)));
   },
   counting: async () => console.log(countingReport()),
 };
