@@ -79,7 +79,8 @@ export class UsageScan {
     const span = resumedKey === undefined ? undefined : this.#rights.firstReadable(resumedKey, this.#end);
     this.#nextKey = this.#nextVersion = undefined;
     if (span === undefined) return;
-    let left = max;
+    // A step that continues a key ends with that key, so that a series of long histories has points at which to stop.
+    let left = resumedAt === undefined ? max : 1;
     this.#store.keys.scan(span.from, span.to, Infinity, (history, key) => {
       if (left > 0) left -= this.#add(history, key === resumedKey ? resumedAt : undefined, max);
       else this.#nextKey = key;

@@ -46,6 +46,15 @@ describe('UsageScan', () => {
     expect(measure(machine, { prefix: 'k/', limit: 2 }).paths).toEqual(['k/10', 'k/20', 'k/70', 'k/98']);
   });
 
+  it('stops between two long histories', () => {
+    const { machine, put } = store();
+    for (const key of 'aaabbb') put(key);
+    const scan = machine.openUsageScan({ prefix: '', fromKey: '', depth: 1, limit: 1 }, new KeyRights(true, []));
+    scan.step(2);
+    scan.step(2);
+    expect([scan.nextKey, scan.isWithinKey]).toEqual(['b', false]);
+  });
+
   it('groups by the given number of segments', () => {
     const { machine, put } = store();
     for (const key of ['/a/b/c', 'a', 'a/b', 'a/b/c', 'a/b/d/e']) put(key);
