@@ -70,7 +70,7 @@ async function readIndexed(admin: Admin, key: Buffer, { before, limit }: History
     const compactedRevision = Number(response.compactRevision);
     first ??= { compactedRevision, revision: Number(response.header?.revision ?? 0n) };
     if (compactedRevision !== first.compactedRevision) throw compactedMeanwhile();
-    changes.push(...response.events.map(changeFromEvent));
+    for (const event of response.events) changes.push(changeFromEvent(event));
     if (!response.more || changes.length >= limit) return { ...first, changes: changes.slice(0, limit).toReversed() };
   }
 }

@@ -31,7 +31,7 @@ import { serveCluster } from './admin/cluster-service.js';
 import { serveCoordination } from './coordination/coordination-service.js';
 import { serveElections } from './coordination/election-service.js';
 import { type ReportExchange, serveDiagnosis } from './admin/diagnosis-service.js';
-import { serveKeyspace } from './kv/keyspace-service.js';
+import { serveKeyspace } from './admin/keyspace-service.js';
 import { serveKv } from './kv/kv-service.js';
 import { serveRangeStream } from './kv/range-stream.js';
 import { LeaderLoss } from './call/leader-loss.js';

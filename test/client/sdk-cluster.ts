@@ -53,6 +53,7 @@ export class SdkCluster {
     registerClientServices(server.methods, new RequestLimiter(), {
       member: kv,
       watches: kv,
+      keyspace: kv.keyspace,
       leases,
       sessions,
       grants,

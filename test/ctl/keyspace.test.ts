@@ -1,5 +1,5 @@
 /** The commands that use a member's Keyspace service, and their fallbacks for members without it. */
-import { type Client, connect, put } from '@quorate/client';
+import { type Client, connect, put, revision as revisionOf } from '@quorate/client';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { QuorateError } from '../../server/lib/quorate-error.js';
@@ -156,7 +156,7 @@ describe('the listings of quoratectl', () => {
     await root.kv.put('h', '3');
     const both = async () => [await json('history h'), await withoutKeyspace(() => json('history h'))];
     expect(await json('history blobs/a')).toMatchObject({ changes: [1, 2, 3, 4, 5].map((version) => ({ version })) });
-    await root.kv.compact(revision - 2);
+    await root.kv.compact(revisionOf(revision - 2));
     const [indexed, replayed] = await both();
     expect(indexed).toEqual(replayed);
     expect(indexed).toMatchObject({

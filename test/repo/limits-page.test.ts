@@ -59,6 +59,10 @@ const expected: Record<string, () => number[]> = {
   'Leases with release on disconnect': () => [LIMITS.boundLeasesMax, LIMITS.leaseGracesMax],
   'Keys attached to one lease': () => [LEASE_KEYS_MAX, LEASE_KEY_BYTES_MAX],
   'Keys selected by one read': () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
+  'Scans for `quoratectl du`': () => [
+    constant('member/keyspace-member', 'USAGE_SCANS_MAX'),
+    constant('state/mvcc/usage-scan', 'USAGE_PATH_BYTES_MAX'),
+  ],
   'Response size': () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
   'Memory for requests and unread responses': () => [constant('rpc/call/request-limiter', 'bytesHeldMax')],
   'Heap for requests in progress': () => [

@@ -21,6 +21,8 @@ const HASH = btoa(`$2a$04$${'a'.repeat(53)}`);
 /** A valid message of each type for which the empty message is not enough. */
 const SAMPLES: Readonly<Record<string, JsonObject>> = {
   RangeRequest: { key: KEY },
+  ChildrenRequest: { prefix: KEY },
+  HistoryRequest: { key: KEY },
   PutRequest: { key: KEY },
   DeleteRangeRequest: { key: KEY },
   Compare: { key: KEY },
@@ -150,7 +152,7 @@ async function effectsOf(method: DescMethod, request: JsonObject): Promise<strin
   await cluster.startAll();
   const { kv, leases, sessions, grants, auth, diagnosis } = cluster.nodes.member(1n);
   const effects: unknown[] = [];
-  for (const port of [kv, kv.admin, leases, sessions, grants, auth, diagnosis]) record(port, effects);
+  for (const port of [kv, kv.admin, kv.keyspace, leases, sessions, grants, auth, diagnosis]) record(port, effects);
   const path = `/${method.parent.typeName}/${method.name}`;
   const bytes = messageFromJson(method.input, JSON.stringify(request));
   const connection = cluster.connectionTo(1n);

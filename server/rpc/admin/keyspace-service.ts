@@ -15,8 +15,8 @@ import type { Usage } from '../../state/mvcc/usage-scan.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 import { encodeMessage } from '../framing/codec.js';
 import { eventToWire } from '../watch/watch-response.js';
-import { headerToWire } from './kv-response.js';
-import { estimateKvBytes } from './large-response.js';
+import { headerToWire } from '../kv/kv-response.js';
+import { estimateKvBytes } from '../kv/large-response.js';
 
 /** The most children, groups or events of a response. */
 const ROWS_MAX = 1_000;
