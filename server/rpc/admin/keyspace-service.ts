@@ -1,10 +1,14 @@
 /** The gRPC service quorate.v1.Keyspace. Converts requests, calls the member, and converts the results. */
 import {
+  type ChildrenRequest,
   ChildrenResponse,
+  type HistoryRequest,
   HistoryResponse,
   KeyspaceDefinition,
   type PrefixUsage,
+  type RecipesRequest,
   RecipesResponse,
+  type UsageRequest,
   UsageResponse,
 } from '@quorate/proto/quorate/v1/keyspace.js';
 import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
@@ -12,7 +16,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { KeyspaceMember } from '../../member/keyspace-member.js';
 import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../member/member.js';
 import type { Usage } from '../../state/mvcc/usage-scan.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
 import { encodeMessage } from '../framing/codec.js';
 import { eventToWire } from '../watch/watch-response.js';
 import { headerToWire } from '../kv/kv-response.js';
@@ -32,88 +36,78 @@ interface Read {
 export function serveKeyspace(calls: UnaryCalls, member: KeyspaceMember): void {
   const { children, usage, history, recipes } = KeyspaceDefinition.methods;
   const traits = { isForLearners: ({ serializable }: Read) => serializable };
+  calls.serve(KeyspaceDefinition, children, (request, context) => serveChildren(member, request, context), {
+    ...traits,
+    workBytes: ROWS_MAX * ROW_HEAP_BYTES,
+  });
+  calls.serve(KeyspaceDefinition, usage, (request, context) => serveUsage(member, request, context), {
+    ...traits,
+    workBytes: 2 * ROWS_MAX * ROW_HEAP_BYTES,
+  });
+  calls.serve(KeyspaceDefinition, history, (request, context) => serveHistory(member, request, context), traits);
+  calls.serve(KeyspaceDefinition, recipes, (request, context) => serveRecipes(member, request, context), traits);
+}
 
-  calls.serve(
-    KeyspaceDefinition,
-    children,
-    async (request, context) => {
-      const query = {
-        prefix: byteStringFrom(request.prefix),
-        dirBytes: Math.min(request.directoryBytes, request.prefix.length),
-        fromKey: byteStringFrom(request.fromKey),
-        limit: rowsOf(request.limit),
-      };
-      const reply = await member.children(query, consistencyOf(request), context.options);
-      context.reserve(reply.children.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
-      return encodeMessage(ChildrenResponse, {
-        header: headerToWire(reply.header),
-        children: reply.children.map(({ path, keys }) => ({ path: bytesFrom(path), keys: BigInt(keys) })),
-        nextKey: bytesFrom(reply.next ?? ''),
-      });
-    },
-    { ...traits, workBytes: ROWS_MAX * ROW_HEAP_BYTES },
-  );
+async function serveChildren(member: KeyspaceMember, request: ChildrenRequest, context: CallContext): Promise<Buffer> {
+  const query = {
+    prefix: byteStringFrom(request.prefix),
+    dirBytes: Math.min(request.directoryBytes, request.prefix.length),
+    fromKey: byteStringFrom(request.fromKey),
+    limit: rowsOf(request.limit),
+  };
+  const reply = await member.children(query, consistencyOf(request), context.options);
+  context.reserve(reply.children.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
+  return encodeMessage(ChildrenResponse, {
+    header: headerToWire(reply.header),
+    children: reply.children.map(({ path, keys }) => ({ path: bytesFrom(path), keys: BigInt(keys) })),
+    nextKey: bytesFrom(reply.next ?? ''),
+  });
+}
 
-  calls.serve(
-    KeyspaceDefinition,
-    usage,
-    async (request, context) => {
-      const query = {
-        prefix: byteStringFrom(request.prefix),
-        fromKey: byteStringFrom(request.fromKey),
-        depth: request.depth || 1,
-        limit: rowsOf(request.limit),
-      };
-      const reply = await member.usage(query, consistencyOf(request), context.options);
-      context.reserve(reply.groups.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
-      return encodeMessage(UsageResponse, {
-        header: headerToWire(reply.header),
-        groups: reply.groups.map(usageToWire),
-        total: usageToWire(reply.total),
-        nextKey: bytesFrom(reply.nextKey ?? ''),
-        isRestricted: reply.isRestricted,
-      });
-    },
-    { ...traits, workBytes: 2 * ROWS_MAX * ROW_HEAP_BYTES },
-  );
+async function serveUsage(member: KeyspaceMember, request: UsageRequest, context: CallContext): Promise<Buffer> {
+  const query = {
+    prefix: byteStringFrom(request.prefix),
+    fromKey: byteStringFrom(request.fromKey),
+    depth: request.depth || 1,
+    limit: rowsOf(request.limit),
+  };
+  const reply = await member.usage(query, consistencyOf(request), context.options);
+  context.reserve(reply.groups.reduce((bytes, { path }) => bytes + ROW_BYTES + path.length, 0));
+  return encodeMessage(UsageResponse, {
+    header: headerToWire(reply.header),
+    groups: reply.groups.map(usageToWire),
+    total: usageToWire(reply.total),
+    nextKey: bytesFrom(reply.nextKey ?? ''),
+    isRestricted: reply.isRestricted,
+  });
+}
 
-  calls.serve(
-    KeyspaceDefinition,
-    history,
-    async (request, context) => {
-      const { key, beforeRevision, limit } = request;
-      if (key.length === 0) throw new QuorateError('EMPTY_KEY');
-      if (beforeRevision < 0n) throw new QuorateError('INVALID_REVISION', `${beforeRevision}, at least 0`);
-      const query = { key: byteStringFrom(key), before: Number(beforeRevision) || Infinity, limit: rowsOf(limit) };
-      const reply = await member.history(query, consistencyOf(request), context.options);
-      context.reserve(estimateKvBytes(reply.events.map(({ kv }) => kv)));
-      return encodeMessage(HistoryResponse, {
-        header: headerToWire(reply.header),
-        events: reply.events.map((event) => eventToWire(event, false)),
-        more: reply.more,
-        compactRevision: BigInt(reply.compactRevision),
-      });
-    },
-    traits,
-  );
+async function serveHistory(member: KeyspaceMember, request: HistoryRequest, context: CallContext): Promise<Buffer> {
+  const { key, beforeRevision, limit } = request;
+  if (key.length === 0) throw new QuorateError('EMPTY_KEY');
+  if (beforeRevision < 0n) throw new QuorateError('INVALID_REVISION', `${beforeRevision}, at least 0`);
+  const query = { key: byteStringFrom(key), before: Number(beforeRevision) || Infinity, limit: rowsOf(limit) };
+  const reply = await member.history(query, consistencyOf(request), context.options);
+  context.reserve(estimateKvBytes(reply.events.map(({ kv }) => kv)));
+  return encodeMessage(HistoryResponse, {
+    header: headerToWire(reply.header),
+    events: reply.events.map((event) => eventToWire(event, false)),
+    more: reply.more,
+    compactRevision: BigInt(reply.compactRevision),
+  });
+}
 
-  calls.serve(
-    KeyspaceDefinition,
-    recipes,
-    async (request, context) => {
-      const reply = await member.recipes(request.directory, consistencyOf(request), context.options);
-      context.reserve(reply.objects.reduce((bytes, { prefix }) => bytes + ROW_BYTES + prefix.length, 0));
-      return encodeMessage(RecipesResponse, {
-        header: headerToWire(reply.header),
-        objects: reply.objects.map(({ namespace, name }) => ({
-          namespace: bytesFrom(namespace),
-          name: bytesFrom(name),
-        })),
-        isComplete: reply.isComplete,
-      });
-    },
-    traits,
-  );
+async function serveRecipes(member: KeyspaceMember, request: RecipesRequest, context: CallContext): Promise<Buffer> {
+  const reply = await member.recipes(request.directory, consistencyOf(request), context.options);
+  context.reserve(reply.objects.reduce((bytes, { prefix }) => bytes + ROW_BYTES + prefix.length, 0));
+  return encodeMessage(RecipesResponse, {
+    header: headerToWire(reply.header),
+    objects: reply.objects.map(({ namespace, name }) => ({
+      namespace: bytesFrom(namespace),
+      name: bytesFrom(name),
+    })),
+    isComplete: reply.isComplete,
+  });
 }
 
 function consistencyOf({ serializable }: Read): Consistency {

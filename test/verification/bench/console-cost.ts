@@ -49,7 +49,11 @@ function withSide<Result>(keys: number, use: (side: Side) => Promise<Result>): P
     const { leader: member } = await cluster.untilSettled();
     await fill(member.spec.endpoint, keys);
     const demo = await startDemo([member.spec.endpoint]);
-    return use({ member, demo }).finally(() => demo.close());
+    try {
+      return await use({ member, demo });
+    } finally {
+      await demo.close();
+    }
   });
 }
 
@@ -68,7 +72,11 @@ async function fill(endpoint: string, keys: number): Promise<void> {
         .commit();
     }
   };
-  await Promise.all(Array.from({ length: WRITERS }, write)).finally(() => client.close());
+  try {
+    await Promise.all(Array.from({ length: WRITERS }, write));
+  } finally {
+    await client.close();
+  }
 }
 
 function callsOf({ member, demo }: Side): ReadonlyMap<string, () => Promise<Response>> {
