@@ -19,6 +19,7 @@ import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
 import { AdminMember } from './admin-member.js';
+import { KeyspaceMember } from './keyspace-member.js';
 import { Replies, map } from './replies.js';
 import {
   type Consistency,
@@ -37,6 +38,7 @@ import {
   type WatchStream,
 } from './member.js';
 import { RangeReader } from './range-reader.js';
+import { RecipeIndex } from './recipe-index.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
 import { unwrapCursor, outcomeToError, type Maybe, Requests } from './requests.js';
@@ -51,6 +53,8 @@ export interface KvMemberOptions {
 
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
+  readonly recipes: RecipeIndex;
+  readonly keyspace: KeyspaceMember;
   readonly #node: RaftNode;
   readonly #clock: Clock;
   /** Builds responses. The session API shares it, so that the memory limits apply to all range reads together. */
@@ -75,6 +79,8 @@ export class KvMember implements Member, WatchSource {
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
     this.#requests = new Requests({ node, clock, clusterId });
     this.admin = new AdminMember(node, store, clock, this.#requests, removed);
+    this.recipes = new RecipeIndex(node, clock);
+    this.keyspace = new KeyspaceMember({ node, store, clock, requests: this.#requests, recipes: this.recipes });
     this.replies = new Replies(node, this.#ranges, (revision) => this.header(revision));
   }
 
