@@ -163,3 +163,46 @@ groups:
         annotations:
           summary: Member {{ $labels.instance }} has found a second cluster among its peers. A lock may have had two holders.
           description: The member's log names both clusters, and shows whether the member has stopped. Keep one cluster, and stop the other.
+      # Only the leader reports stuck work. The maximum over the members keeps an alert firing when the leader changes.
+      - alert: QuorateScheduleFailing
+        expr: max by (namespace, job) (quorate_work_stuck{problem="schedule-failing"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has schedules whose last three runs or more failed: {{ $value }}."
+          description: "`quoratectl doctor` names the schedules and their last error."
+      - alert: QuorateRunHung
+        expr: max by (namespace, job) (quorate_work_stuck{problem="run-hung"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has schedules with a run that seems to hang: {{ $value }}."
+          description: "`quoratectl doctor` names the schedules and the clients. Restart a client whose job hangs."
+      - alert: QuorateDeadLetters
+        expr: max by (namespace, job) (quorate_work_stuck{problem="dead-letters"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has queues with dead letters: {{ $value }}."
+          description: "`quoratectl doctor` names the queues. Fix the cause, then retry or discard the dead letters."
+      - alert: QuorateQueueWithoutConsumer
+        expr: max by (namespace, job) (quorate_work_stuck{problem="no-consumer"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has queues with waiting jobs and no consumer: {{ $value }}."
+          description: "`quoratectl doctor` names the queues. Start a consumer, or remove a queue that is no longer used."
+      - alert: QuorateFeedStalled
+        expr: max by (namespace, job) (quorate_work_stuck{problem="feed-stalled"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has stalled feeds: {{ $value }}."
+          description: "`quoratectl doctor` names the feeds and their consumers. Start or restart the consumer."
+      - alert: QuoratePartitionsUnowned
+        expr: max by (namespace, job) (quorate_work_stuck{problem="partitions-unowned"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has partition sets with unowned partitions: {{ $value }}."
+          description: "`quoratectl doctor` names the sets. Check their workers."

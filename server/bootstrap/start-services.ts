@@ -7,6 +7,7 @@ import { systemRandom } from '../lib/system-random.js';
 import { TransportTap } from '../member/diagnosis/transport-tap.js';
 import type { InitialRoot } from '../member/auth/initial-root.js';
 import { KvMember } from '../member/kv-member.js';
+import { WorkMonitor } from '../member/work/work-monitor.js';
 import { FirstElection } from '../membership/first-election.js';
 import { LearnerPromotion } from '../membership/learner-promotion.js';
 import { MissingMembers } from '../membership/missing-members.js';
@@ -74,11 +75,12 @@ export async function startServices(
   const isEnablingAuth = (): boolean => gate?.isOpen === false;
   const diagnosis = createDiagnosis({ ...opened, ...context, ...sources, space, times, guard, isEnablingAuth });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
-  page.attach({ guard, node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
+  const work = new WorkMonitor({ node, recipes: member.recipes, times, clock });
+  page.attach({ guard, node, member, space, times, work, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   try {
     gate = createInitialRoot(config, { node, clock, clusterId, logger });
-    const deps = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
+    const deps = { node, clusterId, member, diagnosis, work, stats, tokens, certificates, probes, gate };
     const peerReports = transport.reports;
     const measured = { heap, grantStats: page.grants };
     clients = await openClientPort({ ...deps, ...measured, peerReports, clock, random, logger }, config);

@@ -205,14 +205,16 @@ export class NodeGrantMember {
 
   /** Lists one page of locks with their holders and waiters, sorted by `ranking`. Locks can move between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency = LINEARIZABLE): Promise<RankedReply> {
-    const action = { kind: 'readGrants', ...ranking.range } as const;
+    const { range, skipsDenied = false } = ranking;
+    const action = skipsDenied ? ({ kind: 'anyUser' } as const) : ({ kind: 'readGrants', ...range } as const);
+    const isVisible = (key: ByteString): boolean => !skipsDenied || this.#maySee(key, options);
     return this.#requests.read(action, consistency, options, async () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
-      const found = await rankedNames(() => this.#node.machine.grants, ranking, max + 1, this.#clock);
+      const found = await rankedNames(() => this.#node.machine.grants, ranking, max + 1, this.#clock, isVisible);
       // Authorize again, because permissions may have changed while `rankedNames` scanned the locks.
       this.#requests.assertAllowed(action, options);
-      const listed = found.slice(0, max);
-      const more = found.length > listed.length;
+      const listed = found.slice(0, max).filter(({ name }) => isVisible(name));
+      const more = found.length > max;
       const queues = listed.map(({ name }) => this.#queueReply(name, options));
       return { header: this.header(), queues, more, timeMs: this.timeMs, last: more ? listed.at(-1) : undefined };
     });

@@ -19,6 +19,8 @@ export interface Ranking {
   readonly range: KeyRange;
   /** The last entry of the previous page. */
   readonly after?: RankedName | undefined;
+  /** Leaves out the locks that the caller may not read, instead of denying the request. */
+  readonly skipsDenied?: boolean;
 }
 
 type Queue = NonNullable<ReturnType<GrantView['queue']>>;
@@ -37,6 +39,7 @@ export async function rankedNames(
   { order, range, after }: Ranking,
   max: number,
   clock: Pick<Clock, 'defer'>,
+  isVisible: (name: ByteString) => boolean = () => true,
 ): Promise<readonly RankedName[]> {
   const pause = (): Promise<void> => new Promise((resolve) => clock.defer(resolve));
   const ranked: RankedName[] = [];
@@ -46,7 +49,7 @@ export async function rankedNames(
     for (const name of names) {
       const queue = grants().queue(name);
       const rank = queue === undefined ? undefined : RANKS[order](queue);
-      if (rank === undefined) continue;
+      if (rank === undefined || !isVisible(name)) continue;
       const one = { rank, name };
       if (after === undefined || compareRanks(after, one) < 0) ranked.push(one);
     }

@@ -29,8 +29,8 @@ export class MetricSet {
     this.#add(name, help, 'gauge', async () => samplesOf(await read()));
   }
 
-  gauges(name: string, help: string, read: () => Series): void {
-    this.#add(name, help, 'gauge', () => [...read()].map(([labels, value]) => ({ labels, value })));
+  gauges(name: string, help: string, read: () => Series | Promise<Series>): void {
+    this.#add(name, help, 'gauge', async () => [...(await read())].map(([labels, value]) => ({ labels, value })));
   }
 
   counter(name: string, help: string, read: () => Value): void {

@@ -16,6 +16,7 @@ import { addPeerMetrics } from './peer-metrics.js';
 import { addProcessMetrics } from './process-metrics.js';
 import type { MemberSources, ProcessSources } from './sources.js';
 import { addStoreMetrics } from './store-metrics.js';
+import { addWorkMetrics } from './work-metrics.js';
 
 export interface MetricsPageDeps extends ProcessSources {
   readonly certificates: CertificateExpiries;
@@ -91,6 +92,7 @@ export class MetricsPage {
     addPeerMetrics(metrics, sources);
     addStoreMetrics(metrics, sources);
     addOwnMetrics(metrics, sources);
+    addWorkMetrics(metrics, sources);
   }
 
   /** Wraps `health` so that every probe result is counted. */

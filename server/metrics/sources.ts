@@ -4,6 +4,7 @@ import type { Clock } from '../lib/clock.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
+import type { WorkMonitor } from '../member/work/work-monitor.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Stats } from '../stats/stats.js';
@@ -17,6 +18,7 @@ export interface MemberSources {
   readonly member: KvMember;
   readonly space: SpaceAlarm;
   readonly times: Pick<RevisionTimes, 'historyMs'>;
+  readonly work: Pick<WorkMonitor, 'report'>;
   readonly store: MemberStore;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly guard: { readonly awaitedMembers: readonly unknown[]; readonly hasRival: boolean };

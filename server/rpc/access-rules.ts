@@ -90,7 +90,14 @@ add(CoordinationDefinition, {
   describe: 'request',
 });
 // In Look, Events and Collect responses, only root sees the fields that identify clients: see member/diagnosis.
-add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere', collect: 'userHere' });
+add(DiagnosisDefinition, {
+  look: 'userHere',
+  events: 'userHere',
+  renewals: 'rootHere',
+  stuck: 'userHere',
+  revisionAges: 'userHere',
+  collect: 'userHere',
+});
 
 /** Returns a method path's rule. Throws if there is none, so an unguarded unary method fails at startup. */
 export function accessRuleOf(path: string): AccessRule {

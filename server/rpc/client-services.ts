@@ -29,6 +29,7 @@ import { serveCluster } from './admin/cluster-service.js';
 import { serveCoordination } from './coordination/coordination-service.js';
 import { serveElections } from './coordination/election-service.js';
 import { type ReportExchange, serveDiagnosis } from './admin/diagnosis-service.js';
+import { serveWork, type WorkSource } from './admin/work-service.js';
 import { serveKv } from './kv/kv-service.js';
 import { serveRangeStream } from './kv/range-stream.js';
 import { LeaderLoss } from './call/leader-loss.js';
@@ -60,6 +61,8 @@ export interface ClientServicesOptions {
   readonly maxTxnOps: number;
   readonly electionMs: number;
   readonly diagnosis: Diagnosis;
+  /** Finds stuck work. Default: none is reported. */
+  readonly work?: WorkSource;
   /** Exchanges diagnosis reports with the peers. Default: every peer is reported as not connected. */
   readonly peerReports?: ReportExchange;
   /** The storage quota for keys and their history. Default: 0, which means no quota. */
@@ -124,6 +127,7 @@ export function registerClientServices(
   serveBackups({ ...deps, member: member.admin });
   serveAuth(calls, auth);
   serveDiagnosis(calls, diagnosis, options.peerReports);
+  serveWork(calls, options.work);
   const fragmentBytes = options.maxRequestBytes + receiveOverheadBytes;
   serveWatches({
     ...deps,

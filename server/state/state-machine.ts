@@ -181,6 +181,13 @@ export class StateMachine {
     return this.#store.level;
   }
 
+  /** Direct reads of the keys in memory, for diagnosis. They check no permission. */
+  get keyIndex(): Pick<Store, 'live' | 'everyLive' | 'countLive'> & {
+    readonly keys: Pick<Store['keys'], 'get' | 'scan'>;
+  } {
+    return this.#store;
+  }
+
   get leases(): LeaseView {
     return this.#store.leases;
   }

@@ -16,6 +16,7 @@ import type { KvMember } from '../member/kv-member.js';
 import { NodeLeaseMember } from '../member/lease-member.js';
 import { NodeSessionMember } from '../member/session-member.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
+import type { WorkMonitor } from '../member/work/work-monitor.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
 import type { NodeDeps } from '../node/node-deps.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -33,6 +34,7 @@ export interface ClientPortDeps extends Pick<NodeDeps, 'clock' | 'random' | 'log
   readonly clusterId: bigint;
   readonly member: KvMember;
   readonly diagnosis: NodeDiagnosis;
+  readonly work: WorkMonitor;
   readonly peerReports: PeerReports;
   readonly stats: Stats;
   readonly grantStats: GrantStats;
@@ -82,6 +84,7 @@ export function openClientPort(deps: ClientPortDeps, config: ServerConfig): Prom
     enableReflection: config.enableReflection,
     watchProgressIntervalMs: config.watchProgressIntervalMs,
     diagnosis: deps.diagnosis,
+    work: deps.work,
     peerReports: deps.peerReports,
     quotaBytes: config.quotaBackendBytes,
     stats: stats.calls,

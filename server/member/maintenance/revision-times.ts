@@ -1,7 +1,8 @@
 /**
- * Records when the store had which revision, for compaction by age and to report how far the history reaches. The
- * samples are saved, so that a member that restarts more often than the retention period still knows their age.
+ * Records when the store had which revision, for compaction by age and to report the age of history and of stuck work.
+ * The samples are saved, so that a member that restarts more often than the retention period still knows their age.
  */
+import { countLeading } from '../../lib/binary-search.js';
 import { type Clock, wallTimeOf } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { PeriodicTask } from '../periodic-task.js';
@@ -66,11 +67,16 @@ export class RevisionTimes extends PeriodicTask {
     return this.#samples.findLast(({ at }) => at <= before)?.revision ?? 0;
   }
 
+  /** Returns a lower bound of the time since the store reached `revision`, even if that revision is compacted. */
+  ageOf(revision: number): number {
+    const samples = this.#samples;
+    const first = samples[countLeading(samples.length, (at) => (samples[at]?.revision ?? 0) < revision)];
+    return first === undefined ? 0 : this.#deps.clock.now() - first.at;
+  }
+
   /** The age of the oldest revision that can be read. It is a lower bound if the history is older than the samples. */
   get historyMs(): number {
-    const { node, clock } = this.#deps;
-    const oldest = this.#samples.find(({ revision }) => revision >= node.machine.compactedRevision);
-    return oldest === undefined ? 0 : clock.now() - oldest.at;
+    return this.ageOf(this.#deps.node.machine.compactedRevision);
   }
 
   protected check(): void {
@@ -92,14 +98,13 @@ export class RevisionTimes extends PeriodicTask {
   }
 
   #thin(now: number): void {
-    const { compactedRevision } = this.#deps.node.machine;
     const kept: Sample[] = [];
     for (const [place, sample] of this.#samples.entries()) {
       const before = kept.at(-1);
       const next = this.#samples[place + 1];
       const isDense =
         before !== undefined && next !== undefined && next.at - before.at <= (now - next.at) * GAP_PER_AGE;
-      if (!isDense && sample.revision >= compactedRevision) kept.push(sample);
+      if (!isDense) kept.push(sample);
     }
     this.#samples = kept;
   }

@@ -98,7 +98,12 @@ export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, lim
     }
     const consistency = request.serializable ? SERIALIZABLE : LINEARIZABLE;
     if (order === undefined) return listing(await grants.describe(range, limit, options, consistency), context);
-    const ranking = { order, range: range ?? EVERY_NAME, after: pageFrom(request.after) };
+    const ranking = {
+      order,
+      range: range ?? EVERY_NAME,
+      after: pageFrom(request.after),
+      skipsDenied: request.skipDenied,
+    };
     return listing(await grants.ranked(ranking, limit, options, consistency), context);
   });
 

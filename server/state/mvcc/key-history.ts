@@ -59,6 +59,16 @@ export class KeyHistory {
     return this.#latest.version === 0 ? undefined : this.#latest;
   }
 
+  /** The revision of the newest version, which may be a tombstone. */
+  get modRevision(): number {
+    return this.#latest.modRevision;
+  }
+
+  /** Returns the revision of the oldest retained write after `revision`, which must be below `modRevision`. */
+  firstChangeAfter(revision: number): number {
+    return this.#mainOf(countLeading(this.#olderCount, (entry) => this.#number(entry, 0) <= revision));
+  }
+
   /** The number of versions, including the newest. */
   get versions(): number {
     return this.#olderCount + 1;

@@ -125,6 +125,8 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
     frame: { $case: 'open', value: { protocolVersion: 1 } },
   })),
   request(DiagnosisDefinition, DIAGNOSIS.look, nothing),
+  request(DiagnosisDefinition, DIAGNOSIS.stuck, nothing),
+  request(DiagnosisDefinition, DIAGNOSIS.revisionAges, (generator) => ({ revisions: [BigInt(generator.below(9))] })),
   request(DiagnosisDefinition, DIAGNOSIS.events, (generator) => ({
     after: BigInt(generator.below(3)),
     limit: generator.below(3),

@@ -239,6 +239,8 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(DiagnosisDefinition, DIAGNOSIS.events, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.collect, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.renewals, rootOnly),
+  rule(DiagnosisDefinition, DIAGNOSIS.stuck, anyUser),
+  rule(DiagnosisDefinition, DIAGNOSIS.revisionAges, anyUser),
   rule(ClusterDefinition, CLUSTER.memberList, anyUser),
   rule(ClusterDefinition, CLUSTER.memberAdd, rootOnly),
   rule(ClusterDefinition, CLUSTER.memberRemove, rootOnly),

@@ -233,6 +233,11 @@ export interface GrantDescribeRequest {
   after: Buffer;
   /** Read from this member's local state, which may be stale, instead of doing a linearizable read. */
   serializable: boolean;
+  /**
+   * Leave out the locks that the user may not read, instead of denying the request. It applies only to orders other than
+   * by name. Members of older releases ignore it.
+   */
+  skipDenied: boolean;
 }
 
 /** The holders and waiters of the selected locks. */
@@ -1361,6 +1366,7 @@ function createBaseGrantDescribeRequest(): GrantDescribeRequest {
     order: 0,
     after: Buffer.alloc(0),
     serializable: false,
+    skipDenied: false,
   };
 }
 
@@ -1383,6 +1389,9 @@ export const GrantDescribeRequest: MessageFns<GrantDescribeRequest> = {
     }
     if (message.serializable !== false) {
       writer.uint32(48).bool(message.serializable);
+    }
+    if (message.skipDenied !== false) {
+      writer.uint32(56).bool(message.skipDenied);
     }
     return writer;
   },
@@ -1448,6 +1457,14 @@ export const GrantDescribeRequest: MessageFns<GrantDescribeRequest> = {
             message.serializable = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.skipDenied = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1471,6 +1488,7 @@ export const GrantDescribeRequest: MessageFns<GrantDescribeRequest> = {
     message.order = object.order ?? 0;
     message.after = object.after ?? Buffer.alloc(0);
     message.serializable = object.serializable ?? false;
+    message.skipDenied = object.skipDenied ?? false;
     return message;
   },
 };

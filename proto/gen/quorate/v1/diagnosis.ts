@@ -283,6 +283,59 @@ export interface ClusterEvent {
   names: string;
 }
 
+/** Selects the work to check. */
+export interface StuckRequest {
+  /** The full name of the only feed to check, such as `shop/feed/search`. Empty checks all work. */
+  feed: Buffer;
+}
+
+/** The work that is stuck. */
+export interface StuckResponse {
+  /** Up to 50 problems of each code, those with the highest count first. */
+  work: StuckWork[];
+  /** True if problems were left out, or if the cluster has more objects than the member checks. */
+  more: boolean;
+}
+
+/** A problem of one schedule, queue, feed or partition set. */
+export interface StuckWork {
+  /**
+   * The kind of problem, which defines `count`. Later releases may add codes.
+   *
+   *   schedule-failing    the last `count` runs of a schedule failed or were lost
+   *   run-hung            a run of a schedule does not end, and has blocked `count` later runs
+   *   dead-letters        a queue has `count` dead letters
+   *   no-consumer         `count` jobs could run, but their queue has no consumer
+   *   feed-stalled        changes wait for a feed whose cursor does not advance
+   *   partitions-unowned  `count` partitions of a set have no owner
+   */
+  code: string;
+  /** The client namespace of the object. */
+  namespace: Buffer;
+  /** The name of the object, as it appears in its keys. */
+  name: Buffer;
+  /** The number of affected runs, jobs or partitions. */
+  count: number;
+  /** A lower bound of the time for which the runs, jobs, changes or partitions have been affected. */
+  ageMs: bigint;
+  /** The name of the client that ran the schedule or consumes the feed. Empty if there is none. */
+  client: string;
+  /** The error of the newest failed run, or of the first dead letter. May be empty. */
+  error: string;
+}
+
+/** Selects revisions. */
+export interface RevisionAgesRequest {
+  /** The revisions, at most 1,000. */
+  revisions: bigint[];
+}
+
+/** The ages of the requested revisions. */
+export interface RevisionAgesResponse {
+  /** A lower bound of each age, within one second or 4 %. A member knows only the time since it first had a revision. */
+  agesMs: bigint[];
+}
+
 /** Selects the leases to report on. */
 export interface RenewalsRequest {
   /** The lease IDs, at most 1,000. */
@@ -1885,6 +1938,402 @@ export const ClusterEvent: MessageFns<ClusterEvent> = {
   },
 };
 
+function createBaseStuckRequest(): StuckRequest {
+  return { feed: Buffer.alloc(0) };
+}
+
+export const StuckRequest: MessageFns<StuckRequest> = {
+  encode(message: StuckRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.feed.length !== 0) {
+      writer.uint32(10).bytes(message.feed);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StuckRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStuckRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.feed = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StuckRequest>): StuckRequest {
+    return StuckRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StuckRequest>): StuckRequest {
+    const message = createBaseStuckRequest();
+    message.feed = object.feed ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseStuckResponse(): StuckResponse {
+  return { work: [], more: false };
+}
+
+export const StuckResponse: MessageFns<StuckResponse> = {
+  encode(message: StuckResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.work) {
+      StuckWork.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.more !== false) {
+      writer.uint32(16).bool(message.more);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StuckResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStuckResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.work.push(StuckWork.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.more = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StuckResponse>): StuckResponse {
+    return StuckResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StuckResponse>): StuckResponse {
+    const message = createBaseStuckResponse();
+    message.work = object.work?.map((e) => StuckWork.fromPartial(e)) || [];
+    message.more = object.more ?? false;
+    return message;
+  },
+};
+
+function createBaseStuckWork(): StuckWork {
+  return { code: "", namespace: Buffer.alloc(0), name: Buffer.alloc(0), count: 0, ageMs: 0n, client: "", error: "" };
+}
+
+export const StuckWork: MessageFns<StuckWork> = {
+  encode(message: StuckWork, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.code !== "") {
+      writer.uint32(10).string(message.code);
+    }
+    if (message.namespace.length !== 0) {
+      writer.uint32(18).bytes(message.namespace);
+    }
+    if (message.name.length !== 0) {
+      writer.uint32(26).bytes(message.name);
+    }
+    if (message.count !== 0) {
+      writer.uint32(32).uint32(message.count);
+    }
+    if (message.ageMs !== 0n) {
+      if (BigInt.asUintN(64, message.ageMs) !== message.ageMs) {
+        throw new globalThis.Error("value provided for field message.ageMs of type uint64 too large");
+      }
+      writer.uint32(40).uint64(message.ageMs);
+    }
+    if (message.client !== "") {
+      writer.uint32(50).string(message.client);
+    }
+    if (message.error !== "") {
+      writer.uint32(58).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StuckWork {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStuckWork();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.code = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.namespace = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.count = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.ageMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.error = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StuckWork>): StuckWork {
+    return StuckWork.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StuckWork>): StuckWork {
+    const message = createBaseStuckWork();
+    message.code = object.code ?? "";
+    message.namespace = object.namespace ?? Buffer.alloc(0);
+    message.name = object.name ?? Buffer.alloc(0);
+    message.count = object.count ?? 0;
+    message.ageMs = (object.ageMs !== undefined && object.ageMs !== null) ? BigInt(object.ageMs) : 0n;
+    message.client = object.client ?? "";
+    message.error = object.error ?? "";
+    return message;
+  },
+};
+
+function createBaseRevisionAgesRequest(): RevisionAgesRequest {
+  return { revisions: [] };
+}
+
+export const RevisionAgesRequest: MessageFns<RevisionAgesRequest> = {
+  encode(message: RevisionAgesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revisions.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.revisions) {
+        if (BigInt.asIntN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field revisions of type int64 is too large");
+        }
+        writer.int64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevisionAgesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevisionAgesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.revisions.push(reader.int64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.revisions.push(reader.int64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RevisionAgesRequest>): RevisionAgesRequest {
+    return RevisionAgesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RevisionAgesRequest>): RevisionAgesRequest {
+    const message = createBaseRevisionAgesRequest();
+    message.revisions = object.revisions?.map((e) => BigInt(e)) || [];
+    return message;
+  },
+};
+
+function createBaseRevisionAgesResponse(): RevisionAgesResponse {
+  return { agesMs: [] };
+}
+
+export const RevisionAgesResponse: MessageFns<RevisionAgesResponse> = {
+  encode(message: RevisionAgesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.agesMs.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.agesMs) {
+        if (BigInt.asUintN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field agesMs of type uint64 is too large");
+        }
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RevisionAgesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRevisionAgesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.agesMs.push(reader.uint64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.agesMs.push(reader.uint64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RevisionAgesResponse>): RevisionAgesResponse {
+    return RevisionAgesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RevisionAgesResponse>): RevisionAgesResponse {
+    const message = createBaseRevisionAgesResponse();
+    message.agesMs = object.agesMs?.map((e) => BigInt(e)) || [];
+    return message;
+  },
+};
+
 function createBaseRenewalsRequest(): RenewalsRequest {
   return { leases: [] };
 }
@@ -2388,6 +2837,24 @@ export const DiagnosisDefinition = {
       responseStream: false,
       options: {},
     },
+    /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+    stuck: {
+      name: "Stuck",
+      requestType: StuckRequest as typeof StuckRequest,
+      requestStream: false,
+      responseType: StuckResponse as typeof StuckResponse,
+      responseStream: false,
+      options: {},
+    },
+    /** Returns how long ago the store reached each revision. */
+    revisionAges: {
+      name: "RevisionAges",
+      requestType: RevisionAgesRequest as typeof RevisionAgesRequest,
+      requestStream: false,
+      responseType: RevisionAgesResponse as typeof RevisionAgesResponse,
+      responseStream: false,
+      options: {},
+    },
     /**
      * Returns the status and events of every member, for clients that can reach only one. The responding member queries
      * its peers over the peer port, and waits up to 1.5 seconds for them.
@@ -2436,6 +2903,27 @@ export const DiagnosisService = {
     responseSerialize: (value: RenewalsResponse): Buffer => Buffer.from(RenewalsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RenewalsResponse => RenewalsResponse.decode(value),
   },
+  /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+  stuck: {
+    path: "/quorate.v1.Diagnosis/Stuck" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: StuckRequest): Buffer => Buffer.from(StuckRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): StuckRequest => StuckRequest.decode(value),
+    responseSerialize: (value: StuckResponse): Buffer => Buffer.from(StuckResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): StuckResponse => StuckResponse.decode(value),
+  },
+  /** Returns how long ago the store reached each revision. */
+  revisionAges: {
+    path: "/quorate.v1.Diagnosis/RevisionAges" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: RevisionAgesRequest): Buffer => Buffer.from(RevisionAgesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): RevisionAgesRequest => RevisionAgesRequest.decode(value),
+    responseSerialize: (value: RevisionAgesResponse): Buffer =>
+      Buffer.from(RevisionAgesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): RevisionAgesResponse => RevisionAgesResponse.decode(value),
+  },
   /**
    * Returns the status and events of every member, for clients that can reach only one. The responding member queries
    * its peers over the peer port, and waits up to 1.5 seconds for them.
@@ -2458,6 +2946,10 @@ export interface DiagnosisServer extends UntypedServiceImplementation {
   events: handleUnaryCall<EventsRequest, EventsResponse>;
   /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals: handleUnaryCall<RenewalsRequest, RenewalsResponse>;
+  /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+  stuck: handleUnaryCall<StuckRequest, StuckResponse>;
+  /** Returns how long ago the store reached each revision. */
+  revisionAges: handleUnaryCall<RevisionAgesRequest, RevisionAgesResponse>;
   /**
    * Returns the status and events of every member, for clients that can reach only one. The responding member queries
    * its peers over the peer port, and waits up to 1.5 seconds for them.
@@ -2510,6 +3002,38 @@ export interface DiagnosisClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RenewalsResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the schedules, queues, feeds and partition sets that are stuck, among those that the user may read. */
+  stuck(
+    request: StuckRequest,
+    callback: (error: ServiceError | null, response: StuckResponse) => void,
+  ): ClientUnaryCall;
+  stuck(
+    request: StuckRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: StuckResponse) => void,
+  ): ClientUnaryCall;
+  stuck(
+    request: StuckRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: StuckResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns how long ago the store reached each revision. */
+  revisionAges(
+    request: RevisionAgesRequest,
+    callback: (error: ServiceError | null, response: RevisionAgesResponse) => void,
+  ): ClientUnaryCall;
+  revisionAges(
+    request: RevisionAgesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: RevisionAgesResponse) => void,
+  ): ClientUnaryCall;
+  revisionAges(
+    request: RevisionAgesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: RevisionAgesResponse) => void,
   ): ClientUnaryCall;
   /**
    * Returns the status and events of every member, for clients that can reach only one. The responding member queries

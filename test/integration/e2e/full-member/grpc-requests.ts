@@ -100,6 +100,8 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(CoordinationDefinition, COORDINATION.describe, (draw) => ({ order: draw.pick(0, 1, 2), limit: draw.pick(0, 2) })),
   rpc(CoordinationDefinition, COORDINATION.observe, () => ({ name: lockOf(0) }), { ...STAY, isLeftOpen: true }),
   rpc(DiagnosisDefinition, DIAGNOSIS.look),
+  rpc(DiagnosisDefinition, DIAGNOSIS.stuck),
+  rpc(DiagnosisDefinition, DIAGNOSIS.revisionAges),
   rpc(DiagnosisDefinition, DIAGNOSIS.events),
   rpc(DiagnosisDefinition, DIAGNOSIS.collect, () => ({ eventsLimit: 1_000 })),
   rpc(DiagnosisDefinition, DIAGNOSIS.renewals, (draw) => ({

@@ -29,6 +29,8 @@ describe('RevisionTimes (samples that map time to revisions)', () => {
     machine.compactedRevision = machine.revision - 3_600;
     expect(times.historyMs).toBeLessThanOrEqual(HOUR);
     expect(times.historyMs).toBeGreaterThan(0.96 * HOUR);
+    await clock.advance(HOUR);
+    expect([times.ageOf(1), times.ageOf(machine.revision + 1)]).toEqual([25 * HOUR, 0]);
   });
 
   it('reports the age of the oldest revision as 0 if every sampled revision is compacted', () => {

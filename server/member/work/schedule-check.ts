@@ -1,0 +1,68 @@
+/** Checks a cron schedule. Its keys are described in client/recipes/cron/schedule-keys.ts. */
+import type { ByteString } from '../../lib/bytes.js';
+import type { KeyValue } from '../../state/model/result.js';
+import { fieldsOf, keysUnder, type Problem, STUCK_MS, textOf, type WorkState } from './work-state.js';
+
+/** A schedule keeps failing after this many failed runs in a row. */
+const FAILURES_MIN = 3;
+/** A run can count as hung when it has taken this many times as long as the longest successful run. */
+const HUNG_FACTOR = 3;
+/** The time after which a run counts as hung even if it blocks no other run. */
+const HUNG_ALONE_MS = 3_600_000;
+/** A schedule keeps at most 1,000 runs, and trims its history after adding to it. */
+const RUNS_MAX = 1_100;
+
+export function checkSchedule(state: WorkState, prefix: ByteString): readonly Problem[] {
+  const runs = keysUnder(state, `${prefix}runs/`, RUNS_MAX);
+  return [...failing(state, prefix, runs), ...hung(state, prefix, runs)];
+}
+
+/** Skipped runs and those in progress neither count as failures nor end a series of them. */
+function failing(state: WorkState, prefix: ByteString, runs: readonly KeyValue[]): readonly Problem[] {
+  const failed: KeyValue[] = [];
+  for (const kv of runs.toReversed()) {
+    const outcome = fieldsOf(kv.value)['state'];
+    if (outcome === 'succeeded') break;
+    const isLost =
+      outcome === 'running' && !state.machine.keyIndex.live(`${prefix}live/${slotOf(kv, `${prefix}runs/`)}`);
+    if (outcome === 'failed' || isLost) failed.push(kv);
+  }
+  if (failed.length < FAILURES_MIN) return [];
+  const { by, error } = fieldsOf(failed[0]?.value);
+  const ageMs = state.ageOf(failed.at(-1)?.modRevision ?? Infinity);
+  return [{ code: 'schedule-failing', count: failed.length, ageMs, client: textOf(by), error: textOf(error) }];
+}
+
+/** Runs have no time limit, so a run is compared with the schedule's rule and with the earlier runs. */
+function hung(state: WorkState, prefix: ByteString, runs: readonly KeyValue[]): readonly Problem[] {
+  const { keyIndex } = state.machine;
+  const [live] = keysUnder(state, `${prefix}live/`, 1);
+  if (live === undefined || live.lease === 0n || state.ageOf(live.modRevision) < STUCK_MS) return [];
+  const slot = slotOf(live, `${prefix}live/`);
+  const ownKey = `${prefix}runs/${slot}`;
+  const mayOverlap = fieldsOf(keyIndex.live(`${prefix}spec`)?.value)['overlap'] === 'allow';
+  let startRevision = live.modRevision;
+  let longestMs: number | undefined;
+  for (const kv of runs) {
+    const { state: outcome, startedAt, endedAt } = fieldsOf(kv.value);
+    if (typeof startedAt !== 'number' || typeof endedAt !== 'number') continue;
+    if (outcome === 'succeeded') longestMs = Math.max(longestMs ?? 0, endedAt - startedAt);
+    // A run that was claimed earlier starts only when its predecessor has ended.
+    if (!mayOverlap && kv.key < ownKey) startRevision = Math.max(startRevision, kv.modRevision);
+  }
+  const ageMs = state.ageOf(startRevision);
+  const count = runs.filter(({ key, modRevision }) => key > ownKey && modRevision > startRevision).length;
+  const isBlocking = count > 0 && !mayOverlap;
+  if (!isBlocking && longestMs === undefined) return [];
+  if (ageMs < Math.max(isBlocking ? STUCK_MS : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
+  // Skipped runs can push the run's own record out of the history. The metadata of its lock is `CLIENT SLOT`.
+  const holder = state.machine.grants.queue(prefix.slice(0, -1))?.granted[0]?.metadata;
+  const client =
+    fieldsOf(keyIndex.live(ownKey)?.value)['by'] ??
+    (holder?.endsWith(slot) === true ? Buffer.from(holder.slice(0, -slot.length - 1), 'latin1').toString() : undefined);
+  return [{ code: 'run-hung', count: isBlocking ? count : 0, ageMs, client: textOf(client) }];
+}
+
+function slotOf({ key }: KeyValue, directory: ByteString): ByteString {
+  return key.slice(directory.length);
+}

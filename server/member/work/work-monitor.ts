@@ -1,0 +1,96 @@
+/**
+ * Finds stuck work in this member's state, for `quoratectl doctor`, the console and the metrics. It runs on request, in
+ * slices, and reads only the keys of the recipes, so it works without a leader and while all consumers are dead.
+ */
+import type { ByteString } from '../../lib/bytes.js';
+import type { Clock } from '../../lib/clock.js';
+import { QuorateError } from '../../lib/quorate-error.js';
+import type { RaftNode } from '../../node/raft-node.js';
+import { type Caller, MEMBER } from '../../state/model/caller.js';
+import { prefixKeyRange } from '../../state/model/key-range.js';
+import type { RevisionTimes } from '../maintenance/revision-times.js';
+import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.js';
+import { FeedCheck } from './feed-check.js';
+import { checkPartitions } from './partitions-check.js';
+import { checkQueue, JOB_STATES } from './queue-check.js';
+import { checkSchedule } from './schedule-check.js';
+import { countUnder, type Problem, type WorkState } from './work-state.js';
+
+const REVISIONS_MAX = 1_000;
+const SLICE_MS = 2;
+
+export interface WorkMonitorDeps {
+  readonly node: Pick<RaftNode, 'machine'>;
+  readonly recipes: Pick<RecipeIndex, 'ready' | 'list'>;
+  readonly times: Pick<RevisionTimes, 'ageOf'>;
+  readonly clock: Clock;
+}
+
+export type StuckWork = Problem & RecipeObject;
+
+export interface WorkReport {
+  readonly stuck: readonly StuckWork[];
+  /** The jobs of all checked queues, by state. */
+  readonly jobs: Readonly<Record<(typeof JOB_STATES)[number], number>>;
+  /** False if the index of the recipes has reached a limit. */
+  readonly isComplete: boolean;
+}
+
+export class WorkMonitor {
+  readonly #deps: WorkMonitorDeps;
+  readonly #feeds = new FeedCheck();
+
+  constructor(deps: WorkMonitorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Checks the objects of which `caller` may read all keys. With `feed`, such as `shop/feed/search`, only that feed. */
+  async report(caller: Caller = MEMBER, feed?: ByteString): Promise<WorkReport> {
+    const { node, recipes, times, clock } = this.#deps;
+    if (feed === undefined) await recipes.ready();
+    const mayRead = (keys: ByteString): boolean =>
+      node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
+    const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
+    const checks: Readonly<Record<string, (state: WorkState, object: RecipeObject) => readonly Problem[]>> = {
+      'cron/': (state, object) => checkSchedule(state, object.prefix),
+      'feed/': (state, object) => this.#feeds.check(state, object),
+      'partitions/': (state, object) => checkPartitions(state, object.prefix),
+      'queue/': (state, object) => {
+        for (const place of JOB_STATES) jobs[place] += countUnder(state, `${object.prefix}${place}/`);
+        return checkQueue(state, object.prefix, clock.wallTime());
+      },
+    };
+    const stuck: StuckWork[] = [];
+    let isComplete = true;
+    let sliceEnd = clock.now() + SLICE_MS;
+    for (const [directory, check] of Object.entries(checks)) {
+      const listed = feed === undefined ? recipes.list(directory) : onlyFeed(directory, feed);
+      isComplete &&= listed.isComplete;
+      for (const object of listed.objects) {
+        if (clock.now() > sliceEnd) {
+          await new Promise<void>((resolve) => clock.defer(resolve));
+          sliceEnd = clock.now() + SLICE_MS;
+        }
+        if (!mayRead(object.prefix)) continue;
+        for (const problem of check({ machine: node.machine, ageOf: (at) => times.ageOf(at) }, object))
+          if (problem.reveals === undefined || mayRead(problem.reveals)) stuck.push({ ...problem, ...object });
+      }
+    }
+    return { stuck, jobs, isComplete };
+  }
+
+  /** Returns a lower bound of the age of each revision. Throws INVALID_REVISION above REVISIONS_MAX revisions. */
+  agesOf(revisions: readonly number[]): readonly number[] {
+    if (revisions.length > REVISIONS_MAX)
+      throw new QuorateError('INVALID_REVISION', `${revisions.length} revisions, and the limit is ${REVISIONS_MAX}`);
+    return revisions.map((revision) => this.#deps.times.ageOf(revision));
+  }
+}
+
+function onlyFeed(directory: string, feed: ByteString): RecipeObjects {
+  const name = feed.slice(feed.lastIndexOf('/') + 1);
+  const path = directory + name;
+  const isFeed = directory === 'feed/' && feed.endsWith(path);
+  const objects = isFeed ? [{ namespace: feed.slice(0, -path.length), name, prefix: `${feed}/` }] : [];
+  return { objects, isComplete: true };
+}

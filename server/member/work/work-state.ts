@@ -1,0 +1,64 @@
+/** What the checks of queues, schedules, feeds and partition sets read and return. They use only local state. */
+import type { ByteString } from '../../lib/bytes.js';
+import { prefixKeyRange } from '../../state/model/key-range.js';
+import type { KeyValue } from '../../state/model/result.js';
+import type { StateMachine } from '../../state/state-machine.js';
+
+/** The codes of the findings of `quoratectl doctor`, and the values of the metrics' label `problem`. */
+export const PROBLEM_CODES = [
+  'schedule-failing',
+  'run-hung',
+  'dead-letters',
+  'no-consumer',
+  'feed-stalled',
+  'partitions-unowned',
+] as const;
+
+/** Work counts as stuck after this time, which outlasts the restart of a consumer and the expiry of a default lease. */
+export const STUCK_MS = 20_000;
+
+/** The field comments of `StuckWork` in diagnosis.proto describe what each field means for each code. */
+export interface Problem {
+  readonly code: (typeof PROBLEM_CODES)[number];
+  readonly count: number;
+  readonly ageMs: number;
+  readonly client?: string | undefined;
+  readonly error?: string | undefined;
+  /** A prefix outside the object's own keys, about which the problem reveals something. */
+  readonly reveals?: ByteString;
+}
+
+export interface WorkState {
+  readonly machine: Pick<StateMachine, 'keyIndex' | 'grants'>;
+  /** Returns a lower bound of the time since the store reached `revision`. */
+  readonly ageOf: (revision: number) => number;
+}
+
+/** Limits what a check parses and returns, because any program can write to the keys of a recipe. */
+const RECORD_BYTES_MAX = 16 * 1024;
+const TEXT_LENGTH_MAX = 500;
+
+export function countUnder({ machine }: WorkState, prefix: ByteString): number {
+  return machine.keyIndex.countLive(prefixKeyRange(prefix));
+}
+
+/** Returns the first `max` keys under `prefix`. */
+export function keysUnder({ machine }: WorkState, prefix: ByteString, max: number): readonly KeyValue[] {
+  const found: KeyValue[] = [];
+  machine.keyIndex.everyLive(prefixKeyRange(prefix), (kv) => found.push(kv) < max);
+  return found;
+}
+
+/** Returns the fields of the JSON object in the first line of `value`, or none if the line is something else. */
+export function fieldsOf(value: ByteString = ''): Readonly<Record<string, unknown>> {
+  const [line = ''] = value.slice(0, RECORD_BYTES_MAX).split('\n', 1);
+  try {
+    return Object(JSON.parse(Buffer.from(line, 'latin1').toString())) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
+
+export function textOf(field: unknown): string | undefined {
+  return typeof field === 'string' ? field.slice(0, TEXT_LENGTH_MAX) : undefined;
+}

@@ -1,0 +1,27 @@
+/**
+ * Metrics of queues, schedules, feeds and partition sets, which stay available while their clients are dead. They are
+ * totals: names are not labels, because their number is unbounded and /metrics needs no login. Only the leader reports them.
+ */
+import type { WorkReport } from '../member/work/work-monitor.js';
+import { PROBLEM_CODES, type Problem } from '../member/work/work-state.js';
+import { cachedBriefly } from './cached-value.js';
+import { byLabel, type MetricSet } from './metric-set.js';
+import type { Sources } from './sources.js';
+
+export function addWorkMetrics(metrics: MetricSet, { node, work }: Sources): void {
+  const report = cachedBriefly(() => work.report());
+  const add = (name: string, help: string, read: (report: WorkReport) => ReturnType<typeof byLabel<number>>): void =>
+    metrics.gauges(name, help, async () => (node.core.role === 'leader' ? read(await report()) : []));
+  const byProblem = (name: string, help: string, read: (problems: readonly Problem[]) => number): void =>
+    add(name, help, ({ stuck }) =>
+      PROBLEM_CODES.map((problem) => [{ problem }, read(stuck.filter(({ code }) => code === problem))]),
+    );
+  add('quorate_work_jobs', 'Jobs in all queues, by state.', ({ jobs }) => byLabel('state', jobs));
+  byProblem('quorate_work_stuck', 'Schedules, queues, feeds or partition sets with a problem.', ({ length }) => length);
+  byProblem('quorate_work_stuck_items', 'Runs, jobs, feeds or partitions that a problem affects.', (problems) =>
+    problems.reduce((sum, { count }) => sum + count, 0),
+  );
+  byProblem('quorate_work_stuck_seconds', 'Longest duration of a problem.', (problems) =>
+    problems.reduce((most, { ageMs }) => Math.max(most, ageMs / 1000), 0),
+  );
+}

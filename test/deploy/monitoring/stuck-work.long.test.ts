@@ -1,0 +1,40 @@
+import { it } from 'vitest';
+import { PROBLEM_CODES } from '../../../server/member/work/work-state.js';
+import { requirePeer } from '../../harness/etcd.js';
+import { runRuleTest } from './rule-test.js';
+
+const ALERTS: Readonly<Record<(typeof PROBLEM_CODES)[number], string>> = {
+  'schedule-failing': 'QuorateScheduleFailing',
+  'run-hung': 'QuorateRunHung',
+  'dead-letters': 'QuorateDeadLetters',
+  'no-consumer': 'QuorateQueueWithoutConsumer',
+  'feed-stalled': 'QuorateFeedStalled',
+  'partitions-unowned': 'QuoratePartitionsUnowned',
+};
+
+it.runIf(requirePeer('promtool')).each(PROBLEM_CODES)(
+  'the alert for %s fires across a leader change, and not for a healthy cluster or a brief problem',
+  async (problem) => {
+    const series = (namespace: string, instance: string, values: string) => ({
+      series: `quorate_work_stuck{problem="${problem}",job="quorate",namespace="${namespace}",instance="${instance}"}`,
+      values,
+    });
+    const expr = 'group by (alertname, namespace) (max_over_time(ALERTS{alertstate="firing"}[12m]))';
+    await runRuleTest({
+      input_series: [
+        series('stuck', 'm0', '1x3 stale'),
+        series('stuck', 'm1', '_x4 1x3 stale'),
+        series('stuck', 'm2', '_x8 1x3 stale'),
+        series('healthy', 'm0', '0x12'),
+        series('brief', 'm0', '1x2 0x9'),
+      ],
+      promql_expr_test: [
+        {
+          expr,
+          eval_time: '11m',
+          exp_samples: [{ labels: `{alertname="${ALERTS[problem]}",namespace="stuck"}`, value: 1 }],
+        },
+      ],
+    });
+  },
+);

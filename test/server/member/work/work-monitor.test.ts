@@ -1,0 +1,60 @@
+import { expect, it, vi } from 'vitest';
+import { WorkMonitor } from '../../../../server/member/work/work-monitor.js';
+import { RecipeIndex } from '../../../../server/member/recipe-index.js';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { SortedKeys } from '../../../../server/lib/sorted-keys.js';
+import { StateMachine } from '../../../../server/state/state-machine.js';
+
+async function monitorOf(keys: Readonly<Record<string, string>>): Promise<WorkMonitor> {
+  const machine = StateMachine.create({ members: [] });
+  const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
+  for (const [key, value] of Object.entries(keys)) machine.apply({ kind: 'put', key, value, ...flags });
+  const node = { machine, onEvents: () => undefined };
+  const recipes = new RecipeIndex(node, systemClock);
+  await recipes.ready();
+  return new WorkMonitor({
+    node,
+    recipes,
+    times: { ageOf: (at) => (at === Infinity ? 0 : 60_000) },
+    clock: systemClock,
+  });
+}
+
+const many = (prefix: string, count: number): Record<string, string> =>
+  Object.fromEntries(Array.from({ length: count }, (_, index) => [prefix + index, '{"id":"a"}\n']));
+const cursorAt = (revision: number): string => JSON.stringify({ revision, synced: true, prefix: 'p/' });
+
+it('WorkMonitor visits no more keys in a store with unrelated keys and a long queue', async () => {
+  const visitsWith = async (count: number): Promise<number> => {
+    const work = { 'feed/f/cursor': cursorAt(1), ...many('queue/q/ready/', count) };
+    const monitor = await monitorOf({ ...many('a/', count), ...work, ...many('z/', count) });
+    const { scan } = SortedKeys.prototype as {
+      scan: (this: SortedKeys<unknown>, ...args: Parameters<SortedKeys<unknown>['scan']>) => string | undefined;
+    };
+    let visits = 0;
+    const spy = vi.spyOn(SortedKeys.prototype, 'scan').mockImplementation(function (
+      this: SortedKeys<unknown>,
+      from,
+      end,
+      max,
+      visit,
+    ) {
+      return scan.call(this, from, end, max, (item, key) => (visits += 1) > 0 && visit(item, key));
+    });
+    const { stuck } = await monitor.report().finally(() => spy.mockRestore());
+    expect(stuck).toMatchObject([{ code: 'no-consumer', count }]);
+    return visits;
+  };
+  expect(await visitsWith(3_000)).toBe(await visitsWith(2));
+});
+
+it('WorkMonitor continues the search for a change in a large prefix with the next report', async () => {
+  const monitor = await monitorOf({ ...many('p/', 10_500), 'feed/f/cursor': cursorAt(10_501), 'p/z': '' });
+  expect((await monitor.report()).stuck).toEqual([]);
+  expect((await monitor.report()).stuck).toMatchObject([{ code: 'feed-stalled' }]);
+});
+
+it('WorkMonitor rejects more than 1,000 revisions', async () => {
+  const monitor = await monitorOf({});
+  expect(() => monitor.agesOf(Array.from({ length: 1_001 }, () => 1))).toThrow('1001 revisions, and the limit is 1000');
+});
