@@ -21,5 +21,7 @@ export function checkPartitions(state: WorkState, prefix: ByteString): readonly 
     const ageMs = state.ageOf(Math.max(owner?.modRevision ?? 0, oldest.createRevision));
     if (ageMs >= graceMs) ages.push(ageMs);
   }
-  return ages.length === 0 ? [] : [{ code: 'partitions-unowned', count: ages.length, ageMs: Math.max(...ages) }];
+  return ages.length === 0
+    ? []
+    : [{ code: 'partitions-unowned', count: ages.length, ageMs: ages.reduce((a, b) => Math.max(a, b)) }];
 }

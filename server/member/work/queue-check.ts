@@ -33,7 +33,7 @@ function unconsumed(state: WorkState, prefix: ByteString, now: number): readonly
         ? now - (Number.parseInt(key.slice(delayed.length), 10) || now)
         : state.ageOf(modRevision),
     );
-  const ageMs = Math.max(0, ...ages);
+  const ageMs = ages.reduce((a, b) => Math.max(a, b), 0);
   if (ageMs < STUCK_MS || hasJustLostConsumer(state, prefix)) return [];
   const due = { key: delayed, rangeEnd: delayed + String(Math.floor(now)).padStart(DUE_DIGITS, '0') };
   const count = countUnder(state, ready) + countUnder(state, active) + state.machine.keyIndex.countLive(due);

@@ -83,7 +83,7 @@ export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, lim
 
   calls.serve(CoordinationDefinition, describe, async (request, context) => {
     const { options } = context;
-    const { name, rangeEnd } = request;
+    const { name, rangeEnd, skipDenied: skipsDenied } = request;
     const isAll = name.length === 0 && rangeEnd.length === 0;
     const range = isAll
       ? undefined
@@ -98,12 +98,7 @@ export function serveCoordination(calls: UnaryCalls, deps: CoordinationDeps, lim
     }
     const consistency = request.serializable ? SERIALIZABLE : LINEARIZABLE;
     if (order === undefined) return listing(await grants.describe(range, limit, options, consistency), context);
-    const ranking = {
-      order,
-      range: range ?? EVERY_NAME,
-      after: pageFrom(request.after),
-      skipsDenied: request.skipDenied,
-    };
+    const ranking = { order, range: range ?? EVERY_NAME, after: pageFrom(request.after), skipsDenied };
     return listing(await grants.ranked(ranking, limit, options, consistency), context);
   });
 

@@ -55,6 +55,7 @@ const CONTEXTS: Readonly<Record<string, JsonObject>> = {
   'Compare.lease': { target: 'LEASE' },
   'Compare.grant_token': { target: 'GRANT' },
   'Compare.count': { target: 'COUNT' },
+  'GrantDescribeRequest.skip_denied': { order: 'GRANT_ORDER_MOST_AWAITED' },
   'Read.linearizable': { serializable: {} },
   'Request.void': { cancel: {} },
   'Request.keep_session': { cancel: {} },
@@ -72,6 +73,8 @@ const VALUES: Readonly<Record<string, JsonValue>> = {
 };
 
 const NEEDS_SOCKET = 'Only a keepalive stream on a socket binds a lease. Other responses have no `binding_epoch`.';
+const NEEDS_MONITOR =
+  'These members have no WorkMonitor: see stuck-work.test.ts and queue-screen.test.ts in test/console.';
 
 /** Fields whose effect this test cannot see, and the reason. */
 const NOT_VISIBLE: Readonly<Record<string, string>> = {
@@ -82,6 +85,8 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'LeaseBinding.grace_ms': NEEDS_SOCKET,
   'LeaseBinding.sequence': NEEDS_SOCKET,
   'LeaseBinding.epoch': NEEDS_SOCKET,
+  'StuckRequest.feed': NEEDS_MONITOR,
+  'RevisionAgesRequest.revisions': NEEDS_MONITOR,
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
 };
 
