@@ -10,9 +10,10 @@ import { clients, lease, leases, revokeLease } from './leases.js';
 import { forceRelease, lock, locks } from './locks.js';
 import { members, removeMember, transferLeadership } from './members.js';
 import { overview } from './overview.js';
+import { queue, QUEUE_ACTIONS } from './queues.js';
 import { type Act, encodeName, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
-import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';
+import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.js';
 
 const VIEWS = new Map<string, View>([
   ...Object.entries({ overview, members, locks, lock, keys, key, schedules, schedule, services, service }),
@@ -22,6 +23,7 @@ const VIEWS = new Map<string, View>([
     queues,
     queue,
     feeds,
+    feed,
     leases,
     lease,
     clients,
@@ -37,7 +39,7 @@ const ACTIONS = new Map<string, Act>([
   ['delete-key', deleteKey],
   ['run-schedule', runSchedule],
   ['remove-schedule', removeSchedule],
-  ['retry-dead-letter', retryDeadLetter],
+  ...QUEUE_ACTIONS,
   ['revoke-lease', revokeLease],
 ]);
 const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
@@ -51,7 +53,7 @@ const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
 /** The status of a request that the cluster rejected for another reason. */
 const REJECTED = 422;
 /** The parameters that the audit log records. The new value of a key may be a secret, so it is not among them. */
-const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'token', 'revision', 'source'];
+const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'error', 'token', 'revision', 'source'];
 const NAMESPACED = ['locks', 'schedules', 'services', 'partitions', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {

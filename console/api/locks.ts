@@ -7,7 +7,6 @@ import {
   describeClient,
   findDeadlocks,
   formatBytes,
-  ignore,
   isInUse,
   prefixRange,
   type Queue,
@@ -95,12 +94,12 @@ function holdersCell([first, ...others]: readonly QueueEntry[]): Cell {
   return code(others.length === 0 ? describeClient(first) : `${describeClient(first)} and ${others.length} more`);
 }
 
-/** A cycle can span all namespaces, so it is shown only to users who may read all locks. */
+/** A cycle is found only if the user may read all its locks. */
 async function deadlockNotices(
   { cluster }: Request,
   isWanted: (cycle: Deadlock) => boolean,
 ): Promise<readonly Notice[]> {
-  const contended = (await readContendedQueues(cluster.admin).catch(ignore('PERMISSION_DENIED'))) ?? [];
+  const contended = await readContendedQueues(cluster.admin);
   return findDeadlocks(contended)
     .filter(isWanted)
     .slice(0, DEADLOCKS_MAX)

@@ -4,7 +4,7 @@ import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quo
 import { createSessionlessClient } from '../../client/connect.js';
 import type { Client, InProcessMember } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import { type ClusterAccess, Failure, tryDecodeUtf8, usageError, wholeNumber } from '../../ctl/inspect/index.js';
+import { type ClusterAccess, Failure, usageError, wholeNumber } from '../../ctl/inspect/index.js';
 import type { ConsoleAccess } from '../../server/http/console/console-port.js';
 import type { Route, Screen } from '../protocol.js';
 
@@ -120,16 +120,7 @@ export class Request {
   }
 }
 
-/** Encodes a key or lock name as a parameter. Text stays readable; `%` and the bytes of other names become `%XX`. */
-export function encodeName(bytes: Uint8Array): string {
-  const escaped = (byte: string): string => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
-  return (
-    tryDecodeUtf8(bytes)?.replaceAll('%', escaped) ??
-    Buffer.from(bytes)
-      .toString('latin1')
-      .replace(/[^ -$&-~]/g, escaped)
-  );
-}
+export { encodeName } from '../../ctl/inspect/index.js';
 
 export function bytesOfId(id: string): Buffer {
   const parts = id.split(/%([\da-f]{2})/i);

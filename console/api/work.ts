@@ -1,42 +1,35 @@
-/** The screens of services, partitions, queues and feeds: a list of each, and the details of one object. */
+/** The screens of services, partitions, queues and feeds: a list of each, and the details of one object. For those of a queue, see queues.ts. */
 import {
-  Failure,
   type FeedInfo,
   feeds as feedRecipe,
+  feedStateText,
   listRecipe,
   partitionSets,
   queues as queueRecipe,
   rangesText,
-  readDeadLetters,
-  readQueueDetails,
   type Recipe,
-  repairDeadLetters,
-  type Scope,
   type ServiceInfo,
   services as serviceRecipe,
   withRecipe,
 } from '../../ctl/inspect/index.js';
-import type { Action, Block, Cell } from '../protocol.js';
+import type { Block, Cell } from '../protocol.js';
 import {
-  buttons,
   code,
   facts,
   gapNotice,
   LIST_REFRESH_MS,
   NAMESPACE_FILTER,
   notice,
-  PAGE_ROWS,
   paged,
-  pageLinks,
   state,
   table,
   type TableSpec,
 } from './blocks.js';
-import type { Act, Request, View } from './request.js';
+import type { Request, View } from './request.js';
 
 /** A list screen. `detail` is the screen that each name links to. */
 interface ListSpec<Info> extends Pick<TableSpec<Info>, 'title' | 'columns' | 'example'> {
-  readonly detail?: string;
+  readonly detail: string;
 }
 
 function listView<Info extends { readonly name: string }>(
@@ -54,7 +47,7 @@ function listView<Info extends { readonly name: string }>(
       id: ({ name }) => name,
       empty: `No ${recipe.noun} matches. One appears here when a client uses it.`,
       columns: {
-        Name: ({ name }) => code(name, detail === undefined ? undefined : request.to(detail, { name })),
+        Name: ({ name }) => code(name, request.to(detail, { name })),
         ...spec.columns,
       },
     });
@@ -66,21 +59,21 @@ function listView<Info extends { readonly name: string }>(
 function detailView<Info extends object>(
   recipe: Recipe<Info>,
   parent: string,
-  blocksOf: (request: Request, info: Info, scope: Scope) => readonly Block[] | Promise<readonly Block[]>,
+  blocksOf: (request: Request, info: Info) => readonly Block[],
 ): View {
   return (request) =>
-    withRecipe(request.cluster, recipe, request.required('name'), async (info, scope) => ({
+    withRecipe(request.cluster, recipe, request.required('name'), (info) => ({
       title: request.text('name'),
       parents: [{ text: parent, to: request.to(parent.toLowerCase()) }],
-      blocks: await blocksOf(request, info, scope),
+      blocks: blocksOf(request, info),
     }));
 }
 
-const leaseLink = (lease: string | undefined): Cell =>
+export const leaseLink = (lease: string | undefined): Cell =>
   lease === undefined ? null : code(lease, { screen: 'lease', lease });
 /** Shows a count that should be 0 as a warning if it is not. */
-const problems = (count: number): Cell => (count === 0 ? 0 : state('warning', count.toLocaleString('en')));
-const truncation = ({ isTruncated }: { readonly isTruncated: boolean }): readonly Block[] =>
+export const problems = (count: number): Cell => (count === 0 ? 0 : state('warning', count.toLocaleString('en')));
+export const truncation = ({ isTruncated }: { readonly isTruncated: boolean }): readonly Block[] =>
   isTruncated ? [notice('neutral', 'There are more entries than the console reads.')] : [];
 const countIn = ({ instances }: ServiceInfo, wanted: string): number =>
   instances.filter((one) => one.state === wanted).length;
@@ -156,84 +149,39 @@ export const queues = listView(queueRecipe, {
     Delayed: ({ stats }) => stats.delayed,
     Active: ({ stats }) => stats.active,
     'Dead letters': ({ stats }) => problems(stats.dead),
-    Consumers: ({ stats }) => stats.consumers,
+    Consumers: ({ stats }) => stats.consumers || (stats.ready + stats.active > 0 ? state('warning', '0') : 0),
   },
 });
 
-export const queue = detailView(queueRecipe, 'Queues', async (request, info, scope) => {
-  const { stats, name } = info;
-  const from = request.number('from', 0);
-  const [details, letters] = await Promise.all([
-    readQueueDetails(scope, info),
-    readDeadLetters(scope, name, PAGE_ROWS, from),
-  ]);
-  const retry = (id: string): Action => ({
-    name: 'retry-dead-letter',
-    label: 'Retry',
-    args: { name: request.text('name'), namespace: request.cluster.namespace, job: id },
-    question: `Retry the job ${id}?`,
-    consequence: 'The job goes to the end of the queue, with all its attempts restored.',
-  });
-  return [
-    facts({ Ready: stats.ready, Delayed: stats.delayed, Active: stats.active, 'Dead letters': problems(stats.dead) }),
-    table({
-      title: 'Dead letters',
-      rows: letters,
-      id: ({ id }) => id,
-      pages: pageLinks(request, from + PAGE_ROWS < stats.dead ? from + PAGE_ROWS : undefined),
-      empty: 'No job has used up its attempts.',
-      columns: {
-        Job: ({ id }) => code(id),
-        Attempts: ({ attempts }) => attempts,
-        Error: ({ error }) => error,
-        Actions: ({ id }) => buttons(retry(id)),
-      },
-    }),
-    table({
-      title: 'Consumers',
-      ...paged(request, details.consumers, 'consumers'),
-      id: ({ lease }) => lease,
-      empty: 'The queue has no consumer.',
-      columns: {
-        Consumer: (one) => code(one.name ?? ''),
-        Concurrency: (one) => one.concurrency,
-        Lease: ({ lease }) => leaseLink(lease),
-      },
-    }),
-    table({
-      title: 'Active jobs',
-      ...paged(request, details.activeJobs, 'jobs'),
-      id: ({ token, id }) => `${token} ${id}`,
-      empty: 'No job is running.',
-      columns: {
-        Job: ({ id = '' }) => code(id),
-        Attempt: ({ attempt }) => attempt,
-        Token: ({ token }) => token,
-        Lease: ({ lease }) => leaseLink(lease),
-      },
-    }),
-    ...truncation(details),
-  ];
-});
+function feedState(info: FeedInfo): Cell {
+  const tone = info.state === 'synced' ? 'good' : info.state === 'invalid' ? 'critical' : 'neutral';
+  return state(info.stalledMs === undefined ? tone : 'warning', feedStateText(info));
+}
 
-export const retryDeadLetter: Act = (request) =>
-  withRecipe(request.cluster, queueRecipe, request.required('name'), async ({ name }, scope) => {
-    const id = request.required('job');
-    const { count } = await repairDeadLetters(scope, name, 'retryDeadLetter', id);
-    if (count === 0) throw new Failure('notFound', `the queue has no dead letter ${JSON.stringify(id)}`);
-    return { done: `The job ${id} is in the queue again.` };
-  });
+const FEED_FACTS: TableSpec<FeedInfo>['columns'] = {
+  Prefix: ({ prefix }) => (prefix === undefined ? undefined : code(prefix)),
+  State: feedState,
+  Cursor: ({ cursor }) => cursor,
+  'Lag in revisions': ({ lag }) => lag,
+  Consumer: ({ consumer }) =>
+    consumer === undefined ? state('warning', 'none') : code(consumer.name, { screen: 'lease', lease: consumer.lease }),
+  Standbys: ({ standbys }) => standbys,
+};
 
 export const feeds = listView<FeedInfo>(feedRecipe, {
   title: 'Feeds',
+  detail: 'feed',
   example: "await client.feed('search', { prefix: 'products/' }).consume(async (batch) => {})",
-  columns: {
-    Prefix: ({ prefix }) => (prefix === undefined ? undefined : code(prefix)),
-    State: (feed) =>
-      state(feed.state === 'synced' ? 'good' : feed.state === 'invalid' ? 'critical' : 'neutral', feed.state),
-    Cursor: ({ cursor }) => cursor,
-    'Lag in revisions': ({ lag }) => lag,
-    Consumer: ({ consumer }) => (consumer === undefined ? state('warning', 'none') : code(consumer.name)),
-    Standbys: ({ standbys }) => standbys,
-  },
+  columns: FEED_FACTS,
+});
+
+export const feed = detailView(feedRecipe, 'Feeds', (_, info) => {
+  const cause =
+    info.consumer === undefined
+      ? 'The feed has no consumer. Start one.'
+      : `The consumer ${info.consumer.name} has not finished its batch. Restart it if its function hangs.`;
+  return [
+    ...(info.stalledMs === undefined ? [] : [notice('warning', 'Changes are waiting for this feed.', cause)]),
+    facts(Object.fromEntries(Object.entries(FEED_FACTS).map(([label, of]) => [label, of(info)]))),
+  ];
 });

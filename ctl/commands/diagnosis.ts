@@ -26,7 +26,7 @@ const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
 };
 
 export const status: Command = async (call) => {
-  const { view, findings, conclusion, headline, exit } = await diagnose(call);
+  const { view, findings, conclusion, headline, exit } = await diagnose(call, false);
   const members = view.members.map((member) => memberJson({ ...member, events: [] }));
   const shown = findings.filter(({ level, code }) => level !== 'hint' || code === UNDIALABLE);
   return {
@@ -43,8 +43,8 @@ export const status: Command = async (call) => {
   };
 };
 
-async function diagnose({ output, cluster }: Call) {
-  const view = await collectClusterView(await cluster());
+async function diagnose({ output, cluster }: Call, checksWork: boolean) {
+  const view = await collectClusterView(await cluster(), undefined, checksWork);
   const findings = runChecks(view);
   const conclusion = formatConclusion(view, findings);
   const isCritical = findings.some(({ level }) => level === 'critical');
@@ -80,7 +80,8 @@ function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] 
 
 /** Prints the conclusion, all findings and the evidence, in a form that can be pasted into a ticket. */
 export const doctor: Command = async (call) => {
-  const { view, findings, conclusion, headline, exit } = await diagnose(call);
+  const { view, findings, conclusion, headline, exit } = await diagnose(call, true);
+  const isStrictFailure = call.opts.has('strict') && findings.some(({ level }) => level === 'warning');
   return {
     json: { conclusion, findings, members: view.members.map(memberJson) },
     items: findings,
@@ -91,7 +92,7 @@ export const doctor: Command = async (call) => {
         evidence(view),
       ].join('\n\n'),
     raw: () => findings.map(({ level, code }) => `${level} ${code}\n`).join(''),
-    exit,
+    exit: isStrictFailure ? 'failed' : exit,
   };
 };
 

@@ -1,5 +1,5 @@
 /** `feeds list`, `feeds show` and `feeds reset`. */
-import { feeds, resetFeed } from '../inspect/feeds.js';
+import { feeds, feedStateText, resetFeed } from '../inspect/feeds.js';
 import { pairs } from '../output/grid.js';
 import { oneLine, pluralize } from '../output/text.js';
 import { doneView } from '../output/view.js';
@@ -8,18 +8,18 @@ import { listCommand, namedCommand } from './recipes.js';
 
 export const list: Command = listCommand(feeds, [
   { title: 'PREFIX', of: ({ prefix }) => prefix },
-  { title: 'STATE', of: ({ state }) => state },
+  { title: 'STATE', of: feedStateText },
   { title: 'CURSOR', of: ({ cursor }) => cursor },
   { title: 'LAG', of: ({ lag }) => lag },
   { title: 'CONSUMER', of: ({ consumer }) => consumer?.name ?? 'none' },
 ]);
 
 export const show: Command = namedCommand(feeds, (feed) => {
-  const { name, prefix, state, cursor, lag, consumer, standbys } = feed;
+  const { name, prefix, cursor, lag, consumer, standbys } = feed;
   const facts = pairs([
     ['name', name],
     ['prefix', prefix],
-    ['state', state],
+    ['state', feedStateText(feed)],
     ['cursor', cursor?.toString()],
     ['lag', lag === undefined ? undefined : pluralize(lag, 'revision')],
     ['consumer', consumer?.name ?? 'none'],

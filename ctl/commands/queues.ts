@@ -1,8 +1,14 @@
 /** The `queues` commands, which show work queues and change their jobs. */
 import {
-  type ActiveJob,
-  type DeadLetterRepair,
+  type ErrorGroup,
+  findJob,
+  type JobInfo,
+  payloadText,
   type QueueConsumer,
+  readJobSource,
+} from '../inspect/jobs.js';
+import {
+  type DeadLetterRepair,
   type QueueInfo,
   queueOf,
   queues,
@@ -11,6 +17,7 @@ import {
   removeQueue,
   repairDeadLetters,
 } from '../inspect/queues.js';
+import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { jsonBytes, oneLine, pluralize } from '../output/text.js';
@@ -20,6 +27,7 @@ import { listCommand, namedCommand, truncationNote } from './recipes.js';
 
 const STATS = ['ready', 'delayed', 'active', 'dead', 'consumers'] as const;
 const DEFAULT_LIMIT = 100;
+const PAYLOAD_COLUMN_LENGTH = 60;
 
 export const list: Command = listCommand(
   queues,
@@ -32,27 +40,78 @@ const consumerColumns: readonly Column<QueueConsumer>[] = [
   { title: 'CONCURRENCY', of: ({ concurrency }) => concurrency },
 ];
 
-const jobColumns: readonly Column<ActiveJob>[] = [
-  { title: 'ACTIVE JOB', of: ({ id }) => id ?? '(not a job)' },
+const idOf = ({ id }: JobInfo): string => id ?? '(not a job)';
+const ageOf = ({ ageMs }: JobInfo): string | undefined => (ageMs === undefined ? undefined : formatDuration(ageMs));
+const payloadColumn: Column<JobInfo> = { title: 'PAYLOAD', of: (one) => payloadText(one, PAYLOAD_COLUMN_LENGTH) };
+const jobJson = (one: JobInfo): object => ({ ...one, payload: jsonBytes(one.payload) });
+
+const activeColumns: readonly Column<JobInfo>[] = [
+  { title: 'ACTIVE JOB', of: idOf },
+  { title: 'AGE', of: ageOf },
+  { title: 'CONSUMER', of: ({ consumer, reason }) => consumer ?? reason },
   { title: 'LEASE', of: ({ lease }) => lease },
   { title: 'ATTEMPT', of: ({ attempt }) => attempt },
   { title: 'TOKEN', of: ({ token }) => token },
+  payloadColumn,
 ];
 
-export const show: Command = namedCommand(queues, async (info, scope) => {
+const waitingColumns: readonly Column<JobInfo>[] = [
+  { title: 'WAITING JOB', of: idOf },
+  { title: 'AGE', of: ageOf },
+  { title: 'REASON', of: ({ reason }) => reason },
+  { title: 'DUE', of: ({ dueAt }) => dueAt },
+  payloadColumn,
+];
+
+const errorColumns: readonly Column<ErrorGroup>[] = [
+  { title: 'DEAD LETTERS', of: ({ count }) => count },
+  { title: 'ERROR', of: ({ error }) => error },
+];
+
+const gridOf = <Row>(columns: readonly Column<Row>[], rows: readonly Row[]): readonly string[] =>
+  rows.length === 0 ? [] : [grid(columns, rows)];
+
+export const show: Command = namedCommand(queues, async (info, scope, { output }) => {
   const details = await readQueueDetails(scope, info);
-  const { name, stats, consumers, activeJobs } = details;
+  const { name, stats, consumers, activeJobs, waitingJobs, errors, reruns } = details;
+  const grouped = errors.reduce((sum, { count }) => sum + count, 0);
+  if (grouped > 0 && grouped < stats.dead)
+    output.note(`the errors are those of ${grouped} of ${stats.dead} dead letters`);
   const parts = [
     pairs([['name', name], ...STATS.map((stat) => [stat, `${stats[stat]}`] as const)]),
-    ...(consumers.length === 0 ? [] : [grid(consumerColumns, consumers)]),
-    ...(activeJobs.length === 0 ? [] : [grid(jobColumns, activeJobs)]),
+    ...gridOf(activeColumns, activeJobs),
+    ...gridOf(errorColumns, errors),
+    ...gridOf(waitingColumns, waitingJobs),
+    ...gridOf([{ title: 'PENDING RERUN', of: (id: string) => id }], reruns),
+    ...gridOf(consumerColumns, consumers),
   ];
   return {
-    json: details,
+    json: { ...details, activeJobs: activeJobs.map(jobJson), waitingJobs: waitingJobs.map(jobJson) },
     text: () => parts.join('\n\n'),
     raw: () => rawLines(STATS.map((stat) => `${stat} ${stats[stat]}`)),
     note: truncationNote(details),
   };
+});
+
+export const find: Command = namedCommand(queues, async ({ name }, scope, { args: [, id = ''] }) => {
+  const { job, gap } = await findJob(await readJobSource(scope, name), id);
+  if (job === undefined) {
+    const missing = `no job ${JSON.stringify(id)} was found in the queue ${JSON.stringify(name)}`;
+    throw gap === undefined ? new Failure('notFound', missing) : new Failure('failed', `${missing}, but ${gap}`);
+  }
+  const facts = pairs([
+    ['id', id],
+    ['state', job.state],
+    ['age', ageOf(job)],
+    ['attempt', job.attempt?.toString()],
+    ['consumer', job.consumer],
+    ['lease', job.lease],
+    [job.state === 'dead' ? 'error' : 'reason', job.reason],
+    ['due', job.dueAt],
+    ['rerun', job.hasRerun ? 'pending' : undefined],
+    ['payload', payloadText(job)],
+  ]);
+  return doneView(facts, jobJson(job), job.state);
 });
 
 export const dead: Command = namedCommand(queues, async ({ name, stats }, scope, { opts, output }) => {
@@ -76,8 +135,8 @@ export const retry: Command = repairCommand('retryDeadLetter', 'retried');
 export const discard: Command = repairCommand('deleteDeadLetter', 'discarded');
 
 function repairCommand(repair: DeadLetterRepair, verb: string): Command {
-  const command = namedCommand(queues, async ({ name }, scope, { args: [, id] }) => {
-    const { count, skipped } = await repairDeadLetters(scope, name, repair, id);
+  const command = namedCommand(queues, async ({ name }, scope, { args: [, id], opts }) => {
+    const { count, skipped } = await repairDeadLetters(scope, name, repair, { id, error: opts.text('error') });
     if (id !== undefined && count === 0) {
       throw new Failure('notFound', `the queue ${JSON.stringify(name)} has no dead letter ${JSON.stringify(id)}`);
     }
@@ -90,6 +149,7 @@ function repairCommand(repair: DeadLetterRepair, verb: string): Command {
   });
   return async (call) => {
     if (call.opts.has('all') === (call.args[1] !== undefined)) throw usageError('give either an ID or --all');
+    if (call.opts.has('error') && !call.opts.has('all')) throw usageError('--error needs --all');
     return command(call);
   };
 }

@@ -7,6 +7,8 @@ export interface WaitEdge {
   readonly waitsFor: string;
   /** The name of the awaited lock, without the prefix for its kind, such as mutex or semaphore. */
   readonly name: string;
+  /** The name of the awaited lock as the members store it. */
+  readonly fullName: Buffer;
   /** The fencing token of the awaited lock's holder. */
   readonly token: number;
 }
@@ -35,7 +37,7 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
   const blocking = queues.filter(({ kind }) => kind !== 'election' && kind !== 'feed');
   const waiters = new Set(blocking.flatMap(({ waiting }) => waiting.map(identityOf)));
   let count = 0;
-  for (const { kind, name, granted, waiting } of blocking) {
+  for (const { kind, name, fullName, granted, waiting } of blocking) {
     // Only a holder that itself waits can be part of a cycle.
     const holders = granted.filter((holder) => !holder.isInLockDelay && waiters.has(identityOf(holder)));
     const waitsFor = `${kind} ${name}`;
@@ -47,7 +49,7 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
       links.set(from, own);
       for (const holder of holders) {
         if (identityOf(holder) !== from)
-          own.push({ link: { who, waitsFor, name, token: holder.token }, to: identityOf(holder) });
+          own.push({ link: { who, waitsFor, name, fullName, token: holder.token }, to: identityOf(holder) });
       }
       count += holders.length;
     }

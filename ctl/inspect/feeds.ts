@@ -1,11 +1,13 @@
 /** Reads and resets change feeds. A feed has the key `feed/NAME/cursor`, and its active consumer holds the lock `feed/NAME`. */
 import { isQuorateError } from '@quorate/client';
 import { cursorKey, decodeCursor, FEED_LAYOUT } from '@quorate/client/internal/records';
+import { formatDuration } from '../core/duration.js';
 import { ignoreUnimplemented } from '../core/failure.js';
 import { describeClient, readGrants } from './grants.js';
 import { readRange } from './keys.js';
 import { singleKey } from './ranges.js';
 import type { Recipe, Scope } from './recipes.js';
+import { readStuckWork } from './stuck.js';
 
 export interface FeedInfo {
   readonly name: string;
@@ -19,6 +21,8 @@ export interface FeedInfo {
   readonly cursor: number | undefined;
   /** The revisions of the whole store after the cursor, not counting the write of the cursor itself. */
   readonly lag: number | undefined;
+  /** How long changes have waited, if the feed is stalled. Members of older releases do not report this. */
+  readonly stalledMs: number | undefined;
   /** The holder of the feed's lock. Its name is the lock's metadata, which the SDK sets to the name of the client. */
   readonly consumer: { readonly name: string; readonly lease: string; readonly token: number } | undefined;
   /** The number of consumers that wait for the lock. */
@@ -30,9 +34,10 @@ export const feeds: Recipe<FeedInfo> = {
   ...FEED_LAYOUT,
   async read({ admin, namespace }, name) {
     const key = singleKey(Buffer.from(cursorKey(name)));
-    const [{ entries, revision: now }, grants] = await Promise.all([
+    const [{ entries, revision: now }, grants, stuck] = await Promise.all([
       readRange(admin, key, { namespace }),
       readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
+      readStuckWork(admin, `${namespace}feed/${name}`),
     ]);
     const [entry] = entries;
     const [lock] = grants?.queues ?? [];
@@ -50,11 +55,18 @@ export const feeds: Recipe<FeedInfo> = {
       prefix: record?.prefix,
       cursor,
       lag: cursor === undefined ? undefined : Math.max(0, now - 1 - cursor),
+      stalledMs: stuck.work[0]?.ageMs,
       consumer: holder && { name: describeClient(holder), lease: holder.lease, token: holder.token },
       standbys: lock?.waitingCount ?? 0,
     };
   },
 };
+
+/** Describes a feed's state. A stalled feed keeps its `state` in the JSON output, whose values are released. */
+export function feedStateText({ state, stalledMs }: FeedInfo): string {
+  if (stalledMs === undefined) return state;
+  return `${state === 'synced' ? '' : `${state}, `}stalled for ${formatDuration(stalledMs)}`;
+}
 
 async function isCompacted(read: Promise<unknown>): Promise<boolean> {
   try {

@@ -8,6 +8,7 @@ import {
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { formatDuration } from '../core/duration.js';
+import { ignore } from '../core/failure.js';
 import { jsonBytes, formatBytes, tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { formatLeaseId } from './leases.js';
@@ -88,12 +89,16 @@ export async function readGrantPage(
   return { queues: response.queues.map((queue) => queueFrom(queue, namespace)), member, next };
 }
 
-/** Reads the queues that have waiters, which are the only ones that can block or deadlock. It needs no leader. */
+/**
+ * Reads the queues that have waiters, which are the only ones that can block or deadlock, and that the user may read.
+ * It needs no leader. A member of an older release denies the request unless the user may read all locks.
+ */
 export async function readContendedQueues(admin: Admin): Promise<readonly Queue[]> {
-  const request = { order: GrantOrder.MOST_AWAITED, serializable: true };
+  const request = { order: GrantOrder.MOST_AWAITED, serializable: true, skipDenied: true };
   const { queues, next } = await readGrantPage(admin, request);
   // All queues are needed if there is a second page, which is also the case for older releases that ignore the order.
-  const all = next === undefined ? queues : (await readGrants(admin, undefined, true)).queues;
+  const whole = next && (await readGrants(admin, undefined, true).catch(ignore('PERMISSION_DENIED')));
+  const all = whole?.queues ?? queues;
   return all.filter(({ waitingCount }) => waitingCount > 0).toSorted((a, b) => a.fullName.compare(b.fullName));
 }
 

@@ -4,6 +4,7 @@ export type { Exit } from '../core/exit.js';
 export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
 export { wholeNumber } from '../core/options.js';
 export {
+  encodeName,
   escapeMultiline,
   formatBytes,
   formatSize,
@@ -20,7 +21,7 @@ export { collectClusterView } from './doctor/collect.js';
 export { formatConclusion, runChecks } from './doctor/conclusion.js';
 export type { Finding } from './doctor/finding.js';
 export { collectedMembers, SILENCE_MS } from './doctor/relay.js';
-export { type FeedInfo, feeds } from './feeds.js';
+export { type FeedInfo, feeds, feedStateText } from './feeds.js';
 export {
   ageText,
   describeClient,
@@ -30,13 +31,22 @@ export {
   readContendedQueues,
   readGrantPage,
 } from './grants.js';
+export { findJob, type JobInfo, payloadText, readJobSource } from './jobs.js';
 export { type Change, readHistory } from './key-history.js';
 export { listDir } from './key-tree.js';
 export { type Entry, readRange } from './keys.js';
 export { formatLeaseId, parseLeaseId } from './leases.js';
 export { findMember } from './members.js';
 export { partitionSets, rangesText } from './partitions.js';
-export { queues, readDeadLetters, readQueueDetails, repairDeadLetters } from './queues.js';
+export {
+  type DeadLetterRepair,
+  type QueueDetails,
+  queueOf,
+  queues,
+  readDeadLetters,
+  readQueueDetails,
+  repairDeadLetters,
+} from './queues.js';
 export { prefixRange, singleKey } from './ranges.js';
 export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
 export { listSchedules, openSchedule } from './schedules.js';

@@ -1,43 +1,50 @@
 /** Reads and repairs work queues, which are stored under `queue/NAME/`. For the wait queues of locks, see grants.ts. */
 import type { DeadLetter, Queue, QueueStats, StandardSchema } from '@quorate/client';
-import { decodeConsumer, QUEUE_LAYOUT, queueKeys, tryDecodeJob } from '@quorate/client/internal/records';
+import { QUEUE_LAYOUT, queueKeys } from '@quorate/client/internal/records';
+import {
+  ERROR_LENGTH_MAX,
+  type ErrorGroup,
+  type JobInfo,
+  type QueueConsumer,
+  readErrorGroups,
+  readJobs,
+  readJobSource,
+  readReruns,
+} from './jobs.js';
 import { readRange } from './keys.js';
 import { singleKey } from './ranges.js';
-import { readUnder, type Recipe, type Scope } from './recipes.js';
+import type { Recipe, Scope } from './recipes.js';
 
 export interface QueueInfo {
   readonly name: string;
   readonly stats: QueueStats;
 }
 
-export interface QueueConsumer {
-  /** The name of the consumer's client. */
-  readonly name: string | undefined;
-  readonly lease: string;
-  readonly concurrency: number;
-}
-
-export interface ActiveJob {
-  /** Undefined, like `attempt`, if the stored value is not a job. */
-  readonly id: string | undefined;
-  readonly attempt: number | undefined;
-  readonly token: number;
-  /** The lease of the consumer that runs the job. */
-  readonly lease: string;
-}
-
 export interface QueueDetails extends QueueInfo {
   readonly consumers: readonly QueueConsumer[];
-  readonly activeJobs: readonly ActiveJob[];
+  /** The longest running first. */
+  readonly activeJobs: readonly JobInfo[];
+  /** The next ready jobs, then the next delayed ones. */
+  readonly waitingJobs: readonly JobInfo[];
+  /** The errors of the first 1,000 dead letters. */
+  readonly errors: readonly ErrorGroup[];
+  /** The IDs with a pending rerun, among the listed jobs and the first 1,000 IDs. */
+  readonly reruns: readonly string[];
   /** True if the queue has more consumers or active jobs than were read. */
   readonly isTruncated: boolean;
+}
+
+interface DeadLetterSelection {
+  readonly id?: string | undefined;
+  readonly error?: string | undefined;
+  readonly limit?: number;
 }
 
 export type DeadLetterRepair = 'retryDeadLetter' | 'deleteDeadLetter';
 
 /** A job is read with its payload of up to 256 KiB, so these limits are low. */
 const ACTIVE_JOBS_MAX = 100;
-const JOBS_PER_PAGE = 10;
+const WAITING_JOBS_MAX = 10;
 const ANY_JOB: StandardSchema = { '~standard': { version: 1, vendor: 'quoratectl', validate: (value) => ({ value }) } };
 
 export const queues: Recipe<QueueInfo> = {
@@ -58,22 +65,24 @@ export async function queueOf(scope: Scope, name: string): Promise<Queue<unknown
 }
 
 export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<QueueDetails> {
-  const keys = queueKeys(info.name);
-  const [records, active] = await Promise.all([
-    readUnder(scope, keys.consumers),
-    readUnder(scope, keys.active, { limit: ACTIVE_JOBS_MAX, pageKeys: JOBS_PER_PAGE }),
+  const source = await readJobSource(scope, info.name);
+  const [active, ready, delayed, errors, rerunIds] = await Promise.all([
+    readJobs(source, 'active', ACTIVE_JOBS_MAX),
+    readJobs(source, 'ready', WAITING_JOBS_MAX),
+    readJobs(source, 'delayed', WAITING_JOBS_MAX),
+    readErrorGroups(source),
+    readReruns(source),
   ]);
-  const consumers = records.entries.flatMap(({ value, lease }) => {
-    const record = decodeConsumer(value.toString());
-    if (lease === undefined || record === undefined) return [];
-    return [{ name: record.name, lease, concurrency: record.concurrency }];
-  });
-  const activeJobs = active.entries.map(({ key, value, modRevision: token }): ActiveJob => {
-    const job = tryDecodeJob(value);
-    const [lease = ''] = key.toString().split('/');
-    return { id: job?.id, attempt: job && job.failures + job.losses + 1, token, lease };
-  });
-  return { ...info, consumers, activeJobs, isTruncated: records.more || active.more };
+  const listed = [...active.jobs, ...ready.jobs, ...delayed.jobs];
+  return {
+    ...info,
+    consumers: source.consumers,
+    activeJobs: active.jobs.toSorted((a, b) => a.token - b.token),
+    waitingJobs: listed.slice(active.jobs.length),
+    errors,
+    reruns: [...new Set([...listed.flatMap(({ id, hasRerun }) => (hasRerun && id ? [id] : [])), ...rerunIds])],
+    isTruncated: source.more || active.more,
+  };
 }
 
 /** Returns `limit` dead letters in the order of their IDs, after skipping the first `offset`. */
@@ -93,19 +102,21 @@ export async function readDeadLetters(
 }
 
 /**
- * Retries or deletes the dead letter `id`, or without `id` all that exist now. `skipped` counts the dead letters that
- * were not found under their ID.
+ * Retries or deletes the dead letter `id`. Without `id`, it handles up to `limit` of those that exist now and have the
+ * `error`, by default all. `skipped` counts the dead letters that were not found under their ID.
  */
 export async function repairDeadLetters(
   scope: Scope,
   name: string,
   repair: DeadLetterRepair,
-  id: string | undefined,
+  { id, error, limit = Infinity }: DeadLetterSelection,
 ): Promise<{ readonly count: number; readonly skipped: number }> {
   const queue = await queueOf(scope, name);
   const result = { count: 0, skipped: 0 };
-  for await (const letter of id === undefined ? queue.deadLetters() : [{ id }]) {
+  for await (const letter of id === undefined ? queue.deadLetters() : [{ id, error }]) {
+    if (error !== undefined && letter.error?.slice(0, ERROR_LENGTH_MAX) !== error) continue;
     result[(await queue[repair](letter.id)) ? 'count' : 'skipped'] += 1;
+    if (result.count + result.skipped >= limit) break;
   }
   return result;
 }

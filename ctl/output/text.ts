@@ -58,6 +58,17 @@ export function formatBytes(bytes: Uint8Array): string {
   );
 }
 
+/** Encodes a key or lock name as a parameter of the console. Text stays readable; `%` and the bytes of other names become `%XX`. */
+export function encodeName(bytes: Uint8Array): string {
+  const percent = (byte: string): string => `%${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
+  return (
+    tryDecodeUtf8(bytes)?.replaceAll('%', percent) ??
+    Buffer.from(bytes)
+      .toString('latin1')
+      .replace(/[^ -$&-~]/g, percent)
+  );
+}
+
 /** Converts bytes for JSON as the SDK does: a string for valid UTF-8, otherwise `{ base64 }`. */
 export function jsonBytes(bytes: Uint8Array): string | { readonly base64: string } {
   return tryDecodeUtf8(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };

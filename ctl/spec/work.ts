@@ -2,6 +2,11 @@
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const allOption: OptionSpec = { name: 'all', summary: 'select all dead letters instead of one ID' };
+const errorOption: OptionSpec = {
+  name: 'error',
+  value: 'TEXT',
+  summary: 'with --all, only those with exactly this error',
+};
 
 export const workCommands: readonly CommandSpec[] = [
   {
@@ -64,10 +69,19 @@ That is usually the former owner.`,
   {
     name: 'queues show',
     args: 'NAME',
-    summary: 'show the job counts, consumers and active jobs of a queue',
-    details: 'At most 100 active jobs are listed.',
+    summary: 'show the active and waiting jobs, errors and consumers of a queue',
+    details: `Lists up to 100 active jobs, the next 10 ready and 10 delayed jobs with the reason for their wait,
+the errors of the first 1,000 dead letters, and pending reruns. Payloads are cut to 1 KiB.`,
     isRepeatable: true,
     load: async () => (await import('../commands/queues.js')).show,
+  },
+  {
+    name: 'queues find',
+    args: 'NAME ID',
+    summary: 'show the state of one job, and why it waits',
+    details: 'The search reads at most 20,000 jobs or 8 MiB in each state. A completed job is not stored.',
+    isRepeatable: true,
+    load: async () => (await import('../commands/queues.js')).find,
   },
   {
     name: 'queues dead',
@@ -83,14 +97,14 @@ That is usually the former owner.`,
     args: 'NAME [ID]',
     summary: 'move dead letters to the end of their queue',
     details: 'Each job starts again with attempt 1.',
-    options: [allOption],
+    options: [allOption, errorOption],
     load: async () => (await import('../commands/queues.js')).retry,
   },
   {
     name: 'queues discard',
     args: 'NAME [ID]',
     summary: 'delete dead letters',
-    options: [allOption],
+    options: [allOption, errorOption],
     load: async () => (await import('../commands/queues.js')).discard,
   },
   {
@@ -131,7 +145,8 @@ run create the queue again.`,
     details: `The state is synced, snapshot (the consumer has not finished its snapshot), compacted (the
 history after the cursor is gone, so the next consumer starts with a snapshot) or invalid
 (another program wrote the cursor key). The lag counts the revisions of all keys, not only of the
-feed's prefix. While that prefix is quiet, the consumer advances the cursor every 5 s.`,
+feed's prefix. While that prefix is quiet, the consumer advances the cursor every 5 s.
+A feed is stalled if its snapshot or a change under its prefix has waited for 20 s.`,
     isRepeatable: true,
     load: async () => (await import('../commands/feeds.js')).show,
   },

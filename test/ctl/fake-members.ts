@@ -35,6 +35,8 @@ export interface FakeMember {
   readonly isDown?: boolean;
   /** The member returns UNIMPLEMENTED for Quorate's own services. */
   readonly isEtcd?: boolean;
+  /** The member returns UNIMPLEMENTED for the check of stuck work, like release 0.2.0. */
+  readonly isOlder?: boolean;
   /** Simulates a load balancer: this server is not in the member list, but responds with the ID of a member. */
   readonly isBalancer?: boolean;
 }
@@ -103,6 +105,7 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
       return lookOf(looks > 1 ? { ...fake, look: { ...fake.look, ...fake.later } } : fake, fakes, header);
     }),
     events: own(() => ({ header, events: eventsOf(fake) })),
+    stuck: fake.isOlder === true ? unknown : own(() => ({ work: [], more: false })),
     renewals: own(() => RenewalsResponse.fromPartial({ isLeader: fake.id === leader })),
   });
   server.addService(MaintenanceService, {

@@ -380,7 +380,11 @@ it('quoratectl queues commands match their output snapshot', async () => {
   await text.all('queues remove old{}');
   await text.all('queues remove old1');
   await text.all('queues list');
-  await text.all('queues show mail');
+  const jobs = transcript(true);
+  await jobs.all('queues show mail');
+  await jobs.all('queues find mail a1');
+  await jobs.one('queues find mail nothing');
+  await jobs.matches('queue-jobs');
   await text.all('queues dead mail --limit 2');
   await text.all('queues retry mail a{}');
   await text.all('queues discard mail b{}');
@@ -389,6 +393,7 @@ it('quoratectl queues commands match their output snapshot', async () => {
   await text.all('queues cancel mail nothing');
   await text.one('queues discard mail');
   await text.one('queues discard mail c1 --all');
+  await text.one('queues retry mail c1 --error full');
   await text.one('queues retry mail --all');
   await text.one('queues discard mail --all');
   await text.one('queues dead mail');

@@ -2,6 +2,7 @@
 import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
 import type { Deadlock } from '../deadlocks.js';
 import type { Queue } from '../grants.js';
+import type { StuckReport } from '../stuck.js';
 import { jsonBytes } from '../../output/text.js';
 
 export interface MemberView {
@@ -58,6 +59,8 @@ export interface ClusterView {
   readonly queues: readonly Queue[];
   readonly deadlocks: readonly Deadlock[];
   readonly leases: readonly HeldLease[];
+  /** Undefined if the work was not checked, as with etcd. */
+  readonly stuck?: StuckReport | undefined;
 }
 
 export function isReachable({ problem }: MemberView): boolean {

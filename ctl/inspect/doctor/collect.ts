@@ -1,24 +1,51 @@
 /** Collects the data for a diagnosis. It works without a leader. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { toFailure } from '../../core/failure.js';
 import { findDeadlocks } from '../deadlocks.js';
 import { type Queue, readContendedQueues, describeClient } from '../grants.js';
 import type { ClusterAccess } from '../cluster.js';
 import { parseLeaseId, readRenewals } from '../leases.js';
+import { readStuckWork, type StuckReport } from '../stuck.js';
 import { queryMembers } from './query-members.js';
-import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
+import { appliedOf, isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
 
 /** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
 const LEASES_MAX = 50;
 
 /** `query` returns the state of the members. Default: each member is queried at its client URL. */
-export async function collectClusterView(cluster: ClusterAccess, query = queryMembers): Promise<ClusterView> {
+export async function collectClusterView(
+  cluster: ClusterAccess,
+  query = queryMembers,
+  checksWork = true,
+): Promise<ClusterView> {
   const collectedAt = Date.now();
   const { members, endpoints } = await query(cluster);
   const isQuorate = members.some(({ report }) => report !== undefined);
   // If the read fails, for example for lack of permissions, the lock checks are skipped.
   const queues = isQuorate ? await readContendedQueues(cluster.admin).catch(() => []) : [];
-  const leases = await heldLeases(cluster, members, queues);
-  return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases };
+  const [leases, stuck] = await Promise.all([
+    heldLeases(cluster, members, queues),
+    checksWork ? stuckWork(cluster, members) : undefined,
+  ]);
+  return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases, stuck };
+}
+
+/** Queries the member with the newest state. During an update, it tries the others until one has the check. */
+async function stuckWork(
+  { admin, target }: ClusterAccess,
+  members: readonly MemberView[],
+): Promise<StuckReport | undefined> {
+  const direct = members.filter(({ report, relay }) => report !== undefined && relay === undefined);
+  const addresses = new Set(direct.toSorted((a, b) => appliedOf(b) - appliedOf(a)).map(({ address }) => address));
+  let report: StuckReport | undefined;
+  for (const endpoint of addresses) {
+    report = await readStuckWork(admin, '', { endpoint, timeout: target.memberTimeoutMs }).catch((error: unknown) => ({
+      work: [],
+      gap: toFailure(error).message,
+    }));
+    if (report.gap === undefined || report.work.length > 0) break;
+  }
+  return report;
 }
 
 /** Returns the leases of contended locks. It queries the leader, because only the leader knows the remaining TTLs. */

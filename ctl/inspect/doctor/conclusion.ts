@@ -8,19 +8,23 @@ import { lockFindings } from './locks.js';
 import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
 import { resourceFindings } from './resources.js';
 import { quorumFindings } from './quorum.js';
+import { workFindings } from './work.js';
 
 const levels: readonly Level[] = ['critical', 'warning', 'hint'];
+/** The findings whose `what` is too long for the conclusion line. Scripts may match that line, so it must not change. */
+const CONCLUDED_BY_HEADLINE = new Set(['other-cluster', 'no-leader', 'no-space']);
 
 /** Returns the findings of all checks, the most severe first. */
 export function runChecks(view: ClusterView): readonly Finding[] {
-  const checks = [clusterFindings, quorumFindings, resourceFindings, loadFindings, lockFindings];
+  const checks = [clusterFindings, quorumFindings, resourceFindings, loadFindings, lockFindings, workFindings];
   const findings = checks.flatMap((check) => check(view));
   return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
 }
 
 export function formatConclusion(view: ClusterView, findings: readonly Finding[]): string {
   const [worst] = findings;
-  if (worst?.level === 'critical') return `CRITICAL: ${worst.headline ?? worst.what}`;
+  if (worst?.level === 'critical')
+    return `CRITICAL: ${CONCLUDED_BY_HEADLINE.has(worst.code) ? worst.headline : worst.what}`;
   const warnings = findings.filter(({ level }) => level === 'warning').length;
   const state = warnings === 0 ? 'Healthy' : `Working, with ${pluralize(warnings, 'warning')}`;
   return `${state}: ${summarizeMembers(view)}`;

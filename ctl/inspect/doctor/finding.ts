@@ -4,7 +4,10 @@ export type Level = 'critical' | 'warning' | 'hint';
 /** The object that a finding is about. The console links to it. */
 export interface Subject {
   readonly kind: 'member' | 'lock' | 'schedule' | 'queue' | 'feed' | 'partition-set' | 'store';
-  /** The full name, with the namespace, as the object's `show` command takes it. Empty for the store. */
+  /**
+   * The full name, with the namespace, as the object's screen and `show` command take it. Empty for the store. In the
+   * name of a lock, `%` and bytes that are not UTF-8 are percent-encoded.
+   */
   readonly name: string;
 }
 
@@ -14,8 +17,8 @@ export interface Finding {
   readonly code: string;
   /** Describes the problem: the affected member or lock, and the duration if known. */
   readonly what: string;
-  /** A short form of `what`, for the conclusion line and as the title in the console. */
-  readonly headline?: string;
+  /** A short form of `what`, of about 60 characters at most and without backticks, for use as a title. */
+  readonly headline: string;
   readonly subjects?: readonly Subject[];
   readonly effect: string;
   readonly advice: string;
@@ -24,3 +27,17 @@ export interface Finding {
 /** Advice for expiring certificates. The reported expiry may be the CA's, which a new certificate does not fix. */
 export const CERTIFICATE_ADVICE =
   'renew the certificate or its CA, whichever the log of the member names; members reload the files automatically';
+
+const SHORT_NAME_LENGTH = 24;
+
+/** Shortens a name for a headline. It keeps the end, because names differ there. */
+export function shortName(name: string): string {
+  const characters = Array.from(name.replaceAll('`', "'"));
+  return characters.length <= SHORT_NAME_LENGTH
+    ? characters.join('')
+    : `...${characters.slice(3 - SHORT_NAME_LENGTH).join('')}`;
+}
+
+export function memberSubjects(...names: readonly string[]): readonly Subject[] {
+  return names.map((name) => ({ kind: 'member', name }));
+}

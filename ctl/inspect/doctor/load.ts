@@ -2,7 +2,7 @@
 import type { PeerReport, Timings } from '@quorate/client';
 import { pluralize } from '../../output/text.js';
 import { timesText } from '../../probe/times.js';
-import type { Finding } from './finding.js';
+import { type Finding, memberSubjects, shortName } from './finding.js';
 import { leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
 
 /** The highest acceptable latency of a disk sync. */
@@ -50,6 +50,8 @@ function slowDisk({ name, report }: MemberView): Finding | undefined {
   return {
     level: report.syncs.p99Ms > ELECTION_MS ? 'critical' : 'warning',
     code: 'slow-disk',
+    headline: `the disk of ${shortName(name)} is slow`,
+    subjects: memberSubjects(name),
     what: `the disk of ${name} ${isShortOfCpu ? 'looks slow, because its process is short of CPU' : 'is slow'}: sync latency in the last minute: ${timesText(report.syncs)}`,
     effect: 'every write waits for the disks of a quorum; a leader steps down if a sync takes a second',
     advice: isShortOfCpu
@@ -63,6 +65,8 @@ function busyProcess({ name, report }: MemberView): Finding | undefined {
   return {
     level: report.loopDelays.p99Ms > ELECTION_MS ? 'critical' : 'warning',
     code: 'busy-process',
+    headline: `the event loop of ${shortName(name)} is blocked`,
+    subjects: memberSubjects(name),
     what: `the event loop of ${name} is repeatedly blocked: delay in the last minute: ${timesText(report.loopDelays)}`,
     effect: 'heartbeats are delayed, which can trigger a leader election',
     advice: 'give the member more CPU. If it is embedded in an application, find the code that blocks the event loop',
@@ -74,6 +78,8 @@ function slowLink({ name, roundTrips }: PeerReport, leader: MemberView | undefin
   return {
     level: 'warning',
     code: 'slow-link',
+    headline: `the link to ${shortName(name)} is slow`,
+    subjects: memberSubjects(name),
     what: `the link between ${leader?.name} and ${name} is slow: round trips in the last minute: ${timesText(roundTrips)}`,
     effect: 'every write waits for a quorum; delays above the election timeout trigger leader elections',
     advice: 'check the network, or raise --heartbeat-interval and --election-timeout for distant members',
@@ -88,6 +94,8 @@ function lagging(peer: PeerReport, leader: MemberView | undefined): Finding | un
   return {
     level: 'warning',
     code: 'follower-behind',
+    headline: `${shortName(name)} lags behind the leader`,
+    subjects: memberSubjects(name),
     what: `${name} is ${how}`,
     effect: 'fault tolerance is reduced until the member has caught up',
     advice: 'wait. If the member does not catch up, check its disk and its link to the leader',
@@ -104,6 +112,7 @@ function elections(members: readonly MemberView[], collectedAt: number): Finding
   return {
     level: 'warning',
     code: 'many-elections',
+    headline: `the leader was lost ${pluralize(most.length, 'time')} in the last hour`,
     what: `the leader was lost ${pluralize(most.length, 'time')} in the last hour. Most recently: ${last.text}`,
     effect: 'each election blocks writes for a second or two',
     advice: 'check the other findings for slow disks, blocked event loops and network problems',
@@ -115,6 +124,8 @@ function watchersBehind({ name, report }: MemberView): Finding | undefined {
   return {
     level: 'hint',
     code: 'watchers-behind',
+    headline: `${shortName(name)} has ${pluralize(report.watchersBehind, 'lagging watcher')}`,
+    subjects: memberSubjects(name),
     what: `${name} has ${pluralize(report.watchersBehind, 'lagging watcher')}`,
     effect: 'these clients receive events late',
     advice: 'if this persists, the clients are consuming events too slowly',

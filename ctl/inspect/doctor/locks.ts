@@ -2,8 +2,8 @@
 import { deadlockText } from '../deadlocks.js';
 import { describeClient } from '../grants.js';
 import { formatDuration } from '../../core/duration.js';
-import { pluralize, shellWord } from '../../output/text.js';
-import type { Finding } from './finding.js';
+import { encodeName, pluralize, shellWord } from '../../output/text.js';
+import { type Finding, shortName, type Subject } from './finding.js';
 import type { HeldLease, ClusterView } from './cluster-view.js';
 
 const HOUR_MS = 3_600_000;
@@ -16,6 +16,8 @@ export function lockFindings({ queues, deadlocks, leases }: ClusterView): readon
       (deadlock): Finding => ({
         level: 'warning',
         code: 'waiting-circle',
+        headline: `possible deadlock of ${pluralize(deadlock.length, 'client')}`,
+        subjects: deadlock.map(lockSubject),
         what: `possible deadlock: ${deadlockText(deadlock)}`,
         effect: 'these clients wait forever, unless one of them times out or releases its lock',
         advice: `release one of the locks with ${deadlock.map(forceText).join(' or ')}, and make the programs acquire their locks together with multiLock`,
@@ -27,15 +29,21 @@ export function lockFindings({ queues, deadlocks, leases }: ClusterView): readon
       .filter(({ kind }) => kind !== 'election' && kind !== 'feed')
       .filter(({ waitingCount, granted: [holder] }) => waitingCount > 0 && (holder?.ageMs ?? 0) > HOUR_MS)
       .map(
-        ({ kind, name, waitingCount, granted: [holder] }): Finding => ({
+        ({ kind, name, fullName, waitingCount, granted: [holder] }): Finding => ({
           level: 'warning',
           code: 'long-hold',
+          headline: `${shortName(name)} has been held for ${formatDuration(holder?.ageMs ?? 0)}`,
+          subjects: [lockSubject({ fullName })],
           what: `${kind} ${name} has been held for ${formatDuration(holder?.ageMs ?? 0)} by ${holder && describeClient(holder)}, and has ${pluralize(waitingCount, 'waiter')}`,
           effect: 'the waiters are blocked',
           advice: `check the holder; \`quoratectl locks show ${shellWord(name)}\` shows details`,
         }),
       ),
   ];
+}
+
+function lockSubject({ fullName }: { readonly fullName: Buffer }): Subject {
+  return { kind: 'lock', name: encodeName(fullName) };
 }
 
 function isOverdue({ remainingMs, grantedMs }: HeldLease): boolean {
@@ -56,6 +64,8 @@ function stuckHolder({ queue, who, remainingMs, grantedMs, caller }: HeldLease):
   return {
     level: 'warning',
     code: 'holder-stuck',
+    headline: `the holder of ${shortName(name)} is unresponsive`,
+    subjects: [lockSubject(queue)],
     what: `the holder of ${kind} ${name}, ${who}${client} has not renewed its lease for ${formatDuration(grantedMs - remainingMs)}: it is stopped, overloaded or disconnected`,
     effect: `${pluralize(waitingCount, 'waiter')} blocked; the lock is released in ${formatDuration(remainingMs)}, unless the holder recovers`,
     advice: `check that process, or release the lock with ${ending}`,

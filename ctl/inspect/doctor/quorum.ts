@@ -2,7 +2,7 @@
 import type { PeerReport } from '@quorate/client';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
-import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
+import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
 import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
 import { SILENCE_MS } from './relay.js';
 
@@ -42,6 +42,7 @@ function leaderless(members: readonly MemberView[]): Finding {
     level: 'critical',
     code: 'no-leader',
     headline: `the cluster has no leader${since}`,
+    subjects: absent.flatMap(({ name }) => memberSubjects(name)),
     what: isShort
       ? `no leader${since}: ${votes}. Missing: ${who}`
       : `no leader${since}, with ${votes}. ${reported}`.trimEnd(),
@@ -91,6 +92,8 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
   return {
     level: 'warning',
     code: isExpired ? 'certificate-expired' : 'member-silent',
+    headline: `${shortName(name)} is unreachable`,
+    subjects: memberSubjects(name),
     what: `${name} is unreachable: ${problem}${peerText}`,
     effect: isLearner
       ? 'it is a learner, so the quorum is not affected'
@@ -118,6 +121,8 @@ function brokenLink(member: MemberView, peer: PeerReport, members: readonly Memb
   return {
     level: 'warning',
     code: 'link-broken',
+    headline: `${shortName(member.name)} cannot reach ${shortName(other.name)}`,
+    subjects: memberSubjects(member.name, other.name),
     what: `${member.name} has not reached ${other.name}${since}, although both are ${state}${problem === '' ? '' : `: ${problem}`}`,
     effect: 'a member that cannot reach the leader cannot serve writes or linearizable reads',
     advice: 'check the network between them, their peer ports and their certificates',
@@ -131,6 +136,8 @@ function cutOff({ name, report }: MemberView): Finding | undefined {
   return {
     level: 'warning',
     code: 'member-cut-off',
+    headline: `${shortName(name)} is cut off from the leader`,
+    subjects: memberSubjects(name),
     what: `${name} has no leader, although the other members have one${words === undefined ? '' : `. It reports: ${words}`}`,
     effect: 'clients of this member wait, or fail over to another member',
     advice: 'check the network between this member and its peers',
@@ -147,6 +154,8 @@ function undialable(members: readonly MemberView[]): Finding | undefined {
   return {
     level: 'hint',
     code: UNDIALABLE,
+    headline: 'some client URLs cannot be reached from here',
+    subjects: relayed.flatMap(({ name }) => memberSubjects(name)),
     what: `the advertised client URLs of running members cannot be reached from here: ${list}. Their state comes through ${by}${gaps}`,
     effect: 'clients on this machine cannot fail over to these URLs',
     advice:

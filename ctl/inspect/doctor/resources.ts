@@ -1,7 +1,7 @@
 /** Checks certificates, clocks, versions, voters and the members' own warnings. */
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
-import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
+import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
 import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
 import { SECOND_CLUSTER } from './clusters.js';
 import { SPACE_WARNINGS, spaceFindings } from './space.js';
@@ -34,6 +34,8 @@ function certificate({ name, report }: MemberView, collectedAt: number): Finding
   return {
     level: isOver ? 'critical' : 'warning',
     code: isOver ? 'certificate-expired' : 'certificate-ends',
+    headline: `the certificate of ${shortName(name)} ${isOver ? 'has expired' : 'expires soon'}`,
+    subjects: memberSubjects(name),
     what: isOver
       ? `the certificate of ${name} expired ${formatDuration(-leftMs)} ago`
       : `the certificate of ${name} expires in ${formatDuration(leftMs)}`,
@@ -53,6 +55,8 @@ function clocks(members: readonly MemberView[]): Finding | undefined {
   return {
     level: 'warning',
     code: 'clocks-apart',
+    headline: `the members' clocks differ by ${formatDuration(apartMs)}`,
+    subjects: memberSubjects(last.name, first.name),
     what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
     effect:
       'rate limits, job delays and schedules are only right while a majority of the clocks is, and no member runs 0.2 or older; locks and leases are not affected',
@@ -67,6 +71,7 @@ function versions(members: readonly MemberView[]): Finding | undefined {
   return {
     level: 'hint',
     code: 'mixed-releases',
+    headline: 'the members run different versions',
     what: `the members run different versions: ${shown.join(', ')}`,
     effect: 'new features stay disabled until all members are upgraded',
     advice: 'finish the upgrade',
@@ -79,6 +84,7 @@ function votes(members: readonly MemberView[]): Finding | undefined {
   return {
     level: 'hint',
     code: 'even-voters',
+    headline: 'the cluster has an even number of voters',
     what: `the cluster has ${count} voters`,
     effect: `it tolerates no more failures (${count / 2 - 1}) than a cluster of ${count - 1}, and every write needs a larger quorum`,
     advice: `add a member, or remove one`,
@@ -100,6 +106,7 @@ function removals(members: readonly MemberView[], collectedAt: number): readonly
   return [...latest].map(([text, at]) => ({
     level: 'hint',
     code: 'member-removed',
+    headline: 'a member was removed from the cluster',
     what: `${text} ${agoText(collectedAt - at)}`,
     effect: `${voters === 1 ? '1 voter is' : `${voters} voters are`} left: the cluster tolerates ${pluralize(Math.floor((voters - 1) / 2), 'failure')}`,
     advice: joinedAt >= at ? '' : 'to add a replacement: `quoratectl members add URL`',
@@ -119,6 +126,8 @@ function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
     .map(([text, names]) => ({
       level: 'warning',
       code: 'member-warns',
+      headline: `${names.length === 1 ? shortName(names.join()) : `${names.length} members`} reported a warning`,
+      subjects: names.flatMap((name) => memberSubjects(name)),
       what: `${names.join(', ')}: ${text}`,
       effect: '',
       advice: '',

@@ -2,7 +2,7 @@
 import { formatDuration } from '../../core/duration.js';
 import { formatSize } from '../../output/text.js';
 import type { MemberView } from './cluster-view.js';
-import type { Finding } from './finding.js';
+import { type Finding, memberSubjects, shortName, type Subject } from './finding.js';
 
 type Report = NonNullable<MemberView['report']>;
 
@@ -15,6 +15,8 @@ const HEAP_FULL = 0.8;
 const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
 const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
 export const SPACE_WARNINGS = [/^keys and history take/, MEMORY_WARNING, DISK_WARNING];
+
+const STORE: Subject = { kind: 'store', name: '' };
 
 const SPACE_ADVICE =
   'delete keys, drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
@@ -52,7 +54,8 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
       const finding: Finding = {
         level: 'critical',
         code: isSpace ? 'no-space' : 'alarm',
-        ...(isSpace && { headline: noSpace }),
+        headline: isSpace ? noSpace : `${shortName(member?.name ?? 'a member')} has raised an alarm`,
+        subjects: [...(isSpace ? [STORE] : []), ...(member === undefined ? [] : memberSubjects(member.name))],
         what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
         effect: isSpace
           ? 'the cluster refuses puts; reads, deletes, leases, locks and acknowledgements of jobs still work'
@@ -78,6 +81,8 @@ function space({ name, report }: MemberView): readonly Finding[] {
   return found.map((what) => ({
     level: 'warning',
     code: 'little-space',
+    headline: `${shortName(name)} is running out of space`,
+    subjects: [STORE, ...memberSubjects(name)],
     what,
     effect: 'when it is full, the cluster refuses puts',
     advice: SPACE_ADVICE,
@@ -134,6 +139,8 @@ function shortHistory(members: readonly MemberView[]): Finding | undefined {
   return {
     level: retentionMs > 0 ? 'warning' : 'hint',
     code: 'short-history',
+    headline: 'history is compacted to free space',
+    subjects: [STORE],
     what: `history is compacted to free space: it reaches back ${retentionText(members)}`,
     effect: 'a watch or feed that is further behind must load its keys again',
     advice: `to keep more history, give the members more ${fullest?.resource ?? 'space'}`,
@@ -146,6 +153,7 @@ function manySessions(members: readonly MemberView[]): Finding | undefined {
   return {
     level: 'warning',
     code: 'many-sessions',
+    headline: `${Math.floor(used * 100)} % of the client sessions are in use`,
     what: `${Math.floor(used * 100)} % of the possible client sessions are in use`,
     effect: 'at 100 %, new clients cannot connect',
     advice: 'close or reuse clients, and upgrade all members: older releases keep a closed session for 5 minutes',

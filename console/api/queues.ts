@@ -1,0 +1,266 @@
+/** The screen of one work queue, and the actions on its jobs. */
+import {
+  type DeadLetterRepair,
+  escapeMultiline,
+  Failure,
+  findJob,
+  type JobInfo,
+  payloadText,
+  pluralize,
+  type QueueDetails,
+  queueOf,
+  queues,
+  readDeadLetters,
+  readJobSource,
+  readQueueDetails,
+  repairDeadLetters,
+  withRecipe,
+} from '../../ctl/inspect/index.js';
+import type { Action, Block, Cell } from '../protocol.js';
+import { buttons, code, duration, facts, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
+import type { Act, Request, View } from './request.js';
+import { leaseLink, problems, truncation } from './work.js';
+
+/** The most dead letters that one action retries or discards, so that it ends within the time limit of a request. */
+const REPAIRS_MAX = 500;
+const PAYLOAD_CELL_LENGTH = 120;
+
+export const queue: View = (request) =>
+  withRecipe(request.cluster, queues, request.required('name'), async (info, scope) => {
+    const screen = {
+      title: request.text('name'),
+      parents: [{ text: 'Queues', to: request.to('queues') }],
+      filters: [{ name: 'search', label: 'Job ID' }],
+    };
+    const id = request.text('search');
+    if (id !== '') {
+      const { job, gap } = await findJob(await readJobSource(scope, info.name), id);
+      // A search reads the queue's jobs, so the page does not repeat it.
+      return { ...screen, refreshMs: 0, blocks: job === undefined ? [notFound(id, gap)] : jobBlocks(request, job) };
+    }
+    const { ready, delayed, active, dead, consumers } = info.stats;
+    const from = request.number('from', 0);
+    const [details, letters] = await Promise.all([
+      readQueueDetails(scope, info),
+      readDeadLetters(scope, info.name, PAGE_ROWS, from),
+    ]);
+    const deadLetters = table({
+      title: 'Dead letters',
+      rows: letters,
+      id: (letter) => letter.id,
+      pages: pageLinks(request, from + PAGE_ROWS < dead ? from + PAGE_ROWS : undefined),
+      empty: 'No job has used up its attempts.',
+      columns: {
+        Job: (letter) => jobLink(request, letter.id),
+        Attempts: ({ attempts }) => attempts,
+        Error: ({ error }) => error,
+        Actions: (letter) => buttons(...jobActions(request, { id: letter.id, state: 'dead' })),
+      },
+    });
+    return {
+      ...screen,
+      actions: dead === 0 ? [] : bulkActions(request, dead),
+      blocks: [
+        facts({
+          ...{ Active: active, Ready: ready, Delayed: delayed, 'Dead letters': problems(dead) },
+          Consumers: consumers === 0 && ready + active > 0 ? state('warning', 'none') : consumers,
+        }),
+        activeTable(request, details),
+        ...errorTables(request, details),
+        waitingTable(request, details),
+        ...rerunTables(request, details),
+        consumerTable(request, details),
+        deadLetters,
+        ...truncation(details),
+      ],
+    };
+  });
+
+const jobLink = (request: Request, id: string | undefined): Cell =>
+  id === undefined ? 'not a job' : code(id, request.to('queue', { name: request.text('name'), search: id }));
+const payloadCell = (job: JobInfo): Cell => code(payloadText(job, PAYLOAD_CELL_LENGTH));
+const dueCell = ({ dueAt }: JobInfo): Cell | undefined => (dueAt === undefined ? undefined : { at: Date.parse(dueAt) });
+const rerunCell = ({ hasRerun }: JobInfo): Cell | undefined => (hasRerun ? 'pending' : undefined);
+const firstOf = (shown: number, all: number): string => (shown < all ? `: the first ${shown} of ${all}` : '');
+
+function consumerCell({ consumer, lease, reason }: JobInfo): Cell | undefined {
+  if (lease === undefined) return undefined;
+  return reason === undefined ? code(consumer ?? lease, { screen: 'lease', lease }) : state('warning', reason);
+}
+
+function notFound(id: string, gap: string | undefined): Block {
+  const detail = gap === undefined ? 'A job is deleted when it completes.' : `The job may exist: ${gap}.`;
+  return notice('neutral', `No job with the ID ${JSON.stringify(id)} was found.`, detail);
+}
+
+function jobBlocks(request: Request, job: JobInfo): readonly Block[] {
+  const actions = jobActions(request, job);
+  return [
+    facts({
+      Job: code(job.id ?? ''),
+      State: job.state,
+      Age: duration(job.ageMs),
+      Attempt: job.attempt,
+      Consumer: consumerCell(job),
+      [job.state === 'dead' ? 'Error' : 'Reason']: job.state === 'active' ? undefined : job.reason,
+      Due: dueCell(job),
+      Rerun: rerunCell(job),
+      Actions: actions.length === 0 ? undefined : buttons(...actions),
+    }),
+    { kind: 'value', content: escapeMultiline(payloadText(job)) },
+  ];
+}
+
+function activeTable(request: Request, { activeJobs, stats }: QueueDetails): Block {
+  return table({
+    title: `Active jobs${firstOf(activeJobs.length, stats.active)}`,
+    ...paged(request, activeJobs, 'jobs'),
+    id: ({ token, id }) => `${token} ${id}`,
+    empty: 'No job is running.',
+    columns: {
+      Job: ({ id }) => jobLink(request, id),
+      Age: ({ ageMs }) => duration(ageMs),
+      Consumer: consumerCell,
+      Attempt: ({ attempt }) => attempt,
+      Token: ({ token }) => token,
+      Rerun: rerunCell,
+      Payload: payloadCell,
+      Actions: (job) => buttons(...jobActions(request, job)),
+    },
+  });
+}
+
+function waitingTable(request: Request, { waitingJobs, stats }: QueueDetails): Block {
+  return table({
+    title: `Waiting jobs${firstOf(waitingJobs.length, stats.ready + stats.delayed)}`,
+    rows: waitingJobs,
+    id: ({ token, id }) => `${token} ${id}`,
+    empty: 'No job is waiting.',
+    columns: {
+      Job: ({ id }) => jobLink(request, id),
+      Age: ({ ageMs }) => duration(ageMs),
+      Reason: ({ reason }) => reason,
+      Due: dueCell,
+      Rerun: rerunCell,
+      Payload: payloadCell,
+    },
+  });
+}
+
+function errorTables(request: Request, { errors, stats }: QueueDetails): readonly Block[] {
+  const grouped = errors.reduce((sum, { count }) => sum + count, 0);
+  const groups = table({
+    title: `Dead letters by error${firstOf(grouped, stats.dead)}`,
+    ...paged(request, errors, 'errors'),
+    id: ({ error }) => error,
+    empty: 'This page has no errors.',
+    columns: {
+      Error: ({ error }) => error,
+      Jobs: ({ count }) => count,
+      Actions: ({ error, count }) => buttons(...bulkActions(request, grouped < stats.dead ? undefined : count, error)),
+    },
+  });
+  return errors.length === 0 ? [] : [groups];
+}
+
+function rerunTables(request: Request, { reruns }: QueueDetails): readonly Block[] {
+  const ids = table({
+    title: 'Pending reruns',
+    ...paged(request, reruns, 'reruns'),
+    id: (id) => id,
+    empty: 'This page has no reruns.',
+    columns: { 'Runs after the job': (id) => jobLink(request, id) },
+  });
+  return reruns.length === 0 ? [] : [ids];
+}
+
+function consumerTable(request: Request, { consumers }: QueueDetails): Block {
+  return table({
+    title: 'Consumers',
+    ...paged(request, consumers, 'consumers'),
+    id: ({ lease }) => lease,
+    empty: 'The queue has no consumer.',
+    columns: {
+      Consumer: ({ name = '' }) => code(name),
+      State: ({ isStopping }) => (isStopping ? 'stopping' : 'running'),
+      Concurrency: ({ concurrency }) => concurrency,
+      Lease: ({ lease }) => leaseLink(lease),
+    },
+  });
+}
+
+function argsOf(request: Request, more: Action['args']): Action['args'] {
+  return { name: request.text('name'), namespace: request.cluster.namespace, ...more };
+}
+
+function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'>): readonly Action[] {
+  if (job.id === undefined) return [];
+  const action = (name: string, label: string, consequence: string): Action => ({
+    ...{ name, label, consequence, question: `${label} the job ${job.id}?` },
+    args: argsOf(request, { job: job.id ?? '' }),
+  });
+  if (job.state === 'active') {
+    const consequence = 'The attempt is fenced and does not count. The job returns to the front of the queue.';
+    return [action('release-job', 'Release', consequence)];
+  }
+  if (job.state !== 'dead') return [];
+  return [
+    action('retry-dead-letter', 'Retry', 'The job goes to the end of the queue, with all its attempts restored.'),
+    action('discard-dead-letter', 'Discard', 'The job and its payload are deleted.'),
+  ];
+}
+
+/** Returns the actions on all dead letters, or on those with one `error`. `count` is undefined if it is unknown. */
+function bulkActions(request: Request, count: number | undefined, error?: string): readonly Action[] {
+  const args = argsOf(request, error === undefined ? {} : { error });
+  const letters = count === undefined ? 'the dead letters' : pluralize(count, 'dead letter');
+  const which = error === undefined ? letters : `${letters} with this error`;
+  const limit = (count ?? Infinity) > REPAIRS_MAX ? ` One action handles at most ${REPAIRS_MAX}.` : '';
+  return [
+    {
+      ...{ name: 'retry-dead-letters', label: 'Retry all', args, question: `Retry ${which}?` },
+      consequence: `The jobs go to the end of the queue, with all their attempts restored.${limit}`,
+    },
+    {
+      ...{ name: 'discard-dead-letters', label: 'Discard all', args, question: `Discard ${which}?` },
+      consequence: `The jobs and their payloads are deleted.${limit}`,
+      typed: request.text('name'),
+    },
+  ];
+}
+
+function repairOne(repair: DeadLetterRepair, outcome: string): Act {
+  return (request) =>
+    withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => {
+      const id = request.required('job');
+      const { count } = await repairDeadLetters(scope, name, repair, { id });
+      if (count === 0) throw new Failure('notFound', `the queue has no dead letter ${JSON.stringify(id)}`);
+      return { done: `The job ${id} ${outcome}.` };
+    });
+}
+
+function repairAll(repair: DeadLetterRepair, verb: string): Act {
+  return (request) =>
+    withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => {
+      const selection = { error: request.params['error'], limit: REPAIRS_MAX };
+      const { count, skipped } = await repairDeadLetters(scope, name, repair, selection);
+      const rest = count + skipped < REPAIRS_MAX ? '' : ' That is the limit of one action: repeat it for the rest.';
+      return { done: `${verb} ${pluralize(count, 'dead letter')}.${rest}` };
+    });
+}
+
+const releaseJob: Act = (request) =>
+  withRecipe(request.cluster, queues, request.required('name'), async ({ name }, scope) => {
+    const id = request.required('job');
+    if (!(await (await queueOf(scope, name)).release(id)))
+      throw new Failure('notFound', `the queue has no active job ${JSON.stringify(id)}`);
+    return { done: `The job ${id} was released.` };
+  });
+
+export const QUEUE_ACTIONS: readonly (readonly [name: string, act: Act])[] = [
+  ['retry-dead-letter', repairOne('retryDeadLetter', 'is in the queue again')],
+  ['discard-dead-letter', repairOne('deleteDeadLetter', 'was discarded')],
+  ['retry-dead-letters', repairAll('retryDeadLetter', 'Retried')],
+  ['discard-dead-letters', repairAll('deleteDeadLetter', 'Discarded')],
+  ['release-job', releaseJob],
+];

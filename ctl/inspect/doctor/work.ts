@@ -1,0 +1,102 @@
+/** Turns the stuck schedules, queues, feeds and partition sets that a member reports into findings. */
+import { formatDuration } from '../../core/duration.js';
+import { pluralize, shellWord } from '../../output/text.js';
+import type { StuckWork } from '../stuck.js';
+import type { ClusterView } from './cluster-view.js';
+import { type Finding, shortName, type Subject } from './finding.js';
+
+const DIRECTORIES = { schedule: 'cron/', queue: 'queue/', feed: 'feed/', 'partition-set': 'partitions/' } as const;
+
+/** A problem, with its object's name in full, shortened and quoted for a shell, and with its age as text. */
+type Facts = StuckWork & Readonly<Record<'short' | 'word' | 'age', string>>;
+
+interface Kind {
+  readonly subject: Subject['kind'] & keyof typeof DIRECTORIES;
+  readonly describe: (facts: Facts) => Pick<Finding, 'headline' | 'what' | 'effect' | 'advice'>;
+}
+
+const KINDS: Readonly<Record<string, Kind>> = {
+  'schedule-failing': {
+    subject: 'schedule',
+    describe: ({ name, short, word, count, client, error }) => ({
+      headline: `schedule ${short} failed ${count} times in a row`,
+      what: `the last ${count} runs of the schedule ${name} failed, most recently${client && ` on ${client}`}: ${error || 'the run was lost'}`,
+      effect: 'the job is not being done',
+      advice: `\`quoratectl cron history ${word}\` shows the error of each run`,
+    }),
+  },
+  'run-hung': {
+    subject: 'schedule',
+    describe: ({ name, short, word, count, client, age }) => ({
+      headline: `a run of ${short} seems to hang`,
+      what: `a run of the schedule ${name} has been running for ${age}${client && ` on ${client}`}`,
+      effect: count === 0 ? 'the run may never end' : 'later runs are skipped or wait until it ends',
+      advice: `check that process, and restart it if the job hangs; \`quoratectl cron history ${word}\` shows the runs`,
+    }),
+  },
+  'dead-letters': {
+    subject: 'queue',
+    describe: ({ name, short, word, count, error }) => ({
+      headline: `queue ${short} has ${pluralize(count, 'dead letter')}`,
+      what: `the queue ${name} has ${pluralize(count, 'dead letter')}. The error of the first: ${error}`,
+      effect: 'these jobs do not run again by themselves, and count against the maxDepth of the queue',
+      advice: `\`quoratectl queues show ${word}\` groups them by error. Fix the cause, then run \`quoratectl queues retry ${word} --all\``,
+    }),
+  },
+  'no-consumer': {
+    subject: 'queue',
+    describe: ({ name, short, word, count, age }) => ({
+      headline: `queue ${short} has no consumer`,
+      what: `the queue ${name} has no consumer for ${pluralize(count, 'job')}, the first of which has waited for ${age}`,
+      effect: 'no job runs',
+      advice: `start a consumer. If the queue is no longer used: \`quoratectl queues remove ${word}\``,
+    }),
+  },
+  'feed-stalled': {
+    subject: 'feed',
+    describe: ({ name, short, word, client, age }) => ({
+      headline: `feed ${short} is stalled`,
+      what: `changes have waited for the feed ${name} for ${age}: ${client ? `its consumer ${client} has not finished a batch` : 'it has no consumer'}`,
+      effect: 'the destination of the feed is out of date, and its cursor holds back compaction',
+      advice: client
+        ? 'check that process, and restart it if its function hangs. If its batches are only slow, set a lower batchSize'
+        : `start a consumer. If the feed is no longer used: \`quoratectl feeds reset ${word}\``,
+    }),
+  },
+  'partitions-unowned': {
+    subject: 'partition-set',
+    describe: ({ name, short, word, count, age }) => ({
+      headline: `${short} has ${pluralize(count, 'unowned partition')}`,
+      what: `no worker has owned ${pluralize(count, 'partition')} of ${name} for ${age}`,
+      effect: 'the work of these partitions is not being done',
+      advice: `check the workers, which \`quoratectl partitions show ${word}\` lists. Free an orphaned partition with \`quoratectl partitions release ${word} INDEX\``,
+    }),
+  },
+};
+
+export function workFindings({ stuck }: ClusterView): readonly Finding[] {
+  if (stuck === undefined) return [];
+  return [...stuck.work.flatMap(findingOf), ...(stuck.gap === undefined ? [] : [incomplete(stuck.gap)])];
+}
+
+/** Returns nothing for a code of a later release. */
+function findingOf(work: StuckWork): readonly Finding[] {
+  const { code, namespace, ageMs } = work;
+  const kind = KINDS[code];
+  if (kind === undefined) return [];
+  const own = kind.subject === 'schedule' ? work.name.replaceAll('%2F', '/').replaceAll('%25', '%') : work.name;
+  const name = namespace === '' ? own : namespace + DIRECTORIES[kind.subject] + own;
+  const facts = { ...work, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
+  return [{ level: 'warning', code, ...kind.describe(facts), subjects: [{ kind: kind.subject, name }] }];
+}
+
+function incomplete(gap: string): Finding {
+  return {
+    level: 'hint',
+    code: 'work-unchecked',
+    headline: 'stuck work may be missing from the findings',
+    what: `not all stuck schedules, queues, feeds and partitions may be listed: ${gap}`,
+    effect: '',
+    advice: 'use `quoratectl cron ls`, `queues list`, `feeds list` and `partitions list`',
+  };
+}

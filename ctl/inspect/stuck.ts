@@ -1,0 +1,47 @@
+/** Reads what a member has found out about stuck work, and the ages of revisions. */
+import type { Admin } from '@quorate/client';
+import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { ignoreUnimplemented } from '../core/failure.js';
+import { formatBytes } from '../output/text.js';
+
+/** A problem of a schedule, queue, feed or partition set. `StuckWork` in diagnosis.proto describes the fields. */
+export interface StuckWork {
+  readonly code: string;
+  readonly namespace: string;
+  readonly name: string;
+  readonly count: number;
+  readonly ageMs: number;
+  readonly client: string;
+  readonly error: string;
+}
+
+export interface StuckReport {
+  readonly work: readonly StuckWork[];
+  /** Why stuck work may be missing from the report, or undefined if it is complete. */
+  readonly gap: string | undefined;
+}
+
+type Options = { readonly endpoint?: string; readonly timeout?: number };
+
+/** Returns the stuck work that the user may read, or only that of one `feed`, which is a full name. */
+export async function readStuckWork(admin: Admin, feed = '', options: Options = {}): Promise<StuckReport> {
+  const request = { feed: Buffer.from(feed) };
+  const answer = await admin.rpc.read(DiagnosisDefinition, 'stuck', request, options).catch(ignoreUnimplemented);
+  if (answer === undefined) return { work: [], gap: 'the check needs a member of release 0.3.0 or later' };
+  const work = answer.response.work.map((one) => ({
+    ...one,
+    namespace: formatBytes(one.namespace),
+    name: formatBytes(one.name),
+    ageMs: Number(one.ageMs),
+  }));
+  const gap = 'a member checks 5,000 objects of each kind, and lists 50 problems of each kind';
+  return { work, gap: answer.response.more ? gap : undefined };
+}
+
+/** Returns a lower bound of the age of up to 1,000 revisions, or no ages from a member of an older release. */
+export async function readRevisionAges(admin: Admin, revisions: readonly number[]): Promise<readonly number[]> {
+  if (revisions.length === 0) return [];
+  const request = { revisions: revisions.map(BigInt) };
+  const answer = await admin.rpc.read(DiagnosisDefinition, 'revisionAges', request).catch(ignoreUnimplemented);
+  return answer?.response.agesMs.map(Number) ?? [];
+}
