@@ -13,9 +13,10 @@ import { forceRelease, lock, locks } from './locks.js';
 import { members, removeMember, transferLeadership } from './members.js';
 import { overview } from './overview.js';
 import { type Target, withAllowedActions } from './permissions.js';
+import { queue, QUEUE_ACTIONS } from './queues.js';
 import { type Act, type Params, parseParams, Request, type View } from './request.js';
 import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
-import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';
+import { feed, feeds, partitions, partitionSet, queues, service, services } from './work.js';
 
 const VIEWS = new Map<string, View>([
   ...Object.entries({ overview, members, locks, lock, keys, key, schedules, schedule, services, service }),
@@ -25,6 +26,7 @@ const VIEWS = new Map<string, View>([
     queues,
     queue,
     feeds,
+    feed,
     leases,
     lease,
     clients,
@@ -41,7 +43,7 @@ const ACTIONS = new Map<string, readonly [Act, Target]>([
   ['delete-key', [deleteKey, 'key']],
   ['run-schedule', [runSchedule, 'cron/']],
   ['remove-schedule', [removeSchedule, 'cron/']],
-  ['retry-dead-letter', [retryDeadLetter, 'queue/']],
+  ...[...QUEUE_ACTIONS].map(([name, run]) => [name, [run, 'queue/']] as const),
   ['revoke-lease', [revokeLease, 'lease']],
 ]);
 const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
@@ -55,7 +57,7 @@ const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
 /** The status of a request that the cluster rejected for another reason. */
 const REJECTED = 422;
 /** The parameters that the audit log records. The new value of a key may be a secret, so it is not among them. */
-const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'token', 'revision', 'source'];
+const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'error', 'token', 'revision', 'source'];
 const NAMESPACED = ['locks', 'schedules', 'services', 'partitions', 'queues', 'feeds'];
 
 export const view: ConsoleApi['view'] = async (name, params, access) => {

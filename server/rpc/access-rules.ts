@@ -92,7 +92,14 @@ add(CoordinationDefinition, {
 });
 add(KeyspaceDefinition, { children: 'request', usage: 'request', history: 'request', recipes: 'request' });
 // In Look, Events and Collect responses, the fields that identify clients need more rights: see member/diagnosis.
-add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere', collect: 'userHere' });
+add(DiagnosisDefinition, {
+  look: 'userHere',
+  events: 'userHere',
+  renewals: 'rootHere',
+  stuck: 'userHere',
+  revisionAges: 'userHere',
+  collect: 'userHere',
+});
 
 /** Returns a method path's rule. Throws if there is none, so an unguarded unary method fails at startup. */
 export function accessRuleOf(path: string): AccessRule {

@@ -131,6 +131,8 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(KeyspaceDefinition, KEYSPACE.history, (generator) => ({ key: bytesFrom(generator.key()) })),
   request(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   request(DiagnosisDefinition, DIAGNOSIS.look, nothing),
+  request(DiagnosisDefinition, DIAGNOSIS.stuck, nothing),
+  request(DiagnosisDefinition, DIAGNOSIS.revisionAges, (generator) => ({ revisions: [BigInt(generator.below(9))] })),
   request(DiagnosisDefinition, DIAGNOSIS.events, (generator) => ({
     after: BigInt(generator.below(3)),
     limit: generator.below(3),

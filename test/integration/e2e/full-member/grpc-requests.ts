@@ -106,6 +106,8 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(KeyspaceDefinition, KEYSPACE.history, () => ({ key: Buffer.from('k') })),
   rpc(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
   rpc(DiagnosisDefinition, DIAGNOSIS.look),
+  rpc(DiagnosisDefinition, DIAGNOSIS.stuck),
+  rpc(DiagnosisDefinition, DIAGNOSIS.revisionAges),
   rpc(DiagnosisDefinition, DIAGNOSIS.events),
   rpc(DiagnosisDefinition, DIAGNOSIS.collect, () => ({ eventsLimit: 1_000 })),
   rpc(DiagnosisDefinition, DIAGNOSIS.renewals, (draw) => ({
