@@ -6,8 +6,8 @@ import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { parseGivenAddress } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
-import { checkOptions, type OptionPolicy, rejectUnshared } from '../core/option-names.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { checkOptions, type OptionPolicy, rejectUnshared, warnOrThrow } from '../core/option-names.js';
+import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { CallStatus, Stream } from '../transport/transport.js';
 import type { Authenticator } from '../calls/authenticator.js';
@@ -28,6 +28,7 @@ export interface RpcService<Name extends string> {
 
 interface RpcMethod {
   readonly name: string;
+  readonly responseStream?: boolean;
   readonly requestType: { fromPartial(fields: never): unknown; encode(message: never): { finish(): Uint8Array } };
   readonly responseType: { decode(bytes: Uint8Array): unknown };
 }
@@ -102,8 +103,9 @@ export class AdminRpc {
     start: (stream: Stream) => void,
     options: AdminCallOptions & { readonly endpoint: string },
   ): AsyncGenerator<ResponseOf<Service['methods'][Name]>, void, undefined> {
-    const { signal, deadlineAt, endpoint = this.#deps.rotation.current } = this.#checked(options);
-    const method: RpcMethod = service.methods[name];
+    if (typeof start !== 'function') throw invalid('start must be a function that sends the requests', start);
+    const { signal, deadlineAt, endpoint = this.#deps.rotation.current } = this.#checked(options ?? {});
+    const method = findMethod(service, name);
     for (let mayRetry = true; ; mayRetry = false) {
       await this.#cancelable(signal, (own) => this.#login(own, deadlineAt, endpoint));
       try {
@@ -121,8 +123,10 @@ export class AdminRpc {
   #unary(isWrite: boolean): UnaryRpc {
     return async (service, name, request, options = {}) => {
       const { signal, deadlineAt, endpoint } = this.#checked(options);
-      const method: RpcMethod = service.methods[name];
-      const body = method.requestType.encode(method.requestType.fromPartial(request as never) as never).finish();
+      const method = findMethod(service, name);
+      if (method.responseStream === true)
+        warnOrThrow(this.#deps, name, invalidArgument(`${name} is a streaming method: use rpc.stream`));
+      const body = encodeRequest(this.#deps, method, request);
       const [bytes, member] = await this.#cancelable(signal, (own) => {
         const call = { path: `/${service.fullName}/${method.name}`, body, isWrite, signal: own, deadlineAt };
         return endpoint === undefined ? this.#failOver(call) : this.#attempt(call, endpoint);
@@ -268,6 +272,25 @@ export class AdminRpc {
 
   #msUntil(deadlineAt: number): number {
     return Math.max(1, deadlineAt - this.#deps.clock.now());
+  }
+}
+
+function findMethod(service: RpcService<string>, name: string): RpcMethod {
+  const methods = service?.methods;
+  if (methods === undefined) throw invalid('the service must be a definition such as KVDefinition', service);
+  const method = Object.hasOwn(methods, name) ? methods[name] : undefined;
+  if (method === undefined) throw invalid(`the method must be one of ${Object.keys(methods).join(', ')}`, name);
+  return method;
+}
+
+function encodeRequest(policy: OptionPolicy, { name, requestType }: RpcMethod, request: unknown): Uint8Array {
+  // Without its `range_end`, a request would read or delete a single key.
+  for (const field of Object.keys(Object(request) as object).filter((one) => one.includes('_')))
+    warnOrThrow(policy, field, invalidArgument(`${name} ignores ${JSON.stringify(field)}: fields are in camelCase`));
+  try {
+    return requestType.encode(requestType.fromPartial(request as never) as never).finish();
+  } catch (cause) {
+    throw invalidArgument(`a field of the ${name} request has the wrong type: ${messageOf(cause)}`, { cause });
   }
 }
 
