@@ -223,11 +223,15 @@ it.each<[string, (error: Error) => unknown]>([
   ],
   ['a rejection in an async timer', (error) => setInterval((): unknown => Promise.reject(error), 1_000)],
   ['an unhandled rejection', (error) => saved.promised(1_000).then(() => Promise.reject(error))],
-])('%s of an instance fails the seed', async (_, crash) => {
+])('%s of an instance fails the seed at once', async (_, crash) => {
   const cause = new Error('crash');
   const run = explore({ seeds: 1, virtualGlobals: true, faults: [] }, (cluster) => {
     cluster.spawn('a', () => void crash(cause));
     return cluster.advance(2_000);
   });
-  await expect(run).rejects.toMatchObject({ seed: 1, cause });
+  await expect(run).rejects.toMatchObject({
+    seed: 1,
+    cause,
+    message: expect.stringMatching(/ 1\.0\d\d s  the test fails/),
+  });
 });

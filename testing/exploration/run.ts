@@ -5,7 +5,6 @@ import { isFromInstance } from '../client-process.js';
 import { VirtualCluster } from '../cluster.js';
 import { TestClusterError } from '../errors.js';
 import type { Timeline } from '../timeline.js';
-import { drive } from '../virtual/event-loop.js';
 import { type FaultPlan, Injector } from './injector.js';
 
 export interface Setup {
@@ -50,8 +49,6 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
   };
   try {
     await cluster.advanceUntil(scenario(), { timeLimit: setup.timeLimit });
-    // Lets Node.js report the unhandled rejections of the last events, while the cluster can still fail.
-    await drive(() => false);
     await cluster.close();
   } catch (error) {
     failure = { error };

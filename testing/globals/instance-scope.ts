@@ -1,4 +1,5 @@
 /** Gives the instances of one cluster their globals. The replacements are shared by all clusters that are open. */
+import { endIteration } from '../virtual/event-loop.js';
 import { currentInstance, type Instance } from './instance.js';
 import { type RealWaitDeps, watchRealWaits } from './real-waits.js';
 import { replaceGlobals } from './replacements.js';
@@ -22,6 +23,7 @@ export class InstanceScope {
   /** Runs `callback`, and all async work that it starts, as code of `instance`. */
   enter(instance: Instance, callback: () => void): void {
     this.#instances.add(instance);
+    if (this.isVirtual) endIteration();
     currentInstance.run(instance, callback);
   }
 

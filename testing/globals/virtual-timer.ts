@@ -91,7 +91,7 @@ export class VirtualTimer {
     if (this.#kind === 'interval') this.#timer = this.#start();
     else timersById.get(this.#instance)?.delete(this.#id);
     try {
-      // Node.js reports unhandled rejections only between batches of events, and Jest does not pass them on at all.
+      // Jest hides the event `unhandledRejection` from the code under test.
       const result = this.#callback();
       if (result instanceof Promise) result.catch(crash);
     } catch (error) {

@@ -14,6 +14,13 @@ const afterMicrotasks: (callback: () => void) => void = Object.hasOwn(Reflect.ge
 /** After this many steps the real event loop runs once, to deliver signals, IPC messages and unhandled rejections. */
 const STEPS_PER_ITERATION = 4096;
 
+let isIterationDue = false;
+
+/** Lets the real event loop run after the current step, so that Node.js reports its unhandled rejections at once. */
+export function endIteration(): void {
+  isIterationDue = true;
+}
+
 /** Calls `step` until it returns false. Rejects if a step throws. */
 export function drive(step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -36,11 +43,12 @@ export function drive(step: () => boolean): Promise<void> {
         return;
       }
       left -= 1;
-      if (left > 0) {
+      if (left > 0 && !isIterationDue) {
         void settled.then(next);
         return;
       }
       left = STEPS_PER_ITERATION;
+      isIterationDue = false;
       setImmediate(run);
     };
     // Start from a macrotask, so that the caller's pending microtasks run before the first step.
