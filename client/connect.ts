@@ -44,7 +44,7 @@ import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.j
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { checkOptions, findUnknownOptions, rejectUnshared } from './core/option-names.js';
+import { checkOptions, findUnknownOptions, rejectUnshared, type OptionPolicy } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
@@ -257,6 +257,12 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
   }
 }
 
+function checkOptionNames(policy: OptionPolicy, options: ConnectOptions): void {
+  checkOptions(policy, 'connect', options, CONNECT_OPTIONS);
+  checkOptions(policy, 'auth', options.auth, AUTH_OPTIONS);
+  checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
+}
+
 function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS } = options;
   const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
@@ -266,9 +272,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
   const policy = { logger, strictOptions: options.strictOptions };
-  checkOptions(policy, 'connect', options, CONNECT_OPTIONS);
-  checkOptions(policy, 'auth', options.auth, AUTH_OPTIONS);
-  checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
+  checkOptionNames(policy, options);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const connections = new Connections(transport);

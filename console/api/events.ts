@@ -1,7 +1,7 @@
 /** The Events screen. It shows what `quoratectl events` shows. */
-import { collectedMembers, eventGaps, eventText, mergeEvents } from '../../ctl/inspect/index.js';
-import type { Tone } from '../protocol.js';
-import { code, notice, paged, state, table } from './blocks.js';
+import { collectedMembers, eventGaps, eventText, type MemberView, mergeEvents } from '../../ctl/inspect/index.js';
+import type { Block, Cell, Tone } from '../protocol.js';
+import { clientLink, code, notice, paged, state, table } from './blocks.js';
 import { encodeName, type View } from './request.js';
 
 const EVENT_TONES: Readonly<Record<string, Tone>> = {
@@ -19,6 +19,14 @@ const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'leader-known': 'good',
   'peer-found': 'good',
   'alarm-cleared': 'good',
+};
+
+const LOSSES_MAX = 5;
+const HOUR_MS = 3_600_000;
+const LOSS_CAUSES: Readonly<Record<string, string>> = {
+  'grant-expired': 'lease expired',
+  'grant-revoked': 'lease revoked',
+  'grant-forced': 'forced',
 };
 
 export const events: View = async (request) => {
@@ -46,10 +54,37 @@ export const events: View = async (request) => {
           Time: ({ wallTimeMs: at }) => ({ at }),
           Kind: ({ kind }) => state(EVENT_TONES[kind] ?? 'neutral', kind),
           Event: eventText,
-          Lock: ({ lock }) => (lock.length === 0 ? null : code(lock, { screen: 'lock', name: encodeName(lock) })),
+          Lock: lockCell,
           'Seen by': ({ members }) => code(members.toSorted().join(', ')),
         },
       }),
     ],
   };
 };
+
+/** Returns a table of the latest locks that were lost within an hour and that the user may read, if there are any. */
+export function recentLosses(members: readonly MemberView[]): readonly Block[] {
+  const losses = mergeEvents(members).filter(
+    ({ lock, wallTimeMs }) => lock.length > 0 && wallTimeMs > Date.now() - HOUR_MS,
+  );
+  if (losses.length === 0) return [];
+  return [
+    table({
+      title: 'Locks lost in the last hour',
+      rows: losses.slice(-LOSSES_MAX).toReversed(),
+      id: ({ id }) => id,
+      empty: '',
+      pages: losses.length > LOSSES_MAX ? [{ text: 'All lost locks', to: { screen: 'events', search: 'grant' } }] : [],
+      columns: {
+        Lock: lockCell,
+        Client: ({ client }) => clientLink(client),
+        Cause: ({ kind }) => state('warning', LOSS_CAUSES[kind] ?? kind),
+        Time: ({ wallTimeMs: at }) => ({ at }),
+      },
+    }),
+  ];
+}
+
+function lockCell({ lock }: { readonly lock: Uint8Array }): Cell {
+  return lock.length === 0 ? null : code(lock, { screen: 'lock', name: encodeName(lock) });
+}

@@ -2,7 +2,7 @@
 import type { Finding, Subject } from '../../ctl/inspect/index.js';
 import type { FindingBlock, Route, Text } from '../protocol.js';
 import { code } from './blocks.js';
-import { encodeName } from './request.js';
+import { bytesOfId } from './request.js';
 
 const LEVELS: readonly Finding['level'][] = ['critical', 'warning', 'hint'];
 /** The most subjects and descriptions of one block. */
@@ -18,7 +18,7 @@ export function findingBlocks(findings: readonly Finding[]): readonly FindingBlo
     else group.push(finding);
   }
   return [...groups.values()].map((group): FindingBlock => {
-    const [{ level, code: kind, what, headline = what, effect, advice }] = group;
+    const [{ level, code: kind, headline, effect, advice }] = group;
     const subjects = new Map(group.flatMap((one) => one.subjects ?? []).map((one) => [`${one.kind} ${one.name}`, one]));
     return {
       kind: 'finding',
@@ -47,7 +47,7 @@ function linkTo({ kind, name }: Subject): Text {
     case 'member':
       return code(name, { screen: 'members' });
     case 'lock':
-      return code(name, { screen: 'lock', name: encodeName(Buffer.from(name)) });
+      return code(bytesOfId(name), { screen: 'lock', name });
     case 'feed':
     case 'partition-set':
     case 'queue':

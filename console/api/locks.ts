@@ -106,7 +106,8 @@ async function searchPage(request: Request, order: keyof typeof ORDERS): Promise
   const names = request.access.searchLocks(search);
   const found: Queue[] = [];
   for (const name of names)
-    found.push(...(await readGrantPage(admin, { name: Buffer.from(name, 'latin1') }, namespace)).queues);
+    for (const queue of (await readGrantPage(admin, { name: Buffer.from(name, 'latin1') }, namespace)).queues)
+      found.push(queue);
   const weightOf = ({ waitingCount, granted }: Queue): number =>
     ({ name: 0, waiters: waitingCount, oldest: granted[0]?.ageMs ?? 0 })[order];
   const matches = found.filter((one) => isInUse(one) && (order !== 'waiters' || one.waitingCount > 0));

@@ -12,6 +12,7 @@ import {
 import type { Block } from '../protocol.js';
 import { facts, notice } from './blocks.js';
 import { sampleOf } from './charts.js';
+import { recentLosses } from './events.js';
 import { findingBlocks, SIZES } from './findings.js';
 import type { View } from './request.js';
 
@@ -29,13 +30,14 @@ export const overview: View = async ({ cluster, access }) => {
       verdictOf(view, findings),
       ...blocks.slice(0, FINDINGS_MAX),
       ...(omitted > 0 ? [notice('neutral', `\`quoratectl doctor\` lists ${pluralize(omitted, 'more finding')}.`)] : []),
+      ...recentLosses(view.members),
       await sampleOf(view.members, access),
       facts({
         Revision: own?.header.revision,
         'Raft term': own?.header.raftTerm,
         Sessions: own?.sessions,
         Data: own && {
-          text: `${formatSize(own.quotaUsedBytes)}${own.quotaBytes > 0 ? ` of ${formatSize(own.quotaBytes)}` : ''}`,
+          text: `${formatSize(own.quotaUsedBytes)}${own.quotaBytes > 0 ? ` of ${formatSize(own.quotaBytes)}` : ''}, by prefix`,
           to: SIZES,
         },
         Release: own?.version,
@@ -48,7 +50,7 @@ function verdictOf(view: ClusterView, findings: readonly Finding[]): Block {
   const text = summarizeMembers(view);
   const critical = findings.find(({ level }) => level === 'critical');
   if (critical !== undefined)
-    return { kind: 'verdict', tone: 'critical', title: `Critical: ${critical.headline ?? critical.what}`, text };
+    return { kind: 'verdict', tone: 'critical', title: `Critical: ${critical.headline}`, text };
   const warnings = findings.filter(({ level }) => level === 'warning').length;
   if (warnings === 0) return { kind: 'verdict', tone: 'good', title: 'Healthy', text };
   return { kind: 'verdict', tone: 'warning', title: `Working, with ${pluralize(warnings, 'warning')}`, text };

@@ -39,20 +39,25 @@ function mayChange(access: ConsoleAccess, target: Target | undefined, args: Acti
   }
 }
 
-/** A column without any remaining action is removed. */
+/** A column or fact without any remaining action is removed. */
 function filtered(block: Block, allowed: (actions: readonly Action[]) => readonly Action[]): Block {
-  const place = block.kind === 'table' ? block.columns.indexOf('Actions') : -1;
-  if (block.kind !== 'table' || place < 0) return block;
-  const actionsIn = (cell: Cell = null): readonly Action[] =>
-    typeof cell === 'object' && cell !== null && 'actions' in cell ? allowed(cell.actions) : [];
-  const rows = block.rows.map((row) => ({ row, actions: actionsIn(row.cells[place]) }));
-  const isEmpty = rows.every(({ actions }) => actions.length === 0);
+  const kept = (cell: Cell): Cell => (hasActions(cell) ? { actions: allowed(cell.actions) } : cell);
+  const isEmpty = (cell: Cell = null): boolean => hasActions(cell) && cell.actions.length === 0;
+  if (block.kind === 'facts') {
+    const items = block.items.map(([label, cell]) => [label, kept(cell)] as const);
+    return { ...block, items: items.filter(([, cell]) => !isEmpty(cell)) };
+  }
+  if (block.kind !== 'table') return block;
+  const rows = block.rows.map((row) => ({ ...row, cells: row.cells.map(kept) }));
+  const isShown = (_: unknown, place: number): boolean =>
+    rows.length === 0 || !rows.every(({ cells }) => isEmpty(cells[place]));
   return {
     ...block,
-    columns: isEmpty ? block.columns.toSpliced(place, 1) : block.columns,
-    rows: rows.map(({ row, actions }) => ({
-      ...row,
-      cells: isEmpty ? row.cells.toSpliced(place, 1) : row.cells.with(place, { actions }),
-    })),
+    columns: block.columns.filter(isShown),
+    rows: rows.map((row) => ({ ...row, cells: row.cells.filter(isShown) })),
   };
+}
+
+function hasActions(cell: Cell): cell is { readonly actions: readonly Action[] } {
+  return typeof cell === 'object' && cell !== null && 'actions' in cell;
 }

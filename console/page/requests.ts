@@ -7,6 +7,8 @@ const REFRESH_MS = 2_000;
 /** Longer than the time limits of the member, so that its own explanation arrives first. */
 const TIMEOUT_MS = 12_000;
 export const NO_RESPONSE = 0;
+/** The status of a screen that has hit a limit of the member. Loading it again would only repeat the work. */
+const REJECTED = 422;
 
 export async function post<Reply>(
   path: string,
@@ -56,7 +58,7 @@ export function useView(route: Route): readonly [ViewState, reload: () => void] 
       if (!isCurrent) return;
       setState((old) => nextState(old, route, status, reply));
       const refreshMs = (reply as ViewReply).screen?.refreshMs ?? REFRESH_MS;
-      if (refreshMs > 0 && status !== 401) timer = setTimeout(onDue, refreshMs);
+      if (refreshMs > 0 && status !== 401 && status !== REJECTED) timer = setTimeout(onDue, refreshMs);
     };
     const loadIfVisible = (): void => void (isDue && !document.hidden && load());
     const onDue = (): void => {

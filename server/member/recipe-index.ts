@@ -10,6 +10,7 @@ import type { RaftNode } from '../node/raft-node.js';
 /** The most objects of one recipe, and the longest prefix of an object's keys. */
 export const INDEXED_OBJECTS_MAX = 5_000;
 export const INDEXED_PREFIX_BYTES_MAX = 512;
+const EXACT_COUNT_MAX = 200;
 const SLICE_KEYS = 2_048;
 /** Rejects an ordinary key in one pass. */
 const ANY_DIRECTORY = new RegExp(RECIPE_LAYOUTS.map(({ directory }) => directory).join('|'));
@@ -85,6 +86,12 @@ export class RecipeIndex {
       return { namespace: prefix.slice(0, nameAt - directory.length), name: prefix.slice(nameAt, -1), prefix };
     });
     return { objects, isComplete: this.#nextKey === undefined && !section.hasOmissions };
+  }
+
+  /** Returns the number of objects. Above EXACT_COUNT_MAX, it includes those that were deleted since the last listing. */
+  count(directory: string): number {
+    const size = this.#sections.get(directory)?.prefixes.size ?? 0;
+    return size > EXACT_COUNT_MAX ? size : this.list(directory).objects.length;
   }
 
   #hasKeys(prefix: ByteString): boolean {

@@ -94,7 +94,7 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
     return {
       member: sources.name,
       cluster: sources.clusterName,
-      ...stateReaders(node, caller),
+      ...stateReaders(sources, caller),
       user: node.machine.auth.isEnabled ? user : undefined,
       isRoot: sources.diagnosis.isRoot(caller),
       readable: readableKeys(node, caller),
@@ -143,7 +143,7 @@ type StateReaders = Pick<
 >;
 
 /** The functions that only read this member's state machine. */
-function stateReaders(node: RaftNode, caller: Caller): StateReaders {
+function stateReaders({ node, member: { recipes } }: ConsoleSources, caller: Caller): StateReaders {
   const may = (action: Action): boolean => node.machine.authorize(caller, action) === undefined;
   return {
     counts() {
@@ -151,7 +151,11 @@ function stateReaders(node: RaftNode, caller: Caller): StateReaders {
       const members = machine.members().length;
       if (!may(ADMINISTER)) return { members };
       const { grants, leases, sessions, liveKeyCount: keys } = machine;
-      return { members, keys, locks: grants.size, leases: leases.size, clients: sessions.openCount };
+      return {
+        ...{ members, keys, locks: grants.size, leases: leases.size, clients: sessions.openCount },
+        ...{ schedules: recipes.count('cron/'), services: recipes.count('registry/'), feeds: recipes.count('feed/') },
+        ...{ partitions: recipes.count('partitions/'), queues: recipes.count('queue/') },
+      };
     },
     mayWrite: ({ key, rangeEnd }) =>
       may({ kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv: false }),

@@ -39,8 +39,16 @@ async function start(flags = {}) {
 }
 
 const screenIn = ({ text }: { text: string }): Screen => JSON.parse(text).screen;
-const actionsIn = ({ text }: { text: string }) =>
-  [...text.matchAll(/"name":"([a-z-]+)","label":"[^"]*","args"/g)].map(([, name]) => name);
+
+/** Returns the names of all actions in a response. */
+function actionsIn({ text }: { text: string }): string[] {
+  const names: string[] = [];
+  JSON.parse(text, (_, value) => {
+    if (value?.args !== undefined) names.push(value.name);
+    return value;
+  });
+  return names;
+}
 
 /** Returns the text in the first column of each table, by the table's title. */
 function firstColumns(response: { text: string }): Record<string, string[]> {
@@ -150,7 +158,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     expect(actionsIn(response)).toEqual([]);
     expect(JSON.parse(response.text).session).toMatchObject({
       cluster: 'payments',
-      counts: { members: 1, keys: 1, locks: 0 },
+      counts: { members: 1, keys: 1, locks: 0, queues: 0 },
       readOnlyReason: expect.stringContaining('read-only'),
     });
   });
@@ -330,10 +338,15 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     it('offers only the actions that the user may take', async () => {
       const offered = async (user: string, addresses = allScreens(demo)) => {
         const headers = await logIn(user);
-        const found = [];
+        const found: string[] = [];
         for (const address of addresses) found.push(...actionsIn(await view(address, headers)));
         return [...new Set(found)].toSorted();
       };
+      const job: Address = ['queue', { ...demo.details.queue, search: 'receipt-17-hidden' }];
+      expect([await offered('root', [job]), await offered('reader', [job])]).toEqual([
+        ['discard-dead-letter', 'retry-dead-letter'],
+        [],
+      ]);
       expect(await offered('root')).toEqual(
         expect.arrayContaining(['edit-key', 'force-release', 'retry-dead-letter', 'revoke-lease', 'run-schedule']),
       );

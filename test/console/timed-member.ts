@@ -74,7 +74,7 @@ export async function startTimedMember() {
     await admin.auth.enable();
   };
   const metrics = async (): Promise<string> => (await fetch(`${url}/metrics`)).text();
-  return { clock, client, toolsOf, enableAuth, metrics, ...(await toolsOf()) };
+  return { url, clock, client, toolsOf, enableAuth, metrics, ...(await toolsOf()) };
 }
 
 export const tablesOf = ({ blocks }: Screen): Screen['blocks'] => blocks.filter((block) => block.kind === 'table');

@@ -287,11 +287,11 @@ describe('the diagnostics of lease renewals', () => {
     const leader = await start(3);
     const other = follower();
     for (const id of [1n, 2n]) await cluster.run(leader.leases.grant({ id, ttl: 60n }));
-    await cluster.run(other.leases.keepAlive(2n, { address: '10.0.0.2:2' }));
+    await cluster.run(other.leases.keepAlive(2n, { address: '10.0.0.2:2\tapi' }));
     await cluster.clock.advance(1_000);
     const { isLeader, renewals } = leader.diagnosis.renewals([3n, 2n, 1n]);
     expect(isLeader).toBe(true);
-    expect(renewals).toEqual([{ lease: 2n, caller: '10.0.0.2:2', ageMs: expect.closeTo(1_000, -2) }]);
+    expect(renewals).toEqual([{ lease: 2n, caller: '10.0.0.2:2', client: 'api', ageMs: expect.closeTo(1_000, -2) }]);
     expect(other.diagnosis.renewals([2n])).toEqual({ isLeader: false, renewals: [] });
     const many = Array.from({ length: RENEWALS_MAX + 1 }, (_, place) => BigInt(place));
     expect(() => leader.diagnosis.renewals(many)).toThrow('INVALID_LEASE: 1001 leases, at most 1000');
