@@ -9,6 +9,10 @@ export function encodeClientName(name: string): string {
 /** The length of the header's value from which a member ignores the rest: 120 bytes of a name. */
 const ENCODED_LENGTH_MAX = 160;
 
+/** Replaces control characters, because the tools of older releases print a forwarded name unescaped. */
 export function decodeClientName(value: unknown): string {
-  return typeof value === 'string' ? Buffer.from(value.slice(0, ENCODED_LENGTH_MAX), 'base64url').toString() : '';
+  if (typeof value !== 'string') return '';
+  return Buffer.from(value.slice(0, ENCODED_LENGTH_MAX), 'base64url')
+    .toString()
+    .replaceAll(/\p{Cc}/gu, '?');
 }

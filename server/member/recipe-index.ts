@@ -34,6 +34,8 @@ interface Section {
   /** The prefixes of the objects. Those without keys are removed by the next listing, so deletions cost nothing. */
   readonly prefixes: Set<ByteString>;
   hasOmissions: boolean;
+  /** The latest prefix that was too long to be indexed. The index is incomplete while it has keys. */
+  overlong?: ByteString | undefined;
 }
 
 type IndexedNode = Pick<RaftNode, 'machine' | 'onEvents'>;
@@ -85,7 +87,11 @@ export class RecipeIndex {
       const nameAt = prefix.lastIndexOf('/', prefix.length - 2) + 1;
       return { namespace: prefix.slice(0, nameAt - directory.length), name: prefix.slice(nameAt, -1), prefix };
     });
-    return { objects, isComplete: this.#nextKey === undefined && !section.hasOmissions };
+    if (section.overlong !== undefined && !this.#hasKeys(section.overlong)) section.overlong = undefined;
+    return {
+      objects,
+      isComplete: this.#nextKey === undefined && !section.hasOmissions && section.overlong === undefined,
+    };
   }
 
   /** Returns the number of objects. Above EXACT_COUNT_MAX, it includes those that were deleted since the last listing. */
@@ -107,8 +113,8 @@ export class RecipeIndex {
     for (const [directory, section] of this.#sections) {
       const prefix = key.includes(directory) ? section.pattern.exec(key)?.[1] : undefined;
       if (prefix === undefined || section.prefixes.has(prefix)) continue;
-      if (section.prefixes.size >= INDEXED_OBJECTS_MAX || prefix.length > INDEXED_PREFIX_BYTES_MAX)
-        section.hasOmissions = true;
+      if (prefix.length > INDEXED_PREFIX_BYTES_MAX) section.overlong = prefix;
+      else if (section.prefixes.size >= INDEXED_OBJECTS_MAX) section.hasOmissions = true;
       // The prefix is copied, because a substring would keep the whole key in memory.
       else section.prefixes.add(prefix.split('').join(''));
     }

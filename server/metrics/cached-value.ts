@@ -5,18 +5,20 @@ const WAIT_MS_MAX = 500;
 /** How long a computed value is reused. */
 const FRESH_MS = 10_000;
 
-export class CachedValue {
-  readonly #compute: () => Promise<number>;
-  #value: number | undefined;
+export class CachedValue<Value> {
+  readonly #compute: () => Promise<Value>;
+  readonly #freshMs: number;
+  #value: Value | undefined;
   #computedAt = -Infinity;
   #pending: Promise<void> | undefined;
 
-  constructor(compute: () => Promise<number>) {
+  constructor(compute: () => Promise<Value>, freshMs = FRESH_MS) {
+    this.#freshMs = freshMs;
     this.#compute = compute;
   }
 
-  async value(): Promise<number | undefined> {
-    if (performance.now() - this.#computedAt < FRESH_MS) return this.#value;
+  async value(): Promise<Value | undefined> {
+    if (performance.now() - this.#computedAt < this.#freshMs) return this.#value;
     this.#pending ??= this.#refresh();
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<void>((resolve) => (timer = setTimeout(resolve, WAIT_MS_MAX)));
@@ -38,7 +40,7 @@ export class CachedValue {
   }
 }
 
-const BRIEF_CACHE_MS = 200;
+export const BRIEF_CACHE_MS = 200;
 
 /** Wraps `read` in a short-lived cache, so that the metrics of one scrape share one expensive computation. */
 export function cachedBriefly<T>(read: () => T): () => T {

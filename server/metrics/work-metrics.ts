@@ -4,14 +4,17 @@
  */
 import type { WorkReport } from '../member/work/work-monitor.js';
 import { PROBLEM_CODES, type Problem } from '../member/work/work-state.js';
-import { cachedBriefly } from './cached-value.js';
+import { BRIEF_CACHE_MS, CachedValue } from './cached-value.js';
 import { byLabel, type MetricSet } from './metric-set.js';
 import type { Sources } from './sources.js';
 
 export function addWorkMetrics(metrics: MetricSet, { node, work }: Sources): void {
-  const report = cachedBriefly(() => work.report());
+  const cached = new CachedValue(() => work.report(), BRIEF_CACHE_MS);
   const add = (name: string, help: string, read: (report: WorkReport) => ReturnType<typeof byLabel<number>>): void =>
-    metrics.gauges(name, help, async () => (node.core.role === 'leader' ? read(await report()) : []));
+    metrics.gauges(name, help, async () => {
+      const report = node.core.role === 'leader' ? await cached.value() : undefined;
+      return report === undefined ? [] : read(report);
+    });
   const byProblem = (name: string, help: string, read: (problems: readonly Problem[]) => number): void =>
     add(name, help, ({ stuck }) =>
       PROBLEM_CODES.map((problem) => [{ problem }, read(stuck.filter(({ code }) => code === problem))]),

@@ -87,4 +87,18 @@ export async function startDemo(endpoints: readonly string[], suffix = '') {
   };
 }
 
+/** Adds a deadlock, a failing schedule and a queue without a consumer, and loses a lock. */
+export async function stageTrouble({ first, second, worker }: Demo, endpoints: readonly string[]): Promise<void> {
+  await first.mutex('cart').acquire({ ttl });
+  await second.mutex('price').acquire({ ttl });
+  void Promise.allSettled([first.mutex('price').acquire({ ttl }), second.mutex('cart').acquire({ ttl })]);
+  await worker.cron('sync', { rule: '*/5 * * * * *', timezone: 'UTC' }, () => Promise.reject(new Error('no route')));
+  await first.queue('thumbnails', { value: z.string() }).add('photo.jpg');
+  const deploy = await connect(endpoints, { name: 'deploy-7', logger: silentLogger });
+  const lease = await deploy.lease.grant({ ttl });
+  await deploy.mutex('db-migration').acquire({ lease });
+  await lease.revoke();
+  await deploy.close();
+}
+
 export type Demo = Awaited<ReturnType<typeof startDemo>>;

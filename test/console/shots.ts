@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Cluster } from '../harness/cluster.js';
 import { type Address, allScreens, launch, open } from './browser.js';
-import { startDemo } from './demo.js';
+import { stageTrouble, startDemo } from './demo.js';
 
 const [folder = '.explore/console'] = process.argv.slice(2);
 const VARIANTS = [
@@ -19,7 +19,10 @@ const VARIANTS = [
 /** The members collect the data of the charts under load for this long. */
 const CHARTS_MS = 32_000;
 
-const [cluster, browser] = await Promise.all([Cluster.start({ program: 'quorate' }), launch()]);
+const [cluster, browser] = await Promise.all([
+  Cluster.start({ program: 'quorate', extraArgs: ['--initial-cluster-token=shop-production'] }),
+  launch(),
+]);
 try {
   const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
   const page = await browser.newPage();
@@ -40,8 +43,10 @@ try {
   await page.getByLabel('New value').fill((await page.getByLabel('New value').inputValue()).replace('20', '50'));
   await shoot('key-edit');
   await page.keyboard.press('Escape');
+  await shoot('keys-size', ['keys', { view: 'size' }]);
 
   await open(page, endpoints[0] ?? '', 'overview');
+  await stageTrouble(demo, endpoints);
   let isLoaded = true;
   const load = [demo.first, demo.second, demo.worker].map(async (client, place) => {
     while (isLoaded) {

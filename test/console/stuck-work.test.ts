@@ -102,6 +102,17 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     expect((await outsider.call('view/feed', { name: 'shop/feed/search' })).status).toBe(403);
   });
 
+  it("reveals in the metrics nothing about keys that a feed's writer may not read", async () => {
+    const member = await startTimedMember();
+    await stageIncidents(member);
+    await member.enableAuth({ shop: ['readwrite', 'shop/'] });
+    expect(await member.metrics()).toContain('quorate_work_stuck{problem="feed-stalled"} 1');
+    const { ctl } = await member.toolsOf('root');
+    await ctl('role', 'revoke-permission', 'shop', '--prefix', 'shop/');
+    await ctl('role', 'grant-permission', 'shop', 'readwrite', '--prefix', 'shop/feed/');
+    await expect.poll(member.metrics).toContain('quorate_work_stuck{problem="feed-stalled"} 0');
+  });
+
   it('is not reported for healthy work', async () => {
     const { client, clock, findings } = await startTimedMember();
     const app = await client('app');

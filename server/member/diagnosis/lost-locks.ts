@@ -90,6 +90,8 @@ export class LostLocks {
   }
 
   #admit(cause: LossCause, name: ByteString): boolean {
+    // One command can end very many locks, so the limit of all names is checked before any name is split.
+    if ((this.#named.get(`${cause}0 `) ?? 0) >= (NAMED_PER_PREFIX_MAX[0] ?? 0)) return false;
     const group = groupOf(name);
     const limits = [
       ...group.map(

@@ -6,6 +6,7 @@ export const JOB_STATES = ['ready', 'delayed', 'active', 'dead'] as const;
 
 /** The digits of the due time in the key of a delayed job. */
 const DUE_DIGITS = 16;
+const DUE_TIME = new RegExp(`^\\d{${DUE_DIGITS}}`);
 const FORMER_CONSUMERS_MAX = 1_000;
 
 /** `now` is the Unix time, with which the due times of delayed jobs are compared. */
@@ -30,7 +31,7 @@ function unconsumed(state: WorkState, prefix: ByteString, now: number): readonly
     .filter(({ value }) => textOf(fieldsOf(value)['id']) !== undefined)
     .map(({ key, modRevision }) =>
       key.startsWith(delayed)
-        ? now - (Number.parseInt(key.slice(delayed.length), 10) || now)
+        ? now - Number(DUE_TIME.exec(key.slice(delayed.length))?.[0] ?? now)
         : state.ageOf(modRevision),
     );
   const ageMs = ages.reduce((a, b) => Math.max(a, b), 0);

@@ -6,8 +6,9 @@ import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
+import type { AuthView } from '../../state/auth/auth-table.js';
 import { type Caller, MEMBER } from '../../state/model/caller.js';
-import { prefixKeyRange } from '../../state/model/key-range.js';
+import { prefixKeyRange, singleKeyRange } from '../../state/model/key-range.js';
 import type { RevisionTimes } from '../maintenance/revision-times.js';
 import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.js';
 import { FeedCheck } from './feed-check.js';
@@ -18,9 +19,10 @@ import { countUnder, type Problem, type WorkState } from './work-state.js';
 
 const REVISIONS_MAX = 1_000;
 const SLICE_MS = 2;
+export const REPORTS_MAX = 8;
 
 export interface WorkMonitorDeps {
-  readonly node: Pick<RaftNode, 'machine'>;
+  readonly node: Pick<RaftNode, 'machine' | 'isServing'>;
   readonly recipes: Pick<RecipeIndex, 'ready' | 'list'>;
   readonly times: Pick<RevisionTimes, 'ageOf'>;
   readonly clock: Clock;
@@ -32,24 +34,47 @@ export interface WorkReport {
   readonly stuck: readonly StuckWork[];
   /** The jobs of all checked queues, by state. */
   readonly jobs: Readonly<Record<(typeof JOB_STATES)[number], number>>;
-  /** False if the index of the recipes has reached a limit. */
+  /** False if the index of the recipes has reached a limit, or a snapshot is replacing the state. */
   readonly isComplete: boolean;
+}
+
+export interface WorkQuery {
+  /** Without a caller, the report is for the metrics. */
+  readonly caller?: Caller;
+  /** Checks only this feed, such as `shop/feed/search`. */
+  readonly feed?: ByteString | undefined;
+  /** At this time of the member's clock, the report ends incomplete. */
+  readonly deadline?: number | undefined;
 }
 
 export class WorkMonitor {
   readonly #deps: WorkMonitorDeps;
   readonly #feeds = new FeedCheck();
+  #reports = 0;
 
   constructor(deps: WorkMonitorDeps) {
     this.#deps = deps;
   }
 
-  /** Checks the objects of which `caller` may read all keys. With `feed`, such as `shop/feed/search`, only that feed. */
-  async report(caller: Caller = MEMBER, feed?: ByteString): Promise<WorkReport> {
+  /** Checks the objects of which the caller may read all keys. Rejects with TOO_MANY_REQUESTS at the limit of reports. */
+  async report(query: WorkQuery = {}): Promise<WorkReport> {
+    if (this.#reports >= REPORTS_MAX)
+      throw new QuorateError('TOO_MANY_REQUESTS', `${this.#reports} checks are running, at most ${REPORTS_MAX}`);
+    this.#reports += 1;
+    try {
+      return await this.#check(query);
+    } finally {
+      this.#reports -= 1;
+    }
+  }
+
+  async #check({ caller = MEMBER, feed, deadline = Infinity }: WorkQuery): Promise<WorkReport> {
     const { node, recipes, times, clock } = this.#deps;
     if (feed === undefined) await recipes.ready();
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
+    const mayReveal = ({ prefix }: RecipeObject, keys: ByteString): boolean =>
+      caller === MEMBER ? writersMayRead(node.machine.auth, `${prefix}cursor`, keys) : mayRead(keys);
     const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
     const checks: Readonly<Record<string, (state: WorkState, object: RecipeObject) => readonly Problem[]>> = {
       'cron/': (state, object) => checkSchedule(state, object.prefix),
@@ -62,6 +87,7 @@ export class WorkMonitor {
     };
     const stuck: StuckWork[] = [];
     let isComplete = true;
+    const { machine } = node;
     let sliceEnd = clock.now() + SLICE_MS;
     for (const [directory, check] of Object.entries(checks)) {
       const listed = feed === undefined ? recipes.list(directory) : onlyFeed(directory, feed);
@@ -69,14 +95,16 @@ export class WorkMonitor {
       for (const object of listed.objects) {
         if (clock.now() > sliceEnd) {
           await new Promise<void>((resolve) => clock.defer(resolve));
+          if (clock.now() > deadline) return { stuck, jobs, isComplete: false };
           sliceEnd = clock.now() + SLICE_MS;
         }
         if (!mayRead(object.prefix)) continue;
         for (const problem of check({ machine: node.machine, ageOf: (at) => times.ageOf(at) }, object))
-          if (problem.reveals === undefined || mayRead(problem.reveals)) stuck.push({ ...problem, ...object });
+          if (problem.reveals === undefined || mayReveal(object, problem.reveals))
+            stuck.push({ ...problem, ...object });
       }
     }
-    return { stuck, jobs, isComplete };
+    return { stuck, jobs, isComplete: isComplete && node.isServing && node.machine === machine };
   }
 
   /** Returns a lower bound of the age of each revision. Throws INVALID_REVISION above REVISIONS_MAX revisions. */
@@ -85,6 +113,16 @@ export class WorkMonitor {
       throw new QuorateError('INVALID_REVISION', `${revisions.length} revisions, and the limit is ${REVISIONS_MAX}`);
     return revisions.map((revision) => this.#deps.times.ageOf(revision));
   }
+}
+
+/** The metrics need no login, so a user could otherwise write a cursor and read there whether a foreign key exists. */
+function writersMayRead(auth: AuthView, cursor: ByteString, prefix: ByteString): boolean {
+  if (!auth.isEnabled) return true;
+  return auth.users().every((name) => {
+    const user = auth.user(name);
+    const rights = user && auth.rightsOf(user);
+    return !rights?.mayWrite(singleKeyRange(cursor)) || rights.mayRead(prefixKeyRange(prefix));
+  });
 }
 
 function onlyFeed(directory: string, feed: ByteString): RecipeObjects {

@@ -28,7 +28,11 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK): void {
     DiagnosisDefinition,
     stuck,
     async ({ feed }, { options }) => {
-      const report = await work.report(options.caller ?? NOBODY, feed.length === 0 ? undefined : byteStringFrom(feed));
+      const report = await work.report({
+        caller: options.caller ?? NOBODY,
+        feed: feed.length === 0 ? undefined : byteStringFrom(feed),
+        deadline: options.deadline,
+      });
       const listed = PROBLEM_CODES.flatMap((code) =>
         report.stuck
           .filter((one) => one.code === code)

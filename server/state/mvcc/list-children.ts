@@ -27,8 +27,8 @@ export function listChildren({ liveKeys }: Store, { prefix, dirBytes, fromKey, l
   for (let from: ByteString | undefined = fromKey > prefix ? fromKey : prefix; from !== undefined; ) {
     const key: ByteString | undefined = liveKeys.scan(from, end, 0, () => true);
     if (key === undefined) break;
-    // A slash at the start of a name, as in `/a`, is part of the name.
-    const slash: number = key.indexOf('/', dirBytes + 1);
+    // A slash at the start of a name, as in `/a`, is part of the name. No child is wider than the authorized prefix.
+    const slash: number = key.indexOf('/', Math.max(dirBytes + 1, prefix.length - 1));
     const path: ByteString = slash === -1 ? key : key.slice(0, slash + 1);
     if (children.length >= limit || bytes >= PAGE_BYTES) return { children, next: path };
     from = slash === -1 ? `${key}\0` : exclusiveEnd(prefixKeyRange(path));

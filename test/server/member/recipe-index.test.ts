@@ -78,6 +78,8 @@ describe('RecipeIndex', () => {
     await node.index.ready();
     node.put(`${'n'.repeat(INDEXED_PREFIX_BYTES_MAX)}/feed/f/cursor`);
     expect(node.index.list('feed/')).toEqual({ objects: [], isComplete: false });
+    node.delete('n');
+    expect(node.index.list('feed/').isComplete).toBe(true);
     node.put(...numbered(INDEXED_OBJECTS_MAX, (index) => `a/queue/${index}/depth`), 'b/queue/late/depth');
     expect(node.index.list('queue/')).toMatchObject({ objects: { length: INDEXED_OBJECTS_MAX }, isComplete: false });
     node.delete('a/');

@@ -135,3 +135,11 @@ describe('a range read with a limit', () => {
     expect(read({ revision: before })?.count).toBe(5_000);
   });
 });
+
+it('lists no child that is wider than the prefix, whatever the length of the directory', () => {
+  const machine = StateMachine.create({ members: [] });
+  const put = { kind: 'put', value: '', lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false } as const;
+  for (const key of ['t/a/x', 't/b/1', 't/b/2']) machine.apply({ ...put, key });
+  const { children } = machine.children({ prefix: 't/a/', dirBytes: 0, fromKey: '', limit: 10 });
+  expect(children).toEqual([{ path: 't/a/', keys: 1 }]);
+});

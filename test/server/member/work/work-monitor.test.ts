@@ -1,15 +1,15 @@
 import { expect, it, vi } from 'vitest';
-import { WorkMonitor } from '../../../../server/member/work/work-monitor.js';
+import { REPORTS_MAX, WorkMonitor } from '../../../../server/member/work/work-monitor.js';
 import { RecipeIndex } from '../../../../server/member/recipe-index.js';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { SortedKeys } from '../../../../server/lib/sorted-keys.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 
-async function monitorOf(keys: Readonly<Record<string, string>>): Promise<WorkMonitor> {
+async function monitorOf(keys: Readonly<Record<string, string>>, isServing = true): Promise<WorkMonitor> {
   const machine = StateMachine.create({ members: [] });
   const flags = { lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   for (const [key, value] of Object.entries(keys)) machine.apply({ kind: 'put', key, value, ...flags });
-  const node = { machine, onEvents: () => undefined };
+  const node = { machine, isServing, onEvents: () => undefined };
   const recipes = new RecipeIndex(node, systemClock);
   await recipes.ready();
   return new WorkMonitor({
@@ -57,4 +57,24 @@ it('WorkMonitor continues the search for a change in a large prefix with the nex
 it('WorkMonitor rejects more than 1,000 revisions', async () => {
   const monitor = await monitorOf({});
   expect(() => monitor.agesOf(Array.from({ length: 1_001 }, () => 1))).toThrow('1001 revisions, and the limit is 1000');
+});
+
+it.each(['-99999999999999999999', '9'.repeat(400)])(
+  'WorkMonitor ignores a delayed job without a due time',
+  async (due) => {
+    const monitor = await monitorOf({ [`queue/q/delayed/${due}`]: '{"id":"a"}' });
+    expect((await monitor.report()).stuck).toEqual([]);
+  },
+);
+
+it('WorkMonitor marks its report as incomplete during a snapshot', async () => {
+  expect((await (await monitorOf({}, false)).report()).isComplete).toBe(false);
+});
+
+it('WorkMonitor limits the reports that run at a time', async () => {
+  const monitor = await monitorOf({});
+  const running = Array.from({ length: REPORTS_MAX }, () => monitor.report());
+  await expect(monitor.report()).rejects.toThrow('TOO_MANY_REQUESTS');
+  await Promise.all(running);
+  expect((await monitor.report()).isComplete).toBe(true);
 });
