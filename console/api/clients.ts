@@ -33,7 +33,7 @@ export const client: View = async (request) => {
       ...(locks.length < OWNED_MAX ? [] : [notice('neutral', `Only the first ${OWNED_MAX} locks are listed.`)]),
       lockTable(request, 'Holds', held, 'The client holds no lock and leads no election.'),
       lockTable(request, 'Awaits', awaited, 'The client waits for no lock and no election.'),
-      ...(access.isRoot ? await connectionBlocks(request, name) : []),
+      ...(access.isRoot ? await connectionBlocks(request, name, locks) : []),
     ],
   };
 };
@@ -56,11 +56,20 @@ function lockTable(request: Request, title: 'Holds' | 'Awaits', locks: readonly 
 }
 
 /** The leases lead to the client's keys, such as its jobs, partitions and registrations. */
-async function connectionBlocks(request: Request, name: string): Promise<readonly Block[]> {
+async function connectionBlocks(
+  request: Request,
+  name: string,
+  locks: readonly ClientLock[],
+): Promise<readonly Block[]> {
   const { access } = request;
   const [leases, watches] = await Promise.all([access.leasesOf(name).catch(() => undefined), access.watches()]);
-  const { rows, pages } = paged(request, leases ?? [], 'leases');
-  const empty = leases === undefined ? 'The leader did not respond.' : 'The client renews no lease.';
+  const { rows, pages } = paged(
+    request,
+    [...new Set([...locks.map(({ lease }) => lease), ...(leases ?? [])])],
+    'leases',
+  );
+  const empty =
+    leases === undefined ? 'The leader did not respond.' : 'The leader has not seen the client renew a lease.';
   const own = watches.map((one) => ({ ...one, streams: one.streams.filter((stream) => stream.client === name) }));
   return [
     await leaseTable(request, rows, { title: 'Leases, with its jobs, partitions and registrations', pages, empty }),

@@ -171,6 +171,13 @@ groups:
         annotations:
           summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has schedules whose last three runs or more failed: {{ $value }}."
           description: "`quoratectl doctor` names the schedules and their last error."
+      - alert: QuorateScheduleOverdue
+        expr: max by (namespace, job) (quorate_work_stuck{problem="schedule-overdue"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has schedules that no instance runs: {{ $value }}."
+          description: "`quoratectl doctor` names the schedules. Start an instance, or remove a schedule that is no longer used."
       - alert: QuorateRunHung
         expr: max by (namespace, job) (quorate_work_stuck{problem="run-hung"}) > 0
         for: 10m

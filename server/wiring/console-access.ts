@@ -152,7 +152,7 @@ function stateReaders({ node, member: { recipes } }: ConsoleSources, caller: Cal
       if (!may(ADMINISTER)) return { members };
       const { grants, leases, sessions, liveKeyCount: keys } = machine;
       return {
-        ...{ members, keys, locks: grants.size, leases: leases.size, clients: sessions.openCount },
+        ...{ members, keys, locks: grants.names().length, leases: leases.size, clients: sessions.openCount },
         ...{ schedules: recipes.count('cron/'), services: recipes.count('registry/'), feeds: recipes.count('feed/') },
         ...{ partitions: recipes.count('partitions/'), queues: recipes.count('queue/') },
       };

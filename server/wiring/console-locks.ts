@@ -34,12 +34,12 @@ export function locksOfClient(
   const found: ClientLock[] = [];
   for (const name of grants.names()) {
     const { granted = [], waiting = [] } = grants.queue(name) ?? {};
-    for (const { metadata, barsUntilMs, token, place, grantedMs, cameMs } of [...granted, ...waiting]) {
+    for (const { metadata, barsUntilMs, token, place, lease, grantedMs, cameMs } of [...granted, ...waiting]) {
       const isOwn =
         metadata === client || (metadata.startsWith(client) && RUN_TIME.test(metadata.slice(client.length)));
       if (!isOwn || barsUntilMs > 0 || !mayReadLock(machine, caller, name)) continue;
       const ageMs = sessions.timeMs - (token > 0 ? grantedMs : cameMs);
-      if (found.push({ name, token, place, ageMs }) === limit) return found;
+      if (found.push({ name, token, place, lease, ageMs }) === limit) return found;
     }
   }
   return found;

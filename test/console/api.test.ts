@@ -109,6 +109,12 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     const found = async (params: object) => firstColumns(await call('view/locks', params))['Locks and elections'];
     expect(await found({ search: 'inventory' })).toEqual(['inventory', 'shop/semaphore/inventory']);
     expect(await found({ search: 'inventory', namespace: 'shop/' })).toEqual(['inventory']);
+    void plain
+      .mutex('inventory')
+      .acquire({ lease: await plain.lease.grant({ ttl: 60_000 }) })
+      .catch(() => undefined);
+    await expect.poll(() => found({ order: 'waiters' })).toEqual(['inventory']);
+    expect(JSON.parse((await call('view/locks')).text).session.counts.locks).toBe(3);
     expect(await found({ search: '%2Fcart' })).toEqual(['%2Fcart']);
     await Promise.all([plain.close(), shop.close()]);
   });
@@ -126,6 +132,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
         await built.connect(server.clientUrls, options),
         await connect(server, { name: 'büro 12' }),
       ];
+      const lease = await own.lease.grant({ ttl: 6_000 });
       await own.mutex('a').acquire({ ttl: 6_000 });
       await other.mutex('b').acquire({ ttl: 6_000 });
       void own
@@ -143,7 +150,7 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
         .toEqual({
           Holds: ['mutex/a'],
           Awaits: ['mutex/b'],
-          'Leases, with its jobs, partitions and registrations': expect.toSatisfy((ids: string[]) => ids.length > 0),
+          'Leases, with its jobs, partitions and registrations': expect.arrayContaining([lease.id]),
           Sessions: ['büro 1'],
           'Watch streams, the highest lag first': ['büro 1'],
         });

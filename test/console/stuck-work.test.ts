@@ -167,6 +167,19 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     expect(await findings()).toMatchObject([{ code: 'no-consumer', what: expect.stringContaining('2 jobs') }]);
   });
 
+  it('is reported for a schedule whose instances are gone, once a run has been due for a minute', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const app = await client('app');
+    await app.cron('report', everyTenSeconds, () => undefined);
+    await app.cron('spread', { ...everyTenSeconds, spread: 600_000 }, () => undefined);
+    await clock.advance(15_000);
+    await app.close();
+    await clock.advance(60_000);
+    expect(await findings()).toEqual([]);
+    await clock.advance(10_000);
+    expect(await findings()).toMatchObject([{ code: 'schedule-overdue', subjects: [{ name: 'shop/cron/report' }] }]);
+  });
+
   it('is cut to 50 problems of a kind, with a hint', async () => {
     const { client, clock, json, findings } = await startTimedMember();
     const app = await client('app');

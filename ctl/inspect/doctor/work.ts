@@ -25,6 +25,15 @@ const KINDS: Readonly<Record<string, Kind>> = {
       advice: `\`quoratectl cron history ${word}\` shows the error of each run`,
     }),
   },
+  'schedule-overdue': {
+    subject: 'schedule',
+    describe: ({ name, short, word, age }) => ({
+      headline: `schedule ${short} is overdue`,
+      what: `no instance has started the schedule ${name}, whose next run has been due for ${age}`,
+      effect: 'the job is not being done',
+      advice: `start an instance. If the schedule is no longer used: \`quoratectl cron rm ${word}\``,
+    }),
+  },
   'run-hung': {
     subject: 'schedule',
     describe: ({ name, short, word, count, client, age }) => ({

@@ -85,6 +85,7 @@ export interface ClientLock {
   readonly token: number;
   /** The arrival number of the acquire request. */
   readonly place: number;
+  readonly lease: bigint;
   readonly ageMs: number;
 }
 

@@ -9,12 +9,26 @@ const FAILURES_MIN = 3;
 const HUNG_FACTOR = 3;
 /** The time after which a run counts as hung even if it blocks no other run. */
 const HUNG_ALONE_MS = 3_600_000;
+/** A run is overdue after this time, which outlasts the restart of an application. */
+const OVERDUE_MS = 60_000;
 /** A schedule keeps at most 1,000 runs, and trims its history after adding to it. */
 const RUNS_MAX = 1_100;
 
-export function checkSchedule(state: WorkState, prefix: ByteString): readonly Problem[] {
+/** `now` is the Unix time. */
+export function checkSchedule(state: WorkState, prefix: ByteString, now: number): readonly Problem[] {
   const runs = keysUnder(state, `${prefix}runs/`, RUNS_MAX);
-  return [...failing(state, prefix, runs), ...hung(state, prefix, runs)];
+  return [...failing(state, prefix, runs), ...hung(state, prefix, runs), ...overdue(state, prefix, now)];
+}
+
+/** The key `last` holds `SLOT {"next":…}`. An instance moves `next` on even if it skips a run. */
+function overdue(state: WorkState, prefix: ByteString, now: number): readonly Problem[] {
+  const { keyIndex } = state.machine;
+  const last = keyIndex.live(`${prefix}last`)?.value ?? '';
+  const { next } = fieldsOf(last.slice(last.indexOf(' ') + 1));
+  const { spread } = fieldsOf(keyIndex.live(`${prefix}spec`)?.value);
+  const dueAt = (typeof next === 'string' ? Date.parse(next) : NaN) + Math.max(0, Number(spread) || 0);
+  if (!(now - dueAt >= OVERDUE_MS) || keysUnder(state, `${prefix}live/`, 1).length > 0) return [];
+  return [{ code: 'schedule-overdue', count: 1, ageMs: now - dueAt }];
 }
 
 /** Skipped runs and those in progress neither count as failures nor end a series of them. */

@@ -7,6 +7,7 @@ import type { StateMachine } from '../../state/state-machine.js';
 /** The codes of the findings of `quoratectl doctor`, and the values of the metrics' label `problem`. */
 export const PROBLEM_CODES = [
   'schedule-failing',
+  'schedule-overdue',
   'run-hung',
   'dead-letters',
   'no-consumer',

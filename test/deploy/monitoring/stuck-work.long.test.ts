@@ -5,6 +5,7 @@ import { runRuleTest } from './rule-test.js';
 
 const ALERTS: Readonly<Record<(typeof PROBLEM_CODES)[number], string>> = {
   'schedule-failing': 'QuorateScheduleFailing',
+  'schedule-overdue': 'QuorateScheduleOverdue',
   'run-hung': 'QuorateRunHung',
   'dead-letters': 'QuorateDeadLetters',
   'no-consumer': 'QuorateQueueWithoutConsumer',

@@ -317,6 +317,7 @@ export interface StuckWork {
    * The kind of problem, which defines `count`. Later releases may add codes.
    *
    *   schedule-failing    the last `count` runs of a schedule failed or were lost
+   *   schedule-overdue    no instance has started a run that is due
    *   run-hung            a run of a schedule does not end, and has blocked `count` later runs
    *   dead-letters        a queue has `count` dead letters
    *   no-consumer         `count` jobs could run, but their queue has no consumer
