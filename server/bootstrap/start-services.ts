@@ -82,9 +82,8 @@ export async function startServices(
   try {
     gate = createInitialRoot(config, { node, clock, clusterId, logger });
     const deps = { node, clusterId, member, diagnosis, work, stats, tokens, certificates, probes, gate };
-    const peerReports = transport.reports;
-    const measured = { heap, grantStats: page.grants };
-    clients = await openClientPort({ ...deps, ...measured, peerReports, clock, random, logger }, config);
+    const measured = { heap, grantStats: page.grants, peerReports: transport.reports };
+    clients = await openClientPort({ ...deps, ...measured, clock, random, logger }, config);
   } catch (error) {
     await transport.stop();
     throw error;

@@ -66,7 +66,7 @@ export class KeyspaceMember {
     const { requests, node } = this.#deps;
     return requests.read(readOf(rangeOf(query.prefix)), consistency, options, () => ({
       header: requests.header(),
-      ...node.machine.children(query),
+      ...node.machine.keyIndex.children(query),
     }));
   }
 
@@ -107,7 +107,7 @@ export class KeyspaceMember {
       requests.assertAllowed(readOf(range), options);
     if (this.#scans >= USAGE_SCANS_MAX)
       throw new QuorateError('TOO_MANY_REQUESTS', `${this.#scans} scans are running, at most ${USAGE_SCANS_MAX}`);
-    const scan = machine.openUsageScan(query, rights);
+    const scan = machine.keyIndex.openUsageScan(query, rights);
     this.#scans += 1;
     try {
       for (
@@ -131,7 +131,7 @@ export class KeyspaceMember {
     const { machine } = node;
     const header = requests.header();
     const { compactedRevision } = machine;
-    const { revisions, bytes, more } = machine.historyPage(query);
+    const { revisions, bytes, more } = machine.keyIndex.historyPage(query);
     options.memory?.reserve(bytes + revisions.length * LOADED_VERSION_BYTES);
     const pin = machine.pin(afterAllOf(Math.max(compactedRevision, 0)));
     try {

@@ -9,7 +9,6 @@ import { memberName } from '../lib/member-name.js';
 import { AlarmTable, type AlarmView } from './alarms.js';
 import { type Action, authorize } from './auth/authorize.js';
 import { AuthTable, type AuthView } from './auth/auth-table.js';
-import type { KeyRights } from './auth/key-rights.js';
 import { type Caller, MEMBER, NOBODY } from './model/caller.js';
 import { checkCompact, checkDeleteRange, checkPut, checkRange, checkTxn, unknownKind } from './check-request.js';
 import { isSessionWrite } from './model/command-kinds.js';
@@ -35,11 +34,9 @@ import type { LeaseView } from './lease/lease-table.js';
 import { MemberTable } from './members.js';
 import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
-import { type HistoryPage, type HistoryQuery, selectHistoryPage } from './mvcc/history-page.js';
 import { HistoryProfile } from './mvcc/history-profile.js';
-import { type Children, type ChildrenQuery, listChildren } from './mvcc/list-children.js';
+import { type KeyIndex, keyIndexOf } from './mvcc/key-index.js';
 import type { Pin } from './mvcc/pins.js';
-import { type UsageQuery, UsageScan } from './mvcc/usage-scan.js';
 import { WriteSize } from './mvcc/write-size.js';
 import { PreparedDeletion } from './prepared-deletion.js';
 import { chunkEnd } from './mvcc/range-chunk.js';
@@ -185,11 +182,8 @@ export class StateMachine {
     return this.#store.level;
   }
 
-  /** Direct reads of the keys in memory, for diagnosis. They check no permission. */
-  get keyIndex(): Pick<Store, 'live' | 'everyLive' | 'countLive'> & {
-    readonly keys: Pick<Store['keys'], 'get' | 'scan'>;
-  } {
-    return this.#store;
+  get keyIndex(): KeyIndex {
+    return keyIndexOf(this.#store);
   }
 
   get leases(): LeaseView {
@@ -350,19 +344,6 @@ export class StateMachine {
   /** Returns the stored size of the version of `key` at position `at`, without reading it, or 0 if there is none. */
   bytesAt(key: ByteString, at: Revision): number {
     return this.#store.keys.get(key)?.bytesAt(at) ?? 0;
-  }
-
-  children(query: ChildrenQuery): Children {
-    return listChildren(this.#store, query);
-  }
-
-  historyPage(query: HistoryQuery): HistoryPage {
-    return selectHistoryPage(this.#store, query);
-  }
-
-  /** Starts to sum the bytes by prefix of the keys that `rights` allow to read. */
-  openUsageScan(query: UsageQuery, rights: KeyRights): UsageScan {
-    return new UsageScan(this.#store, query, rights);
   }
 
   hasKey(key: ByteString): boolean {
@@ -534,11 +515,8 @@ export class StateMachine {
     const admission = this.#sessions.admit(stamp, this.#userIdOf(caller), this.level >= FREED_ON_CLOSE_LEVEL);
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
-    const { outcome, revision, events, writes, grantNames, lostGrants } = this.#applyOfSession(
-      command,
-      entryIndex,
-      caller,
-    );
+    const applied = this.#applyOfSession(command, entryIndex, caller);
+    const { outcome, revision, events, writes, grantNames, lostGrants } = applied;
     assert(isSessionOutcome(outcome), 'session write has an unexpected result kind', { kind: command.kind });
     const kept = this.#sessions.keep(stamp, outcome, revision);
     return { outcome, revision, events, writes: [...writes, kept], grantNames, lostGrants };

@@ -14,9 +14,10 @@ export function checkPartitions(state: WorkState, prefix: ByteString): readonly 
   if (oldest === undefined || typeof count !== 'number' || count > PARTITIONS_MAX) return [];
   const leases = new Set(workers.map(({ lease }) => lease));
   const graceMs = typeof expected === 'number' && workers.length < expected ? RESERVED_MS : STUCK_MS;
+  const { keys } = state.machine.keyIndex;
   const ages: number[] = [];
   for (let index = 0; index < count; index += 1) {
-    const owner = state.machine.keyIndex.keys.get(`${prefix}owners/${index}`);
+    const owner = keys.get(`${prefix}owners/${index}`);
     if (owner?.live !== undefined && leases.has(owner.live.lease)) continue;
     const ageMs = state.ageOf(Math.max(owner?.modRevision ?? 0, oldest.createRevision));
     if (ageMs >= graceMs) ages.push(ageMs);

@@ -19,7 +19,7 @@ function store() {
 }
 
 function measure(machine: StateMachine, query: Partial<UsageQuery>, slice = 1_000, rights = new KeyRights(true, [])) {
-  const scan = machine.openUsageScan({ prefix: '', fromKey: '', depth: 1, limit: 10, ...query }, rights);
+  const scan = machine.keyIndex.openUsageScan({ prefix: '', fromKey: '', depth: 1, limit: 10, ...query }, rights);
   const stops: string[] = [];
   for (; scan.nextKey !== undefined; scan.step(slice)) stops.push(scan.nextKey);
   return { groups: scan.groups, total: scan.total, stops, paths: scan.groups.map(({ path }) => path).sort() };
@@ -49,7 +49,10 @@ describe('UsageScan', () => {
   it('stops between two long histories', () => {
     const { machine, put } = store();
     for (const key of 'aaabbb') put(key);
-    const scan = machine.openUsageScan({ prefix: '', fromKey: '', depth: 1, limit: 1 }, new KeyRights(true, []));
+    const scan = machine.keyIndex.openUsageScan(
+      { prefix: '', fromKey: '', depth: 1, limit: 1 },
+      new KeyRights(true, []),
+    );
     scan.step(2);
     scan.step(2);
     expect([scan.nextKey, scan.isWithinKey]).toEqual(['b', false]);
@@ -84,7 +87,7 @@ describe('selectHistoryPage', () => {
     machine.apply({ kind: 'compact', revision: compacted });
     const histories = () =>
       ['k', 'gone'].map((key) =>
-        machine.historyPage({ key, before: Infinity, limit: 9 }).revisions.map(({ main }) => main),
+        machine.keyIndex.historyPage({ key, before: Infinity, limit: 9 }).revisions.map(({ main }) => main),
       );
     expect(histories()).toEqual([[...later.toReversed(), kept], []]);
     while (machine.hasCompactionWork) machine.compactionStep(100);
@@ -94,7 +97,7 @@ describe('selectHistoryPage', () => {
   it('ends a page at the limit of changes or bytes', () => {
     const { machine, put } = store();
     const revisions = [put('k'), put('k', 'v'.repeat(HISTORY_PAGE_BYTES)), put('k'), put('k')];
-    const page = (before: number, limit: number) => machine.historyPage({ key: 'k', before, limit });
+    const page = (before: number, limit: number) => machine.keyIndex.historyPage({ key: 'k', before, limit });
     expect(page(Infinity, 1)).toMatchObject({ revisions: [{ main: revisions[3] }], more: true });
     expect(page(Infinity, 9)).toMatchObject({ revisions: { length: 3 }, more: true });
     expect(page(revisions[1] ?? 0, 1)).toMatchObject({ revisions: [{ main: revisions[0] }], more: false });
@@ -140,6 +143,6 @@ it('lists no child that is wider than the prefix, whatever the length of the dir
   const machine = StateMachine.create({ members: [] });
   const put = { kind: 'put', value: '', lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false } as const;
   for (const key of ['t/a/x', 't/b/1', 't/b/2']) machine.apply({ ...put, key });
-  const { children } = machine.children({ prefix: 't/a/', dirBytes: 0, fromKey: '', limit: 10 });
+  const { children } = machine.keyIndex.children({ prefix: 't/a/', dirBytes: 0, fromKey: '', limit: 10 });
   expect(children).toEqual([{ path: 't/a/', keys: 1 }]);
 });

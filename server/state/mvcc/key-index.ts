@@ -1,0 +1,26 @@
+/** Direct reads of the keys in memory, for diagnosis. They change nothing, and only a usage scan checks permissions. */
+import type { KeyRights } from '../auth/key-rights.js';
+import { type HistoryPage, type HistoryQuery, selectHistoryPage } from './history-page.js';
+import { type Children, type ChildrenQuery, listChildren } from './list-children.js';
+import type { Store } from './store.js';
+import { type UsageQuery, UsageScan } from './usage-scan.js';
+
+export interface KeyIndex extends Pick<Store, 'live' | 'everyLive' | 'countLive'> {
+  readonly keys: Pick<Store['keys'], 'get' | 'scan'>;
+  children(query: ChildrenQuery): Children;
+  historyPage(query: HistoryQuery): HistoryPage;
+  /** Starts to sum the bytes by prefix of the keys that `rights` allow to read. */
+  openUsageScan(query: UsageQuery, rights: KeyRights): UsageScan;
+}
+
+export function keyIndexOf(store: Store): KeyIndex {
+  return {
+    keys: store.keys,
+    live: (key) => store.live(key),
+    everyLive: (...args) => store.everyLive(...args),
+    countLive: (range) => store.countLive(range),
+    children: (query) => listChildren(store, query),
+    historyPage: (query) => selectHistoryPage(store, query),
+    openUsageScan: (query, rights) => new UsageScan(store, query, rights),
+  };
+}
