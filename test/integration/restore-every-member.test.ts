@@ -157,14 +157,15 @@ it('a restored member does not join a peer that was restored from another backup
 });
 
 it('a restored member does not join an older cluster, even one from the same backup', async () => {
-  for (const name of ['a', 'b'] as const) await restore(name, 'old');
+  // The old cluster needs c to keep its quorum without b. A cluster that cannot serve is no reason to wait.
+  for (const name of ['a', 'b', 'c'] as const) await restore(name, 'old');
   await restore('b', 'new');
   await start('a', 'source');
   expect(await reasonToWait('b', 'new')).toContain('from the same backup with the same --bump-revision');
   await stopAll();
-  const [a, b] = await Promise.all([start('a', 'old'), start('b', 'old')]);
-  await untilVoting(b, a);
-  await expect.poll(() => namesAt(a)).toContain('b');
+  const [a, b, c] = await Promise.all([start('a', 'old'), start('b', 'old'), start('c', 'old')]);
+  for (const member of [b, c]) await untilVoting(member, a);
+  for (const member of [a, c]) await expect.poll(() => namesAt(member)).toEqual(['a', 'b', 'c']);
   await b.stop();
   expect(await reasonToWait('b', 'new')).toContain('from an earlier restore');
 });
