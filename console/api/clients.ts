@@ -1,5 +1,5 @@
 /** The screens of clients: their sessions and watches, and what one client holds and awaits. */
-import { formatSize, splitFullName } from '../../ctl/inspect/index.js';
+import { formatSize, lockKinds, splitFullName } from '../../ctl/inspect/index.js';
 import type { ClientLock, MemberWatches, SessionFacts } from '../../server/http/console/console-port.js';
 import type { Block, Table } from '../protocol.js';
 import { clientLink, code, duration, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
@@ -47,8 +47,7 @@ function lockTable(request: Request, title: 'Holds' | 'Awaits', locks: readonly 
         const bytes = Buffer.from(name, 'latin1');
         return code(bytes, { screen: 'lock', name: encodeName(bytes) });
       },
-      Kind: ({ name }) =>
-        splitFullName(name, ['mutex', 'rwLock', 'semaphore', 'cron', 'once', 'feed', 'election'])?.kind,
+      Kind: ({ name }) => splitFullName(name, [...lockKinds, 'election'])?.kind,
       ...(title === 'Holds' && { Token: ({ token }: ClientLock) => token }),
       For: ({ ageMs }) => coarseDuration(ageMs),
     },

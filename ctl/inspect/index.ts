@@ -27,6 +27,7 @@ export {
   ageText,
   describeClient,
   isInUse,
+  lockKinds,
   type Queue,
   type QueueEntry,
   readContendedQueues,
