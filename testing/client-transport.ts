@@ -144,7 +144,7 @@ export class ClientTransport implements Transport {
     const onMessage = (bytes: Uint8Array): void => {
       if (method === KEEP_ALIVE && readKeepAliveResponse(bytes).epoch !== undefined) this.#bound.add(stream);
       handler.onMessage(bytes);
-      if (events !== undefined) time.after(0, () => events.received(bytes));
+      events?.received(bytes);
     };
     const onEnd = (status: CallStatus): void => {
       this.#streams.delete(stream);

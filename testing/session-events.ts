@@ -78,7 +78,7 @@ export class SessionEvents {
     );
   }
 
-  /** The client has received `bytes`, and the application has reacted to them. */
+  /** The client has received `bytes`. */
   received(bytes: Uint8Array): void {
     for (const lock of this.#grants.get(bytes) ?? [])
       this.#listener({ event: 'grant', subject: lock, isLockStep: false });

@@ -22,6 +22,7 @@ const builtModules: Readonly<Record<string, string>> = {
   'quorate/cron': join(root, 'client/dist/cron-index.js'),
   'quorate/otel': join(root, 'client/dist/integrations/otel/index.js'),
   'quorate/proto/etcd/lease': join(root, 'dist/proto/etcd/lease.js'),
+  'quorate/proto/etcd/watch': join(root, 'dist/proto/etcd/watch.js'),
   '@grpc/grpc-js': fileURLToPath(import.meta.resolve('@grpc/grpc-js')),
   zod: fileURLToPath(import.meta.resolve('zod')),
   'node-cron': fileURLToPath(import.meta.resolve('node-cron')),

@@ -74,6 +74,8 @@ export class Injector {
       const inject = (): void => this.inject(fault, describeEvent(details));
       // A reply is reported from inside the member, which must finish its step before it can crash.
       if (event === 'reply' && fault.kind !== 'dropReply') cluster.scheduler.time.soon(inject);
+      // The application first gets the chance to begin its work under the lock.
+      else if (event === 'grant') cluster.scheduler.time.after(0, inject);
       else inject();
     }
   }
