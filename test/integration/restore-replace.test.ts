@@ -118,10 +118,10 @@ describe('quorate restore --replace', () => {
     const data = oldData('corrupt');
     rmSync(join(data, 'identity.json'));
     expect(await replace(backup, data)).toMatchObject({ reason: 'stopped', error: '' });
-    expect([await valueIn(data), readdirSync(`${data}.before-restore`)]).toEqual([
-      'saved',
-      ['revision-times', expect.stringMatching(/rocksdb|level/)],
-    ]);
+    expect(await valueIn(data)).toBe('saved');
+    expect(readdirSync(`${data}.before-restore`).join()).toMatch(
+      /^(revision-times,rocksdb|classic-level,revision-times)$/,
+    );
   });
 
   it('does not lose the old data if it is killed midway and then run again', async () => {

@@ -59,6 +59,8 @@ export function watchRealWaits({ isOwn, onRealWait }: RealWaitDeps): () => void 
 /** Postpones the real timer beyond any test, and calls its callback from a virtual timer unless it is cleared by then. */
 function moveToVirtualTime(instance: Instance, real: RealTimer, parked: Set<RealTimer>): void {
   const isInterval = typeof real._repeat === 'number';
+  // Node.js 24 drops the arguments when a timer is cleared.
+  const args = real._timerArgs ?? [];
   const virtual: VirtualTimer = new VirtualTimer(
     instance,
     isInterval ? 'interval' : 'timeout',
@@ -72,7 +74,7 @@ function moveToVirtualTime(instance: Instance, real: RealTimer, parked: Set<Real
         // `refresh` can start a timer again after it has fired.
         Reflect.set(real, '_onTimeout', callback);
       }
-      return typeof callback === 'function' ? Reflect.apply(callback, real, real._timerArgs ?? []) : undefined;
+      return typeof callback === 'function' ? Reflect.apply(callback, real, args) : undefined;
     },
   );
   real._idleTimeout = DELAY_MS_MAX;
