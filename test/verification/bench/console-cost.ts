@@ -24,15 +24,18 @@ export function runConsoleCost(keys: number, rounds: number): Promise<string> {
       const [smallCalls, largeCalls] = [callsOf(small), callsOf(large)];
       const rows = [['request', 'CPU ms without', 'CPU ms with', 'ratio']];
       let worst = 0;
-      for (const [name, withoutKeys] of smallCalls) {
-        const withKeys = largeCalls.get(name) ?? withoutKeys;
-        const pairs: (readonly [without: number, loaded: number])[] = [];
-        // Round 0 warms up both members.
-        for (let round = 0; round <= rounds; round += 1) {
+      const samples = new Map<string, (readonly [without: number, loaded: number])[]>();
+      // Each round has all requests, so that a few seconds of background work cannot hit every sample of one request.
+      for (let round = 0; round <= rounds; round += 1) {
+        for (const [name, withoutKeys] of smallCalls) {
+          const withKeys = largeCalls.get(name) ?? withoutKeys;
           const early = round % 2 === 0 ? await cpuMsOf(large, withKeys) : undefined;
           const pair = [await cpuMsOf(small, withoutKeys), early ?? (await cpuMsOf(large, withKeys))] as const;
-          if (round > 0) pairs.push(pair);
+          // Round 0 warms up both members.
+          if (round > 0) samples.set(name, [...(samples.get(name) ?? []), pair]);
         }
+      }
+      for (const [name, pairs] of samples) {
         const medianOf = (side: 0 | 1): string => spreadOf(pairs.map((pair) => pair[side])).median.toFixed(2);
         const { median, min, max } = spreadOf(pairs.map(([without, loaded]) => loaded / without));
         rows.push([name, medianOf(0), medianOf(1), `${median.toFixed(2)} (${min.toFixed(2)}-${max.toFixed(2)})`]);
