@@ -125,7 +125,8 @@ it('a StatefulSet reinstalled with fewer pods removes the extra members, which c
   await scaleTo(3);
   await expect.poll(() => readiness(0)).toMatch(/\[-\]members failed: .*q-3, q-4/);
   await expect.poll(() => readiness(0), { timeout: 15_000 }).toContain('check passed');
-  expect(await voters()).toEqual(['q-0', 'q-1', 'q-2']);
+  // Raft uses a configuration once it is appended, and the member list changes only when it is applied.
+  await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);
 
   await scaleTo(4);
   expect(await pods.get(3)?.done).toBe('removed');

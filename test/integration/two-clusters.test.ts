@@ -2,6 +2,7 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, describe, it, type TestContext } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
@@ -107,8 +108,9 @@ async function read(server: RunningServer): Promise<string | undefined> {
   return found?.text();
 }
 
+/** Uses Status, because a member that has just joined is still a learner, which lists no members. */
 const clusterOf = async (server: RunningServer) =>
-  (await callMember(server, memberList, { linearizable: false })).header?.clusterId;
+  (await callMember(server, MaintenanceDefinition.methods.status, {})).header?.clusterId;
 const metrics = async (base?: string): Promise<string> => (await fetch(`${base}/metrics`)).text();
 
 beforeAll(async () => {
