@@ -70,12 +70,16 @@ export const leases: View = async (request) => {
   const { response } = await request.cluster.admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
   const search = request.text('search').toLowerCase();
   const all = search === '' ? response.leases : response.leases.filter(({ ID }) => formatLeaseId(ID).includes(search));
-  const { rows, pages } = paged(request, all);
+  // The response is ordered by expiry only on the leader, which alone knows the time left.
+  const { rows, pages } = paged(
+    request,
+    all.toSorted((a, b) => (a.ID < b.ID ? -1 : 1)),
+  );
   const list = await leaseTable(
     request,
     rows.map(({ ID }) => ID),
     {
-      title: `${pluralize(all.length, 'lease')}, the earliest expiry first`,
+      title: `${pluralize(all.length, 'lease')}, by ID`,
       pages,
       empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
       example: 'quoratectl leases grant 60',

@@ -159,6 +159,15 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     },
   );
 
+  it('orders leases by ID, because a follower does not know when they expire', async () => {
+    const { server, call } = await start();
+    const client = await connect(server);
+    const ids: string[] = [];
+    for (let count = 1; count <= 12; count += 1) ids.push((await client.lease.grant({ ttl: count * 60_000 })).id);
+    expect(firstColumns(await call('view/leases'))).toEqual({ '12 leases, by ID': ids.toSorted() });
+    await client.close();
+  });
+
   it('names the cluster, counts the objects, and has no actions while it is read-only', async () => {
     const { call } = await start({ console: 'read-only', 'initial-cluster-token': 'payments' });
     const response = await call('view/key', { key: 'k' });
