@@ -20,7 +20,7 @@ import {
   usesWorker,
 } from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
-import { CLIENT_NAME_HEADER, encodeClientName } from '#common/client-name.js';
+import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/client-name.js';
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
 import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
@@ -58,8 +58,6 @@ import { namespaceFrom } from './wire/key-range.js';
 import { WorkerKeeper } from './calls/renewer/worker-keeper.js';
 
 const TIMEOUT_MS = 5_000;
-/** The limit of the `name` option. Members accept 128 bytes, and the client appends a space and a random suffix. */
-const NAME_BYTES_MAX = 111;
 const NAME_WORDS = 2;
 /** Placeholder address of an in-process member. */
 const IN_PROCESS = 'in-process:1';
@@ -295,7 +293,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     openStreams.resetHistory(change.revision);
   };
   const instance = options.name ?? `${hostname()} ${process.pid}`;
-  const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortened(instance)) };
+  const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortClientName(instance)) };
   const renewerData = { addresses, tls, auth: options.auth, proxy: options.proxy, identity };
   return {
     rotation,
@@ -360,7 +358,7 @@ export async function openCaller(deps: SharedDeps, options: ConnectOptions, left
   const { signal, connectTimeout = TIMEOUT_MS } = options;
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
-  const clientName = `${shortened(deps.instance)} ${randomId(deps.random, NAME_WORDS)}`;
+  const clientName = `${shortClientName(deps.instance)} ${randomId(deps.random, NAME_WORDS)}`;
   const session = new SessionCaller({ ...deps, clientName });
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
   if (opening === 'session') return { caller: session, isExactlyOnce: true };
@@ -434,11 +432,4 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
       return { ...stats };
     },
   });
-}
-
-/** Truncates the name to NAME_BYTES_MAX bytes. */
-function shortened(name: string): string {
-  let short = name;
-  while (Buffer.byteLength(short) > NAME_BYTES_MAX) short = short.slice(0, -1);
-  return short;
 }

@@ -16,3 +16,17 @@ export function decodeClientName(value: unknown): string {
     .toString()
     .replaceAll(/\p{Cc}/gu, '?');
 }
+
+/** Members accept 128 bytes as the name of a session, and the client appends a space and a random suffix. */
+const NAME_BYTES_MAX = 111;
+
+/** Returns the start of a client's name that its session and streams carry. It never ends within a character. */
+export function shortClientName(name: string): string {
+  const bytes = Buffer.alloc(NAME_BYTES_MAX);
+  return bytes.toString('utf8', 0, bytes.write(name));
+}
+
+/** Returns the client's name in the metadata of a lock. The run of a schedule appends its time to the name. */
+export function clientNameIn(metadata: string): string {
+  return metadata.replace(/ \d{4}-\d\d-\d\dT[\d:.]+Z$/, '');
+}

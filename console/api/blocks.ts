@@ -1,5 +1,5 @@
 /** Builds the blocks of a screen, and makes the text in them safe to read. */
-import { formatBytes, formatDuration, oneLine } from '../../ctl/inspect/index.js';
+import { clientNameIn, formatBytes, formatDuration, oneLine } from '../../ctl/inspect/index.js';
 import type { Action, Block, Cell, Filter, Notice, Route, Table, Text, Tone } from '../protocol.js';
 import type { Request } from './request.js';
 
@@ -90,7 +90,7 @@ export function code(text: string | Uint8Array, to?: Route): Text {
 export function clientLink(label: string | Uint8Array): Text | null {
   const name = Buffer.from(label).toString();
   if (name === '') return null;
-  return code(label, { screen: 'client', name: name.replace(/ \d{4}-\d\d-\d\dT[\d:.]+Z$/, '') });
+  return code(label, { screen: 'client', name: clientNameIn(name) });
 }
 
 export function state(tone: Tone, text: string): Text {

@@ -1,5 +1,5 @@
 /** The screens of clients: their sessions and watches, and what one client holds and awaits. */
-import { formatSize, lockKinds, splitFullName } from '../../ctl/inspect/index.js';
+import { formatSize, lockKinds, shortClientName, splitFullName } from '../../ctl/inspect/index.js';
 import type { ClientLock, MemberWatches, SessionFacts } from '../../server/http/console/console-port.js';
 import type { Block, Table } from '../protocol.js';
 import { clientLink, code, duration, notice, PAGE_ROWS, paged, pageLinks, state, table } from './blocks.js';
@@ -22,12 +22,12 @@ export const clients: View = async (request) => {
 
 export const client: View = async (request) => {
   const { access } = request;
-  const name = request.required('name');
-  const locks = access.locksOf(name, OWNED_MAX);
+  const name = shortClientName(request.required('name'));
+  const locks = await access.locksOf(name, OWNED_MAX);
   const held = locks.filter(({ token }) => token > 0);
   const awaited = locks.filter(({ token }) => token === 0);
   return {
-    title: name,
+    title: request.text('name'),
     parents: access.isRoot ? [{ text: 'Clients', to: { screen: 'clients' } }] : [],
     blocks: [
       ...(locks.length < OWNED_MAX ? [] : [notice('neutral', `Only the first ${OWNED_MAX} locks are listed.`)]),

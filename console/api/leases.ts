@@ -3,7 +3,19 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { Failure, formatLeaseId, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
 import type { LeaseFacts } from '../../server/http/console/console-port.js';
 import type { Action, Cell, Table } from '../protocol.js';
-import { buttons, clientLink, code, duration, facts, LIST_REFRESH_MS, paged, table, type TableSpec } from './blocks.js';
+import {
+  buttons,
+  clientLink,
+  code,
+  duration,
+  facts,
+  LIST_REFRESH_MS,
+  PAGE_ROWS,
+  paged,
+  pageLinks,
+  table,
+  type TableSpec,
+} from './blocks.js';
 import { type Act, encodeName, type Request, type View } from './request.js';
 
 /** How long to wait for the leader, which alone knows the time left. Without a response, the rest is still shown. */
@@ -67,24 +79,20 @@ export async function leaseTable(
 }
 
 export const leases: View = async (request) => {
-  const { response } = await request.cluster.admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
   const search = request.text('search').toLowerCase();
-  const all = search === '' ? response.leases : response.leases.filter(({ ID }) => formatLeaseId(ID).includes(search));
-  // The response is ordered by expiry only on the leader, which alone knows the time left.
-  const { rows, pages } = paged(
-    request,
-    all.toSorted((a, b) => (a.ID < b.ID ? -1 : 1)),
-  );
-  const list = await leaseTable(
-    request,
-    rows.map(({ ID }) => ID),
-    {
-      title: `${pluralize(all.length, 'lease')}, by ID`,
-      pages,
-      empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
-      example: 'quoratectl leases grant 60',
-    },
-  );
+  // Only the leader could order the leases by the time left.
+  const ids = await request.access.searchLeases({
+    from: request.text('from') === '' ? undefined : parseLeaseId('from', request.text('from')),
+    matches: (id) => search === '' || formatLeaseId(id).includes(search),
+    limit: PAGE_ROWS + 1,
+  });
+  const next = ids[PAGE_ROWS];
+  const list = await leaseTable(request, ids.slice(0, PAGE_ROWS), {
+    title: 'Leases by ID',
+    pages: pageLinks(request, next === undefined ? undefined : formatLeaseId(next)),
+    empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
+    example: 'quoratectl leases grant 60',
+  });
   return {
     title: 'Leases',
     filters: [{ name: 'search', label: 'Lease ID' }],

@@ -103,7 +103,7 @@ async function searchPage(request: Request, order: keyof typeof ORDERS): Promise
   const { admin, namespace } = request.cluster;
   const latin1 = (text: string): string => Buffer.from(text).toString('latin1');
   const search = { prefix: latin1(namespace), part: latin1(request.text('search')), limit: MATCHES_MAX };
-  const names = request.access.searchLocks(search);
+  const names = await request.access.searchLocks(search);
   const found: Queue[] = [];
   for (const name of names)
     for (const queue of (await readGrantPage(admin, { name: Buffer.from(name, 'latin1') }, namespace)).queues)

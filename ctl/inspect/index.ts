@@ -1,4 +1,5 @@
 /** The part of quoratectl that the web console uses: views of a cluster, with their errors and text formats. */
+export { clientNameIn, shortClientName } from '#common/client-name.js';
 export { formatDuration } from '../core/duration.js';
 export type { Exit } from '../core/exit.js';
 export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
@@ -41,7 +42,7 @@ export { type Group, readUsage, shareText, type Size } from './key-usage.js';
 export { type Entry, readRange } from './keys.js';
 export { formatLeaseId, parseLeaseId } from './leases.js';
 export { findMember } from './members.js';
-export { partitionSets, rangesText } from './partitions.js';
+export { type PartitionSetInfo, partitionSets, rangesText } from './partitions.js';
 export {
   type DeadLetterRepair,
   type QueueDetails,

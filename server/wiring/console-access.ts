@@ -7,7 +7,6 @@ import { byteStringFrom } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { messageOf, QuorateError } from '../lib/quorate-error.js';
-import { parseRenewerLabel } from '../lib/renewer-label.js';
 import type { AuthMember } from '../member/auth/auth-member.js';
 import { type Diagnosis, RENEWALS_MAX } from '../member/diagnosis/diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
@@ -24,7 +23,7 @@ import type { Action } from '../state/auth/authorize.js';
 import { authorizeAtEntry } from '../state/auth/entry-rules.js';
 import type { Caller } from '../state/model/caller.js';
 import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
-import { locksOfClient, mayReadLock, searchLocks } from './console-locks.js';
+import { leasesRenewedBy, locksOfClient, mayReadLock, searchLeases, searchLocks } from './console-search.js';
 
 export interface ConsoleSources {
   readonly name: string;
@@ -54,21 +53,12 @@ const SESSION_SUFFIX = / [\da-f]{16}$/;
 export async function performTask(sources: ConsoleSources, task: DelegatedTask): Promise<DelegateReply> {
   const { member, diagnosis, watchCalls } = sources;
   if (task.transferTo !== 0n) await member.admin.moveLeader(task.transferTo);
-  const leases = task.client === '' ? task.leases : leasesRenewedBy(sources.node, task.client);
+  const leases = task.client === '' ? task.leases : await leasesRenewedBy(sources, task.client, RENEWALS_MAX);
   return {
     renewals: diagnosis.renewals(leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
     watches: task.watches ? watchCalls.slowest(WATCH_STREAMS_MAX) : [],
     load: task.load ? [...diagnosis.loadHistory()] : [],
   };
-}
-
-function leasesRenewedBy(node: RaftNode, client: string): readonly bigint[] {
-  const found: bigint[] = [];
-  for (const { id } of node.machine.leases.all()) {
-    if (found.length === RENEWALS_MAX) break;
-    if (parseRenewerLabel(node.timedLease(id)?.renewedBy ?? '').client === client) found.push(id);
-  }
-  return found;
 }
 
 export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTransport): ConsoleDeps['open'] {
@@ -139,11 +129,11 @@ export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTrans
 
 type StateReaders = Pick<
   ConsoleAccess,
-  'counts' | 'mayWrite' | 'mayRevoke' | 'searchLocks' | 'locksOf' | 'lease' | 'sessions'
+  'counts' | 'mayWrite' | 'mayRevoke' | 'searchLocks' | 'searchLeases' | 'locksOf' | 'lease' | 'sessions'
 >;
 
 /** The functions that only read this member's state machine. */
-function stateReaders({ node, member: { recipes } }: ConsoleSources, caller: Caller): StateReaders {
+function stateReaders({ node, clock, member: { recipes } }: ConsoleSources, caller: Caller): StateReaders {
   const may = (action: Action): boolean => node.machine.authorize(caller, action) === undefined;
   return {
     counts() {
@@ -152,7 +142,7 @@ function stateReaders({ node, member: { recipes } }: ConsoleSources, caller: Cal
       if (!may(ADMINISTER)) return { members };
       const { grants, leases, sessions, liveKeyCount: keys } = machine;
       return {
-        ...{ members, keys, locks: grants.names().length, leases: leases.size, clients: sessions.openCount },
+        ...{ members, keys, locks: grants.nameCount, leases: leases.size, clients: sessions.openCount },
         ...{ schedules: recipes.count('cron/'), services: recipes.count('registry/'), feeds: recipes.count('feed/') },
         ...{ partitions: recipes.count('partitions/'), queues: recipes.count('queue/') },
       };
@@ -163,8 +153,9 @@ function stateReaders({ node, member: { recipes } }: ConsoleSources, caller: Cal
       const action = { kind: 'leaseRevoke', id } as const;
       return may(action) && authorizeAtEntry(node.machine, caller, action) === undefined;
     },
-    searchLocks: (search) => searchLocks(node.machine, caller, search),
-    locksOf: (client, limit) => locksOfClient(node.machine, caller, byteStringFrom(Buffer.from(client)), limit),
+    searchLocks: (search) => searchLocks({ node, clock }, caller, search),
+    searchLeases: (search) => searchLeases({ node, clock }, caller, search),
+    locksOf: (client, limit) => locksOfClient({ node, clock }, caller, client, limit),
     lease: (id) => leaseFacts(node, caller, id),
     sessions(from, limit, client) {
       assertAllowed(node, caller, ADMINISTER);

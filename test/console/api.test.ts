@@ -159,12 +159,30 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     },
   );
 
-  it('orders leases by ID, because a follower does not know when they expire', async () => {
+  it('shows one screen for a client whose name is longer than sessions and streams carry', async () => {
+    const { server, call } = await start();
+    const client = await connect(server, { name: 'ü'.repeat(70) });
+    await client.mutex('a').acquire();
+    const short = 'ü'.repeat(55);
+    for (const name of ['ü'.repeat(70), short])
+      expect(firstColumns(await call('view/client', { name }))).toMatchObject({
+        Holds: ['mutex/a'],
+        Sessions: [short],
+      });
+    await client.close({ timeout: 0 });
+  });
+
+  it('pages leases by ID, and skips none if an earlier one ends', async () => {
     const { server, call } = await start();
     const client = await connect(server);
-    const ids: string[] = [];
-    for (let count = 1; count <= 12; count += 1) ids.push((await client.lease.grant({ ttl: count * 60_000 })).id);
-    expect(firstColumns(await call('view/leases'))).toEqual({ '12 leases, by ID': ids.toSorted() });
+    const leases = await Promise.all(Array.from({ length: 120 }, () => client.lease.grant({ ttl: 600_000 })));
+    const ids = leases.map(({ id }) => id).toSorted();
+    const listed = async (params = {}) => Object.values(firstColumns(await call('view/leases', params)))[0];
+    expect(await listed()).toEqual(ids.slice(0, 50));
+    const [{ pages }] = screenIn(await call('view/leases')).blocks as [Table];
+    await leases.find(({ id }) => id === ids[0])?.revoke();
+    expect(await listed(pages[0]?.to)).toEqual(ids.slice(50, 100));
+    expect(await listed({ search: ids[110]?.slice(2).toUpperCase() })).toEqual([ids[110]]);
     await client.close();
   });
 
@@ -202,7 +220,8 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       ['view/locks', { namespace: 'n'.repeat(9_000) }, 400, 'has 9009 characters, and the limit is 8192'],
       ['view/constructor', {}, 404, 'there is no view'],
       ['view/locks', { order: 'x' }, 400, 'order must be one of name, waiters, oldest'],
-      ['view/leases', { from: '-1' }, 400, 'from must be a whole number'],
+      ['view/clients', { from: '-1' }, 400, 'from must be a whole number'],
+      ['view/leases', { from: '-1' }, 400, 'from must be a hexadecimal ID'],
       ['action/delete-key', { key: 'k' }, 400, 'the parameter revision is missing'],
       ['action/edit-key', { key: 'k', revision: '1', encoding: 'hex', value: 'f' }, 400, 'pairs of hexadecimal digits'],
       ['action/restore-key', { key: 'k', revision: '1', source: '0' }, 404, 'did not exist at revision 0'],

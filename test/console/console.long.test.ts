@@ -129,7 +129,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     partitions: /orders\s+16\s+2/,
     queues: /mail\s+3\s+0\s+1\s+1\s+1/,
     feeds: /search\s+products\/\s+\w+/,
-    leases: /leases, by ID/,
+    leases: /Leases by ID[^]*[\da-f]{16}/,
     clients: /worker-1[^]*Watch streams[^]*127\.0\.0\.1/,
     events: /leader-known/,
     lock: /Holders[^]*api-2[^]*Waiters[^]*worker-1[^]*Former holders[^]*api-1[^]*released/,

@@ -49,9 +49,11 @@ export interface ConsoleAccess {
   mayWrite(range: { readonly key: Buffer; readonly rangeEnd: Buffer }): boolean;
   mayRevoke(lease: bigint): boolean;
   /** Returns up to `limit` names of readable locks that start with `prefix` and contain `part`. */
-  searchLocks(search: { prefix: ByteString; part: ByteString; limit: number }): readonly ByteString[];
+  searchLocks(search: LockSearch): Promise<readonly ByteString[]>;
+  /** Returns the lowest `limit` IDs of the readable leases that match, starting at `from`. */
+  searchLeases(search: LeaseSearch): Promise<readonly bigint[]>;
   /** Returns up to `limit` readable locks that the client of this name holds or awaits. */
-  locksOf(client: string, limit: number): readonly ClientLock[];
+  locksOf(client: string, limit: number): Promise<readonly ClientLock[]>;
   /** Fetches the leases that the client of this name renews from the leader. Needs the root role. */
   leasesOf(client: string): Promise<readonly bigint[]>;
   /** Fetches a member's load in the last hour. It is empty if the member does not respond or runs an older release. */
@@ -68,6 +70,18 @@ export interface ConsoleAccess {
   watches(): Promise<readonly MemberWatches[]>;
   /** Makes the leader transfer its leadership, whichever member that is. Needs the root role. */
   transferLeadership(to: bigint): Promise<void>;
+}
+
+export interface LockSearch {
+  readonly prefix: ByteString;
+  readonly part: ByteString;
+  readonly limit: number;
+}
+
+export interface LeaseSearch {
+  readonly from: bigint | undefined;
+  readonly matches: (id: bigint) => boolean;
+  readonly limit: number;
 }
 
 export interface FormerHolder {

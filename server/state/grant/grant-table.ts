@@ -52,7 +52,16 @@ export type GrantRecord = Extract<StateWrite, { readonly kind: 'grantClock' | 'p
 /** The read-only part of the table, for code outside apply. */
 export type GrantView = Pick<
   GrantTable,
-  'clock' | 'size' | 'needsClusterTime' | 'queue' | 'names' | 'find' | 'isCurrent' | 'onLease' | 'namesOnLease'
+  | 'clock'
+  | 'size'
+  | 'nameCount'
+  | 'needsClusterTime'
+  | 'queue'
+  | 'names'
+  | 'find'
+  | 'isCurrent'
+  | 'onLease'
+  | 'namesOnLease'
 >;
 
 export class GrantTable {
@@ -80,6 +89,10 @@ export class GrantTable {
   /** The number of holders, waiters, and lost holders that still block their lock (lock-delay). */
   get size(): number {
     return this.#attempts.size + this.#delayed.size;
+  }
+  /** The number of locks that have a holder or waiter. */
+  get nameCount(): number {
+    return this.#queues.size;
   }
   /**
    * Whether advancing the replicated clock to `timeMs` would start or end a lock-delay: the period for which a lock

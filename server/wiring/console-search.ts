@@ -1,0 +1,123 @@
+/**
+ * Searches the locks and leases for the web console, within the permissions of one user. No index serves these searches,
+ * so they keep only their result and yield to the event loop after each slice.
+ */
+import { clientNameIn, shortClientName } from '#common/client-name.js';
+import type { ClientLock, LeaseSearch, LockSearch } from '../http/console/console-port.js';
+import { countLeading } from '../lib/binary-search.js';
+import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
+import type { Clock } from '../lib/clock.js';
+import { parseRenewerLabel } from '../lib/renewer-label.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { Caller } from '../state/model/caller.js';
+import { exclusiveEnd, prefixKeyRange } from '../state/model/key-range.js';
+import type { StateMachine } from '../state/state-machine.js';
+
+export const SLICE_ITEMS = 2_000;
+
+export interface SearchDeps {
+  readonly node: Pick<RaftNode, 'machine' | 'timedLease'>;
+  readonly clock: Pick<Clock, 'defer'>;
+}
+
+export function mayReadLock(machine: StateMachine, caller: Caller, key: ByteString): boolean {
+  return machine.authorize(caller, { kind: 'readGrants', key, rangeEnd: '' }) === undefined;
+}
+
+export async function searchLocks(
+  { node: { machine }, clock }: SearchDeps,
+  caller: Caller,
+  { prefix, part, limit }: LockSearch,
+): Promise<readonly ByteString[]> {
+  const found: ByteString[] = [];
+  await visitInSlices(clock, lockNames(machine, prefix), (name) => {
+    if (name.includes(part) && mayReadLock(machine, caller, name)) found.push(name);
+    return found.length < limit;
+  });
+  return found;
+}
+
+/** `client` is a result of `shortClientName`. */
+export async function locksOfClient(
+  { node: { machine }, clock }: SearchDeps,
+  caller: Caller,
+  client: string,
+  limit: number,
+): Promise<readonly ClientLock[]> {
+  const start = byteStringFrom(Buffer.from(client));
+  const isOwn = (metadata: ByteString): boolean =>
+    metadata.startsWith(start) && shortClientName(clientNameIn(bytesFrom(metadata).toString())) === client;
+  const found: ClientLock[] = [];
+  await visitInSlices(clock, lockNames(machine, ''), (name) => {
+    const { granted = [], waiting = [] } = machine.grants.queue(name) ?? {};
+    for (const { metadata, barsUntilMs, token, place, lease, grantedMs, cameMs } of [...granted, ...waiting]) {
+      if (!isOwn(metadata) || barsUntilMs > 0 || !mayReadLock(machine, caller, name)) continue;
+      const ageMs = machine.sessions.timeMs - (token > 0 ? grantedMs : cameMs);
+      if (found.push({ name, token, place, lease, ageMs }) === limit) return false;
+    }
+    return true;
+  });
+  return found;
+}
+
+/** A lease outside the page costs only a comparison of IDs. A sorted index would cost memory for every lease. */
+export async function searchLeases(
+  { node: { machine }, clock }: SearchDeps,
+  caller: Caller,
+  { from, matches, limit }: LeaseSearch,
+): Promise<readonly bigint[]> {
+  const found: bigint[] = [];
+  let highest: bigint | undefined;
+  await visitInSlices(clock, machine.leases.all(), ({ id }) => {
+    if ((highest !== undefined && id >= highest) || (from !== undefined && id < from)) return true;
+    if (!matches(id) || machine.authorize(caller, { kind: 'readLease', id }) !== undefined) return true;
+    const place = countLeading(found.length, (at) => (found[at] ?? id) < id);
+    // A lease that is revoked and granted again between two slices is visited twice.
+    if (found[place] !== id) found.splice(place, 0, id);
+    if (found.length > limit) found.pop();
+    highest = found[limit - 1];
+    return true;
+  });
+  return found;
+}
+
+/** Only the leader knows which client has renewed a lease. The caller must have the root role. */
+export async function leasesRenewedBy(
+  { node, clock }: SearchDeps,
+  client: string,
+  limit: number,
+): Promise<readonly bigint[]> {
+  const found: bigint[] = [];
+  await visitInSlices(clock, node.machine.leases.all(), ({ id }) => {
+    if (parseRenewerLabel(node.timedLease(id)?.renewedBy ?? '').client === client) found.push(id);
+    return found.length < limit;
+  });
+  return found;
+}
+
+/** Iterates over the names under `prefix`. The iterator stays valid while locks are acquired and released. */
+function* lockNames({ grants }: StateMachine, prefix: ByteString): Generator<ByteString> {
+  const end = exclusiveEnd(prefixKeyRange(prefix));
+  for (let from = prefix; ; ) {
+    const names = grants.names(from, end, SLICE_ITEMS);
+    yield* names;
+    if (names.length < SLICE_ITEMS) return;
+    from = `${names.at(-1)}\0`;
+  }
+}
+
+/** Visits the items until `visit` returns false. */
+async function visitInSlices<Item>(
+  clock: SearchDeps['clock'],
+  items: Iterator<Item>,
+  visit: (item: Item) => boolean,
+): Promise<void> {
+  const visitSlice = (): boolean => {
+    for (let count = 0; count < SLICE_ITEMS; count += 1) {
+      const next = items.next();
+      if (next.done === true || !visit(next.value)) return false;
+    }
+    return true;
+  };
+  while (visitSlice()) await new Promise<void>((resolve) => clock.defer(resolve));
+}
