@@ -4,6 +4,7 @@ import {
   feeds as feedRecipe,
   feedStateText,
   listRecipe,
+  type PartitionSetInfo,
   partitionSets,
   queues as queueRecipe,
   rangesText,
@@ -119,10 +120,17 @@ export const partitions = listView(partitionSets, {
   },
 });
 
-export const partitionSet = detailView(partitionSets, 'Partitions', (request, set) => [
+const NO_WORKERS = { count: 0, workers: [], unowned: [], orphaned: [], isTruncated: false };
+/** A finding links to a set whose workers have all died, although such a set has no keys. */
+const anyPartitionSet: Recipe<PartitionSetInfo> = {
+  ...partitionSets,
+  read: async (scope, name) => (await partitionSets.read(scope, name)) ?? { name, ...NO_WORKERS },
+};
+
+export const partitionSet = detailView(anyPartitionSet, 'Partitions', (request, set) => [
   facts({
-    Partitions: set.count,
-    Unowned: rangesText(set.unowned),
+    Partitions: set.count || 'unknown',
+    Unowned: set.workers.length === 0 ? state('warning', 'all') : rangesText(set.unowned),
     Orphaned: rangesText(set.orphaned.map(({ index }) => index)),
   }),
   table({

@@ -22,6 +22,12 @@ export interface RecipeObject {
   readonly prefix: ByteString;
 }
 
+/** Splits the prefix of an object whose layout has this directory. */
+export function recipeObject(directory: string, prefix: ByteString): RecipeObject {
+  const nameAt = prefix.lastIndexOf('/', prefix.length - 2) + 1;
+  return { namespace: prefix.slice(0, nameAt - directory.length), name: prefix.slice(nameAt, -1), prefix };
+}
+
 export interface RecipeObjects {
   /** In key order. A program that writes keys of the same form also creates an object, so readers check the values. */
   readonly objects: readonly RecipeObject[];
@@ -83,10 +89,7 @@ export class RecipeIndex {
     // Omitted objects may fit now. Waiting for half of the room keeps a full index from scanning again and again.
     const hasRoomAgain = indexed > INDEXED_OBJECTS_MAX / 2 && prefixes.size <= INDEXED_OBJECTS_MAX / 2;
     if (this.#built === undefined || (section.hasOmissions && hasRoomAgain)) this.#rebuild();
-    const objects = [...prefixes].sort().map((prefix) => {
-      const nameAt = prefix.lastIndexOf('/', prefix.length - 2) + 1;
-      return { namespace: prefix.slice(0, nameAt - directory.length), name: prefix.slice(nameAt, -1), prefix };
-    });
+    const objects = [...prefixes].sort().map((prefix) => recipeObject(directory, prefix));
     if (section.overlong !== undefined && !this.#hasKeys(section.overlong)) section.overlong = undefined;
     return {
       objects,

@@ -3,13 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Client } from '../../client/index.js';
 import { requirePeer } from '../harness/etcd.js';
+import { everyTenSeconds, failWith, stageDeadWorker, stageStuckWork } from './incidents.js';
 import { hang, inBackground, startTimedMember } from './timed-member.js';
 
 const value = z.string();
-const everyTenSeconds = { rule: '*/10 * * * * *', timezone: 'UTC' };
-const fail = (): never => {
-  throw new Error('disk `full`');
-};
+const fail = failWith('disk `full`');
 
 async function stageIncidents({ client, clock }: Awaited<ReturnType<typeof startTimedMember>>): Promise<void> {
   const [app, other] = [await client('app'), await client('other')];
@@ -21,16 +19,7 @@ async function stageIncidents({ client, clock }: Awaited<ReturnType<typeof start
   await app.queue('idle', { value }).add('ready');
   await app.queue('idle', { value }).add('due', { delay: 1_000 });
   await app.queue('idle', { value }).add('later', { delay: 3_600_000 });
-  await app.kv.put('p/1', '');
-  inBackground(app.feed('search', { prefix: 'p/' }).consume(({ kind }) => (kind === 'events' ? hang() : undefined)));
-  await app.kv.put('partitions/orders/owners/1', 'left by another program');
-  inBackground(app.partitions('orders', { count: 2 }).run(() => undefined));
-  await app.mutex('100%41').acquire();
-  await other.mutex('price').acquire();
-  inBackground(app.mutex('price').acquire());
-  inBackground(other.mutex('100%41').acquire());
-  await clock.advance(1_000);
-  await app.kv.delete('p/1');
+  await stageStuckWork(app, other, clock, '100%41');
   await clock.advance(60_000);
 }
 
@@ -81,6 +70,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
 
   it('is shown only to users who may read it', async () => {
     const member = await startTimedMember();
+    await stageDeadWorker(await member.client('app'), 'abandoned');
     await stageIncidents(member);
     await member.enableAuth({
       shop: ['read', 'shop/'],
@@ -92,7 +82,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
       await member.toolsOf('part'),
       await member.toolsOf('outsider'),
     ];
-    expect(await shop.findings()).toHaveLength(7);
+    expect(await shop.findings()).toHaveLength(8);
     expect(JSON.stringify(await shop.screen('locks', { namespace: 'shop/' }))).toContain('Possible deadlock');
     expect(JSON.stringify(await shop.screen('overview'))).toContain('shop/queue/mail');
     // The feed's state would reveal a change under a prefix that this user may not read.
@@ -178,6 +168,30 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     expect(await findings()).toEqual([]);
     await clock.advance(10_000);
     expect(await findings()).toMatchObject([{ code: 'schedule-overdue', subjects: [{ name: 'shop/cron/report' }] }]);
+  });
+
+  it('is reported for a partition set whose last worker died, until a worker has run again', async () => {
+    const { client, clock, findings, screen, metrics } = await startTimedMember();
+    const app = await client('app');
+    await stageDeadWorker(app, 'orders');
+    await clock.advance(20_000);
+    expect(await findings()).toEqual([]);
+    await clock.advance(20_000);
+    const name = 'shop/partitions/orders';
+    expect(await findings()).toMatchObject([
+      { code: 'partitions-unowned', what: expect.stringMatching(/4 partitions .* worker-9/), subjects: [{ name }] },
+    ]);
+    expect(JSON.stringify(await screen('partition-set', { name }))).toContain('no workers');
+    expect(await metrics()).toContain('quorate_work_stuck_items{problem="partitions-unowned"} 4\n');
+    inBackground(app.partitions('orders', { count: 4 }).run(() => undefined));
+    await clock.advance(1_000);
+    expect(await findings()).toEqual([]);
+    await stageDeadWorker(app, 'orders');
+    await clock.advance(40_000);
+    expect(await findings()).toEqual([]);
+    await app.close();
+    await clock.advance(40_000);
+    expect(await findings()).toEqual([]);
   });
 
   it('is cut to 50 problems of a kind, with a hint', async () => {

@@ -74,11 +74,13 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   'partitions-unowned': {
     subject: 'partition-set',
-    describe: ({ name, short, word, count, age }) => ({
+    describe: ({ name, short, word, count, client, age }) => ({
       headline: `${short} has ${pluralize(count, 'unowned partition')}`,
-      what: `no worker has owned ${pluralize(count, 'partition')} of ${name} for ${age}`,
+      what: `no worker has owned ${pluralize(count, 'partition')} of ${name} for ${age}${client && `: the lease of its last worker, on ${client}, expired`}`,
       effect: 'the work of these partitions is not being done',
-      advice: `check the workers, which \`quoratectl partitions show ${word}\` lists. Free an orphaned partition with \`quoratectl partitions release ${word} INDEX\``,
+      advice: client
+        ? 'start a worker. If the set is no longer used, this finding ends after a day'
+        : `check the workers, which \`quoratectl partitions show ${word}\` lists. Free an orphaned partition with \`quoratectl partitions release ${word} INDEX\``,
     }),
   },
 };

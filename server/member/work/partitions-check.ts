@@ -6,12 +6,16 @@ const PARTITIONS_MAX = 4_096;
 /** How long workers may reserve partitions for a missing worker. The member does not know their `rebalanceDelay`. */
 const RESERVED_MS = 300_000;
 
-/** A set whose workers have all stopped has no keys, so it cannot be checked. */
+export function isPartitionCount(count: unknown): count is number {
+  return typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
+}
+
+/** Checks a set that has workers. `AbandonedSets` reports a set whose workers have all died. */
 export function checkPartitions(state: WorkState, prefix: ByteString): readonly Problem[] {
   const workers = keysUnder(state, `${prefix}workers/`, PARTITIONS_MAX).filter(({ lease }) => lease !== 0n);
   const [oldest] = workers.toSorted((a, b) => a.createRevision - b.createRevision);
   const { count, expected } = fieldsOf(oldest?.value);
-  if (oldest === undefined || typeof count !== 'number' || count > PARTITIONS_MAX) return [];
+  if (oldest === undefined || !isPartitionCount(count)) return [];
   const leases = new Set(workers.map(({ lease }) => lease));
   const graceMs = typeof expected === 'number' && workers.length < expected ? RESERVED_MS : STUCK_MS;
   const { keys } = state.machine.keyIndex;

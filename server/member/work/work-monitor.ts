@@ -11,6 +11,7 @@ import { type Caller, MEMBER } from '../../state/model/caller.js';
 import { prefixKeyRange, singleKeyRange } from '../../state/model/key-range.js';
 import type { RevisionTimes } from '../maintenance/revision-times.js';
 import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.js';
+import { AbandonedSets } from './abandoned-sets.js';
 import { FeedCheck } from './feed-check.js';
 import { checkPartitions } from './partitions-check.js';
 import { checkQueue, JOB_STATES } from './queue-check.js';
@@ -22,7 +23,7 @@ const SLICE_MS = 2;
 export const REPORTS_MAX = 8;
 
 export interface WorkMonitorDeps {
-  readonly node: Pick<RaftNode, 'machine' | 'isServing'>;
+  readonly node: Pick<RaftNode, 'machine' | 'isServing' | 'onEvents'>;
   readonly recipes: Pick<RecipeIndex, 'ready' | 'list'>;
   readonly times: Pick<RevisionTimes, 'ageOf'>;
   readonly clock: Clock;
@@ -50,10 +51,12 @@ export interface WorkQuery {
 export class WorkMonitor {
   readonly #deps: WorkMonitorDeps;
   readonly #feeds = new FeedCheck();
+  readonly #abandoned: AbandonedSets;
   #reports = 0;
 
   constructor(deps: WorkMonitorDeps) {
     this.#deps = deps;
+    this.#abandoned = new AbandonedSets(deps.node);
   }
 
   /** Checks the objects of which the caller may read all keys. Rejects with TOO_MANY_REQUESTS at the limit of reports. */
@@ -85,7 +88,8 @@ export class WorkMonitor {
         return checkQueue(state, object.prefix, clock.wallTime());
       },
     };
-    const stuck: StuckWork[] = [];
+    const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
+    const stuck = feed === undefined ? this.#abandoned.check(current()).filter(({ prefix }) => mayRead(prefix)) : [];
     let isComplete = true;
     const { machine } = node;
     let sliceEnd = clock.now() + SLICE_MS;
@@ -99,7 +103,7 @@ export class WorkMonitor {
           sliceEnd = clock.now() + SLICE_MS;
         }
         if (!mayRead(object.prefix)) continue;
-        for (const problem of check({ machine: node.machine, ageOf: (at) => times.ageOf(at) }, object))
+        for (const problem of check(current(), object))
           if (problem.reveals === undefined || mayReveal(object, problem.reveals))
             stuck.push({ ...problem, ...object });
       }

@@ -333,7 +333,10 @@ export interface StuckWork {
   count: number;
   /** A lower bound of the time for which the runs, jobs, changes or partitions have been affected. */
   ageMs: bigint;
-  /** The name of the client that ran the schedule or consumes the feed. Empty if there is none. */
+  /**
+   * The name of the client that ran the schedule, consumes the feed, or was the last worker of a partition set that has
+   * none left. May be empty.
+   */
   client: string;
   /** The error of the newest failed run, or of the first dead letter. May be empty. */
   error: string;

@@ -1,0 +1,59 @@
+/**
+ * Remembers the partition sets whose last worker lost its lease. All keys of a set are leased, so the state has no trace
+ * of such a set. A worker that stops gracefully revokes its lease, and its set is not reported.
+ */
+import { layoutPattern, PARTITIONS_LAYOUT } from '#common/recipe-layouts.js';
+import type { ByteString } from '../../lib/bytes.js';
+import type { RaftNode } from '../../node/raft-node.js';
+import type { Event } from '../../state/model/result.js';
+import { type RecipeObject, recipeObject } from '../recipe-index.js';
+import { isPartitionCount } from './partitions-check.js';
+import { countUnder, fieldsOf, type Problem, STUCK_MS, textOf, type WorkState } from './work-state.js';
+
+/** Beyond this many sets, the oldest is forgotten. */
+export const ABANDONED_SETS_MAX = 200;
+/** After this time, a set counts as no longer used. It has no key that an operator could delete to end the finding. */
+const REPORTED_MS = 24 * 3_600_000;
+/** Longer keys are ignored, because the prefix of a set keeps its whole key in memory. */
+const KEY_BYTES_MAX = 1_024;
+const WORKER_KEY = layoutPattern({ ...PARTITIONS_LAYOUT, keys: 'workers/[^/]+' });
+
+interface DeadWorker extends Pick<Problem, 'count' | 'client'> {
+  readonly revision: number;
+}
+
+export class AbandonedSets {
+  /** The sets in which the last change of the workers was an expiry, by prefix, oldest first. */
+  readonly #sets = new Map<ByteString, DeadWorker>();
+
+  constructor(node: Pick<RaftNode, 'onEvents'>) {
+    node.onEvents(
+      (events) => {
+        for (const event of events) if (event.cause === 'leaseExpired' || this.#sets.size > 0) this.#observe(event);
+      },
+      () => this.#sets.clear(),
+    );
+  }
+
+  check(state: WorkState): readonly (Problem & RecipeObject)[] {
+    return [...this.#sets].flatMap(([prefix, { revision, ...worker }]) => {
+      const ageMs = state.ageOf(revision);
+      if (ageMs >= REPORTED_MS || countUnder(state, `${prefix}workers/`) > 0) this.#sets.delete(prefix);
+      if (ageMs < STUCK_MS || !this.#sets.has(prefix)) return [];
+      return [{ code: 'partitions-unowned', ageMs, ...worker, ...recipeObject(PARTITIONS_LAYOUT.directory, prefix) }];
+    });
+  }
+
+  #observe({ kv: { key }, prevKv, cause, revision }: Event): void {
+    if (key.length > KEY_BYTES_MAX || !key.includes('/workers/')) return;
+    const prefix = WORKER_KEY.exec(key)?.[1];
+    if (prefix === undefined) return;
+    this.#sets.delete(prefix);
+    if (cause !== 'leaseExpired') return;
+    const { name, count } = fieldsOf(prevKv?.value);
+    if (!isPartitionCount(count)) return;
+    this.#sets.set(prefix, { revision: revision.main, count, client: textOf(name) || 'unnamed' });
+    const [oldest = prefix] = this.#sets.keys();
+    if (this.#sets.size > ABANDONED_SETS_MAX) this.#sets.delete(oldest);
+  }
+}
