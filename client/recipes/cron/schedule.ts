@@ -7,6 +7,7 @@ import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
+import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
 import { type Attempt, readScheduleState, type CurrentSpec } from './schedule-state.js';
 import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
@@ -154,7 +155,8 @@ export class Schedule implements AsyncDisposable {
         if (signal.aborted || isQuorateError(error, 'CLOSED')) return;
         failures += 1;
         this.#warn('failed and will retry', error);
-        const pauseMs = Math.min(BACKOFF_BASE_MS * 2 ** failures, SLEEP_MS_MAX) + backoffMs(failures, random);
+        const maxMs = isAlarm(error) ? ALARM_PAUSE_MS : SLEEP_MS_MAX;
+        const pauseMs = Math.min(BACKOFF_BASE_MS * 2 ** failures, maxMs) + backoffMs(failures, random);
         await pause(clock, pauseMs, signal).catch(() => undefined);
       }
     }

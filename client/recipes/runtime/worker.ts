@@ -242,13 +242,18 @@ function sendUntilDone<Result>(
   return outlastAlarms(deps, name, signal, () => withRetries(deps, { signal, retryIf: isTransient }, request));
 }
 
+/** Whether the cluster has refused a write because of an alarm or a full heap. */
+export function isAlarm(error: unknown): boolean {
+  return isQuorateError(error, 'NO_SPACE') || isQuorateError(error, 'CORRUPT');
+}
+
 async function outlastAlarms<Result>(
   deps: WorkDeps,
   name: string,
   signal: AbortSignal,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
-  const retryIf = ({ code }: QuorateError): boolean => !signal.aborted && (code === 'NO_SPACE' || code === 'CORRUPT');
+  const retryIf = (error: QuorateError): boolean => !signal.aborted && isAlarm(error);
   const onRetry = ({ message }: QuorateError): number => {
     deps.logger.warn(`${name} waits for an alarm to be cleared: ${message}`);
     return ALARM_PAUSE_MS;

@@ -20,6 +20,20 @@ async function withBacklog(jobs: number) {
 }
 
 describe('during a NOSPACE alarm', () => {
+  it('a schedule pauses, and resumes within seconds after a long alarm has cleared', async () => {
+    const { cluster, client } = await startWithClients();
+    let runs = 0;
+    await client.cron('report', { rule: '* * * * * *', timezone: 'UTC' }, () => void (runs += 1));
+    await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
+    await cluster.advance(10_000);
+    runs = 0;
+    await cluster.advance(130_000);
+    expect(runs).toBe(0);
+    await changeAlarm(cluster, 'DEACTIVATE', 'NOSPACE');
+    await cluster.advance(10_000);
+    expect(runs).toBeGreaterThan(0);
+  });
+
   it('a new queue consumer can run, retry and write the results of jobs, but adding a job fails', async () => {
     const { cluster, client, queue } = await withBacklog(3);
     const runs: number[] = [];
