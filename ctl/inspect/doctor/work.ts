@@ -31,7 +31,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
       headline: `schedule ${short} is overdue`,
       what: `no instance has started the schedule ${name}, whose next run has been due for ${age}`,
       effect: 'the job is not being done',
-      advice: `start an instance. If the schedule is no longer used: \`quoratectl cron rm ${word}\``,
+      advice: `start an instance, or check the log of a running one: an alarm pauses schedules. If the schedule is no longer used: \`quoratectl cron rm ${word}\``,
     }),
   },
   'run-hung': {
@@ -66,7 +66,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
     describe: ({ name, short, word, client, age }) => ({
       headline: `feed ${short} is stalled`,
       what: `changes have waited for the feed ${name} for ${age}: ${client ? `its consumer ${client} has not finished a batch` : 'it has no consumer'}`,
-      effect: 'the destination of the feed is out of date, and its cursor holds back compaction',
+      effect:
+        'the destination of the feed is out of date. Once the changes are compacted, the consumer needs a new snapshot',
       advice: client
         ? 'check that process, and restart it if its function hangs. If its batches are only slow, set a lower batchSize'
         : `start a consumer. If the feed is no longer used: \`quoratectl feeds reset ${word}\``,
