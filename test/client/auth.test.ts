@@ -86,6 +86,7 @@ it('PERMISSION_DENIED names the user, the operation and the key range', async ()
   expect(await detailOf(alice.kv.list({ prefix: 'b' }))).toBe(
     'the user "alice" may not read all keys that begin with "b"',
   );
+  expect(await detailOf(alice.kv.list({ prefix: '' }))).toBe('the user "alice" may not read all keys');
   const mixed = alice
     .txn()
     .if(cmp('a1').exists())

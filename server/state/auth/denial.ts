@@ -63,7 +63,7 @@ function writing(range: KeyRange, readsOld: boolean): readonly Need[] {
 function formatRange(range: KeyRange): string {
   const { key, rangeEnd } = range;
   if (isSingleKey(range)) return `the key ${quoted(key)}`;
-  if (rangeEnd === FROM_KEY_ON) return `all keys from ${quoted(key)} on`;
+  if (rangeEnd === FROM_KEY_ON) return key <= '\0' ? 'all keys' : `all keys from ${quoted(key)} on`;
   const last = key.length - 1;
   const isPrefix = rangeEnd === key.slice(0, last) + String.fromCharCode(key.charCodeAt(last) + 1);
   return isPrefix
