@@ -5,6 +5,7 @@
 import type { Clock } from '../lib/clock.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import type { NodeObserver } from '../node/node-deps.js';
+import { lossCause } from '../member/diagnosis/loss-cause.js';
 import type { Command, Stamp } from '../state/model/command.js';
 import type { Applied } from '../state/model/result.js';
 import { WINDOW_REPLIES } from '../state/session/session-limits.js';
@@ -71,7 +72,7 @@ export class ClusterStats implements NodeObserver {
     this.#countTime(command, applied.outcome.ok, now - this.#begunAt);
     this.events += applied.events.length;
     this.#countLeases(applied, leads);
-    if (applied.grantNames !== undefined) this.#grants.applied(command, applied.writes, now, leads);
+    if (applied.grantNames !== undefined) this.#grants.applied(lossCause(command, stamp), applied.writes, now, leads);
     if (leads) this.#countRefusal(command, applied);
     if (leads && command.kind === 'changeMember' && command.change === 'promote') this.promotions += 1;
   }

@@ -5,9 +5,9 @@
  */
 import type { ByteString } from '../lib/bytes.js';
 import { type Clock, wallTimeOf } from '../lib/clock.js';
+import type { LossCause } from '../member/diagnosis/loss-cause.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import { groupOf, keepRare } from '../stats/lock-groups.js';
-import type { Command } from '../state/model/command.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
@@ -52,7 +52,7 @@ interface Times {
 interface FormerHolder extends Pick<GrantEntry, 'metadata' | 'token'> {
   readonly from: number;
   readonly to: number;
-  readonly end: Exclude<GrantEndCause, 'gave_up'> | 'revoked';
+  readonly end: LossCause | 'released';
 }
 
 interface Ended {
@@ -107,13 +107,13 @@ export class GrantStats {
    * Tracks the locks that one command acquired or released. Every member applies the command, so `isCounted` is true
    * only on the leader, and sums over all members count each lock once.
    */
-  applied(command: Command, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
+  applied(loss: LossCause | undefined, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
     for (const write of writes) {
-      if (write.kind === 'deleteGrant') this.#ended(write.place, command, now, isCounted);
+      if (write.kind === 'deleteGrant') this.#ended(write.place, loss, now, isCounted);
       else if (write.kind === 'putGrant') {
         const { place, token, barsUntilMs } = write.entry;
         // The holder has lost the lock. Its entry remains only to block other requests until the lock-delay ends.
-        if (barsUntilMs > 0) this.#ended(place, command, now, isCounted);
+        if (barsUntilMs > 0) this.#ended(place, loss, now, isCounted);
         else if (token === 0) this.#enqueued(write.entry, now);
         else if (!this.#held.has(place)) this.#granted(write.entry, now, isCounted);
       }
@@ -169,13 +169,13 @@ export class GrantStats {
     if (isCounted) this.waits[kind].add((now - since) / 1000);
   }
 
-  #ended(place: number, command: Command, now: number, isCounted: boolean): void {
+  #ended(place: number, loss: LossCause | undefined, now: number, isCounted: boolean): void {
     const held = this.#held.get(place);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
-    if (held !== undefined)
-      this.#remember({ held, until: now, end: command.kind === 'leaseRevoke' ? 'revoked' : releaseCause(command) });
+    if (held !== undefined) this.#remember({ held, until: now, end: loss ?? 'released' });
     if (!isKnown || !isCounted) return;
-    this.ended[held === undefined ? 'gave_up' : releaseCause(command)] += 1;
+    const cause = loss === 'expired' || loss === 'forced' ? loss : 'released';
+    this.ended[held === undefined ? 'gave_up' : cause] += 1;
     if (held !== undefined) this.holds[held.kind].add((now - held.since) / 1000);
   }
 
@@ -192,11 +192,6 @@ export class GrantStats {
 function distributions(): Readonly<Record<GrantKind, Histogram>> {
   const empty = (): Histogram => new Histogram(SECONDS);
   return { mutex: empty(), rw_lock: empty(), semaphore: empty(), election: empty() };
-}
-
-function releaseCause({ kind }: Command): Exclude<GrantEndCause, 'gave_up'> {
-  if (kind === 'leaseExpire') return 'expired';
-  return kind === 'grantForce' ? 'forced' : 'released';
 }
 
 function classifyGrant({ names: [name = ''], mode, capacity }: GrantEntry): GrantKind {

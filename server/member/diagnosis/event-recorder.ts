@@ -3,10 +3,10 @@ import type { Clock } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
+import type { CommandOrigin } from '../../node/apply/state-listeners.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
 import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
-import type { Caller } from '../../state/model/caller.js';
 import type { AlarmType, AuthChange, Command } from '../../state/model/command.js';
 import type { Applied, MemberInfo } from '../../state/model/result.js';
 import { PeriodicTask } from '../periodic-task.js';
@@ -14,7 +14,8 @@ import type { CatchUp } from './catch-up.js';
 import type { ClusterEvents, EventOrigin } from './cluster-events.js';
 import type { Contact, Contacts } from './contacts.js';
 import { durationText, nameIn } from './format.js';
-import { type LossCause, LostLocks } from './lost-locks.js';
+import { lossCause } from './loss-cause.js';
+import { LostLocks } from './lost-locks.js';
 
 export interface EventRecorderDeps {
   readonly node: Pick<
@@ -51,12 +52,6 @@ const RECORDED_COMMANDS = [
   'leaseExpire',
   'leaseRevoke',
 ] as const;
-
-const LOSS_CAUSES: Partial<Readonly<Record<Command['kind'], LossCause>>> = {
-  leaseExpire: 'expired',
-  leaseRevoke: 'revoked',
-  grantForce: 'forced',
-};
 
 const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
   enable: 'authentication was enabled',
@@ -104,8 +99,8 @@ export class EventRecorder extends PeriodicTask {
         this.#membersChanged(node.machine.members(), true);
       },
     );
-    node.stateListeners.onApplied(RECORDED_COMMANDS, (command, applied, caller, index) =>
-      this.#applied(command, applied, caller, index),
+    node.stateListeners.onApplied(RECORDED_COMMANDS, (command, applied, origin) =>
+      this.#applied(command, applied, origin),
     );
   }
 
@@ -194,15 +189,14 @@ export class EventRecorder extends PeriodicTask {
   #applied(
     command: Command,
     { outcome, writes, isReplay, lostGrants }: Applied,
-    caller: Caller,
-    logIndex: LogIndex,
+    { caller, stamp, index: logIndex }: CommandOrigin,
   ): void {
     const { node, events, nameOf, catchUp } = this.#deps;
     if (!outcome.ok || isReplay === true) return;
     const origin = { logIndex, user: node.machine.auth.userOf(caller)?.name ?? '' };
     if (command.kind === 'changeMember') this.#memberOrigins.set(command.id, origin);
     if (catchUp.isLate(logIndex)) return;
-    const cause = LOSS_CAUSES[command.kind];
+    const cause = lossCause(command, stamp);
     if (cause !== undefined && lostGrants !== undefined) this.#lostLocks.add(lostGrants, cause, origin);
     if (command.kind === 'changeAuth') {
       events.add('users-changed', AUTH_CHANGES[command.change.kind], { ...origin, names: namesIn(command.change) });

@@ -9,14 +9,13 @@ import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { groupOf } from '../../stats/lock-groups.js';
 import type { ClusterEvents, EventOrigin } from './cluster-events.js';
 import { durationText } from './format.js';
+import type { LossCause } from './loss-cause.js';
 
 export interface LostLocksDeps {
   readonly events: ClusterEvents;
   readonly clock: Pick<Clock, 'now'>;
   readonly logger: Pick<Logger, 'warn'>;
 }
-
-export type LossCause = 'expired' | 'revoked' | 'forced';
 
 const TEXTS: Readonly<Record<LossCause, string>> = {
   expired: 'a lock or leadership ended, because its lease expired',

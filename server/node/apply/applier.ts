@@ -163,7 +163,7 @@ export class Applier {
     for (const events of byRevision(applied.events)) this.#deps.publish(events);
     if (applied.grantNames !== undefined) this.#deps.changes.grantsChanged(applied.grantNames);
     if (command.kind === 'changeAuth') this.#deps.changes.authChanged();
-    this.#deps.changes.applied(command, applied, caller, entry.index);
+    this.#deps.changes.applied(command, applied, { caller, stamp, index: entry.index });
     if (applied.isReplay !== true) this.#deps.leases.applied(entry.index, command, applied);
     this.#deps.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
   }

@@ -2,10 +2,17 @@
 import type { ByteString } from '../../lib/bytes.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
-import type { Command } from '../../state/model/command.js';
+import type { Command, Stamp } from '../../state/model/command.js';
 import type { Applied } from '../../state/model/result.js';
 
-type AppliedListener = (command: Command, applied: Applied, caller: Caller, index: LogIndex) => void;
+/** The user and session that sent a command, and its place in the log. */
+export interface CommandOrigin {
+  readonly caller: Caller;
+  readonly stamp: Stamp | undefined;
+  readonly index: LogIndex;
+}
+
+type AppliedListener = (command: Command, applied: Applied, origin: CommandOrigin) => void;
 
 export class StateListeners {
   readonly #byName = new Map<ByteString, Set<() => void>>();
@@ -33,8 +40,8 @@ export class StateListeners {
     for (const kind of kinds) this.#onApplied.set(kind, listener);
   }
 
-  applied(command: Command, applied: Applied, caller: Caller, index: LogIndex): void {
-    this.#onApplied.get(command.kind)?.(command, applied, caller, index);
+  applied(command: Command, applied: Applied, origin: CommandOrigin): void {
+    this.#onApplied.get(command.kind)?.(command, applied, origin);
   }
 
   grantsChanged(names: readonly ByteString[]): void {

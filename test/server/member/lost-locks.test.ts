@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogFields } from '../../../server/lib/logger.js';
 import { ClusterEvents, EVENTS_MAX, LOCK_EVENTS_MAX } from '../../../server/member/diagnosis/cluster-events.js';
 import { LostLocks, NAMED_PER_GROUP_MAX } from '../../../server/member/diagnosis/lost-locks.js';
+import { lossCause } from '../../../server/member/diagnosis/loss-cause.js';
 import { GrantStats } from '../../../server/metrics/grant-stats.js';
 import { NOBODY } from '../../../server/state/model/caller.js';
 import type { Command } from '../../../server/state/model/command.js';
@@ -164,7 +165,8 @@ describe('LostLocks', () => {
 it('the former holders of a lock keep a loss through routine releases and a storm of other losses', () => {
   const machine = StateMachine.create({ members: [] });
   const stats = new GrantStats({ now: () => 0, wallTime: () => 0 });
-  const apply = (command: Command): void => stats.applied(command, machine.apply(command).writes, 0, true);
+  const apply = (command: Command): void =>
+    stats.applied(lossCause(command, undefined), machine.apply(command).writes, 0, true);
   const hold = (id: bigint, name: string): void => {
     apply({ kind: 'leaseGrant', id, ttlMs: 1_000 });
     apply(acquire(`a${id}`, id, { names: [name], metadata: `client-${id}` }));

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest';
+import { requirePeer } from '../harness/etcd.js';
+import { inBackground, startTimedMember } from './timed-member.js';
+
+it.runIf(requirePeer('quorate'))(
+  'a lock counts as lost if an operator revokes its lease, and not if its client closes',
+  async () => {
+    const { client, clock, ctl, screen } = await startTimedMember();
+    const app = await client('app', '');
+    const lease = await app.lease.grant({ ttl: 60_000 });
+    await app.mutex('taken').acquire({ lease });
+    await app.mutex('routine').acquire();
+    inBackground(app.feed('routine', { prefix: 'p/' }).consume(() => undefined));
+    await clock.advance(1_000);
+    await ctl('leases', 'revoke', lease.id);
+    await app.close();
+    const { output } = await ctl('events');
+    expect(output).toMatch(/grant-revoked.*mutex\/taken/);
+    expect(output).not.toContain('routine');
+    const ends = { 'mutex/taken': 'lease revoked', 'mutex/routine': 'released', 'feed/routine': 'released' };
+    for (const [name, end] of Object.entries(ends))
+      expect(JSON.stringify(await screen('lock', { name }))).toContain(`"text":"${end}"`);
+  },
+);
