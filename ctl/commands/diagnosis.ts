@@ -13,6 +13,7 @@ import type { Finding, Level } from '../inspect/doctor/finding.js';
 import { collectClusterView } from '../inspect/doctor/collect.js';
 import { UNDIALABLE } from '../inspect/doctor/quorum.js';
 import { retentionText } from '../inspect/doctor/space.js';
+import { mergeEvents } from '../inspect/events.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Output } from '../output/output.js';
@@ -106,17 +107,15 @@ const LAST_EVENTS = 10;
 function evidence(view: ClusterView): string {
   const { members, collectedAt } = view;
   const history = retentionText(members);
-  const all = members
-    .flatMap(({ name, events }) => events.map((event) => ({ ...event, by: name })))
-    .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs);
+  const all = mergeEvents(members);
   // Compactions and lost locks can be frequent, and would displace an alarm or an election.
   const isFrequent = (kind: string): boolean => kind === 'history-compacted' || kind.startsWith('grant');
   const newest = new Map(all.map((event) => [event.kind, event]));
   const happened = all
     .filter((event) => !isFrequent(event.kind) || newest.get(event.kind) === event)
     .slice(-LAST_EVENTS);
-  const events = happened.map(({ wallTimeMs, by, text }) =>
-    oneLine(`${new Date(wallTimeMs).toISOString()} ${by}: ${text}`),
+  const events = happened.map(({ wallTimeMs, members: seenBy, text }) =>
+    oneLine(`${new Date(wallTimeMs).toISOString()} ${seenBy.toSorted().join()}: ${text}`),
   );
   return [
     `Member status at ${new Date(collectedAt).toISOString()}:`,

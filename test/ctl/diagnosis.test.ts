@@ -39,6 +39,14 @@ it('quoratectl status queries each member directly if the endpoint is a load bal
   expect(JSON.parse(output).members[0]).toMatchObject({ name: 'a', role: 'leader', address });
 });
 
+it('quoratectl doctor prints an event once, and keeps the events of each member in JSON', async () => {
+  members = await FakeMembers.start(three());
+  const environment = { QUORATE_ENDPOINTS: members.addresses[0] ?? '' };
+  expect((await runCtl(['doctor'], { environment })).output).toMatch(/Recent events:\n\S+ a,b,c: a leads in term 3\n$/);
+  const { output } = await runCtl(['doctor', '-o', 'json'], { environment });
+  expect(JSON.parse(output).members).toMatchObject(Array(3).fill({ events: [{ kind: 'leader-known' }] }));
+});
+
 describe('quoratectl top', () => {
   const total = (name: string, ended: bigint, ms: number, more = {}) => ({ name, ended, timed: ended, ms, ...more });
   const busy = three({
@@ -222,7 +230,7 @@ it('quoratectl corrects displayed times for the clock skew of each member', asyn
         },
         events: [
           ...[50, 40, 30].map((minutes) => ({ agoMs: 2 * hour + minutes * MINUTE_MS, ...lost })),
-          { agoMs: 2 * hour + 20 * MINUTE_MS, kind: 'leader-known', text: 'this member leads in term 3' },
+          { agoMs: 2 * hour + 20 * MINUTE_MS, kind: 'leader-known', text: 'this member leads in term 4' },
         ],
       },
     }),
@@ -231,7 +239,7 @@ it('quoratectl corrects displayed times for the clock skew of each member', asyn
   const { output } = await runCtl(['doctor'], { environment });
   expect(output).toMatch(/a has been the leader for 2\dm/);
   expect(output).toContain('the leader was lost 3 times in the last hour');
-  expect(output.trimEnd()).toMatch(/this member leads in term 3$/);
+  expect(output.trimEnd()).toMatch(/a: a leads in term 4$/);
   const top = await runCtl(['top', '--times', '1', '--interval', '100ms'], { environment });
   const ended = /\S+T\S+Z/.exec(top.output.slice(top.output.indexOf('put')))?.[0] ?? '';
   expect(Math.abs(Date.parse(ended) - Date.now())).toBeLessThan(MINUTE_MS);
