@@ -1,13 +1,14 @@
 /** The screens of cron schedules. */
 import type { PastRun } from '../../client/index.js';
-import { Failure, listSchedules, openSchedule } from '../../ctl/inspect/index.js';
+import { displayedState, Failure, listSchedules, openSchedule, readCurrentRun } from '../../ctl/inspect/index.js';
 import type { Action, Cell, Tone } from '../protocol.js';
 import { code, duration, facts, gapNotice, LIST_REFRESH_MS, NAMESPACE_FILTER, paged, state, table } from './blocks.js';
 import type { Act, Request, View } from './request.js';
 
-const TONES: Readonly<Record<PastRun['state'], Tone>> = {
+const TONES: Readonly<Record<PastRun['state'] | 'waiting', Tone>> = {
   succeeded: 'good',
   running: 'neutral',
+  waiting: 'neutral',
   overlapped: 'warning',
   missed: 'warning',
   failed: 'critical',
@@ -16,7 +17,7 @@ const TONES: Readonly<Record<PastRun['state'], Tone>> = {
 /** A run counts as overdue after this time. It exceeds the time for which the list may be out of date. */
 const OVERDUE_MS = 15_000;
 
-const runState = ({ state: name }: PastRun): Cell => state(TONES[name], name);
+const runState = (name: keyof typeof TONES | undefined): Cell | undefined => name && state(TONES[name], name);
 
 function nextRun(next: Date | undefined): Cell | undefined {
   if (next === undefined) return undefined;
@@ -40,8 +41,8 @@ export const schedules: View = async (request) => {
       Rule: ({ rule }) => (rule === undefined ? 'set by node-cron' : code(rule)),
       'Time zone': ({ timezone }) => timezone,
       'Next run': ({ next }) => nextRun(next),
-      'Last run': ({ lastRun }) => lastRun && runState(lastRun),
-      By: ({ lastRun }) => lastRun && code(lastRun.by),
+      'Last run': ({ currentRun, lastRun }) => runState((currentRun ?? lastRun)?.state),
+      By: ({ currentRun, lastRun }) => lastRun && code((currentRun ?? lastRun).by),
       Failures: ({ failures }) => failures,
     },
   });
@@ -51,15 +52,16 @@ export const schedules: View = async (request) => {
 
 async function open(request: Request) {
   const fullName = request.required('name');
-  const { client, name } = await openSchedule(request.cluster, fullName);
+  const { client, namespace, name } = await openSchedule(request.cluster, fullName);
   const info = (await client.schedules.list()).find((one) => one.name === name);
   if (info === undefined) throw new Failure('notFound', `there is no schedule ${JSON.stringify(fullName)}`);
-  return { fullName, info, schedules: client.schedules };
+  return { fullName, namespace, info, schedules: client.schedules };
 }
 
 export const schedule: View = async (request) => {
-  const { fullName, info, schedules: api } = await open(request);
+  const { fullName, namespace, info, schedules: api } = await open(request);
   const { rows, pages } = paged(request, await api.history(info.name));
+  const current = await readCurrentRun(request.cluster, namespace, info.name);
   const args = { name: fullName, namespace: request.cluster.namespace };
   const run: Action = {
     ...{ name: 'run-schedule', label: 'Run now', args, question: `Run ${fullName} now?` },
@@ -72,7 +74,7 @@ export const schedule: View = async (request) => {
   const spans = rows.toReversed().map((one) => {
     const from = (one.startedAt ?? one.scheduledAt).getTime();
     return {
-      lane: one.state,
+      lane: displayedState(one, current),
       from,
       to: one.endedAt?.getTime() ?? (one.state === 'running' ? Date.now() : from),
       tone: TONES[one.state],
@@ -97,7 +99,7 @@ export const schedule: View = async (request) => {
         empty: 'The schedule has not run yet.',
         columns: {
           Scheduled: ({ scheduledAt }) => ({ at: scheduledAt.getTime() }),
-          State: runState,
+          State: (one) => runState(displayedState(one, current)),
           Attempt: ({ attempt }) => attempt,
           By: ({ by }) => code(by),
           Delay: ({ lateMs }) => duration(lateMs),

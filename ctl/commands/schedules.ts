@@ -1,6 +1,13 @@
 /** `cron ls`, `cron history`, `cron trigger` and `cron rm`. */
-import type { PastRun, ScheduleInfo } from '@quorate/client';
-import { listSchedules, openSchedule } from '../inspect/schedules.js';
+import type { PastRun } from '@quorate/client';
+import {
+  type CurrentRun,
+  displayedState,
+  type ListedSchedule,
+  listSchedules,
+  openSchedule,
+  readCurrentRun,
+} from '../inspect/schedules.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';
@@ -8,13 +15,13 @@ import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
-const columns: readonly Column<ScheduleInfo>[] = [
+const columns: readonly Column<ListedSchedule>[] = [
   { title: 'NAME', of: ({ name }) => name },
   { title: 'RULE', of: ({ rule }) => rule ?? '(of node-cron)' },
   { title: 'ZONE', of: ({ timezone }) => timezone },
   { title: 'NEXT', of: ({ next }) => nextText(next) },
-  { title: 'LAST RUN', of: ({ lastRun }) => (lastRun === undefined ? 'none yet' : runText(lastRun)) },
-  { title: 'BY', of: ({ lastRun }) => lastRun?.by },
+  { title: 'LAST RUN', of: ({ currentRun, lastRun }) => runText(currentRun ?? lastRun) },
+  { title: 'BY', of: ({ currentRun, lastRun }) => (currentRun ?? lastRun)?.by },
   { title: 'FAILURES', of: ({ failures }) => failures },
 ];
 
@@ -25,8 +32,9 @@ function nextText(next: Date | undefined): string {
   return ms < -1_000 ? `overdue for ${formatDuration(-ms)}` : `in ${formatDuration(Math.max(0, ms))}`;
 }
 
-function runText({ state, scheduledAt }: PastRun): string {
-  return `${state} ${formatDuration(Math.max(0, Date.now() - scheduledAt.getTime()))} ago`;
+function runText(run: CurrentRun | undefined): string {
+  if (run === undefined) return 'none yet';
+  return `${run.state} ${formatDuration(Math.max(0, Date.now() - run.scheduledAt.getTime()))} ago`;
 }
 
 export const ls: Command = async ({ output, cluster }) => {
@@ -36,14 +44,15 @@ export const ls: Command = async ({ output, cluster }) => {
 };
 
 export const history: Command = async ({ args, cluster }) => {
-  const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
+  const { client, namespace, name } = await openSchedule(await cluster(), args[0] ?? '');
   const rows = await client.schedules.history(name);
   if (rows.length === 0) throw new Failure('notFound', `no runs found for the schedule ${JSON.stringify(name)}`);
+  const current = await readCurrentRun(await cluster(), namespace, name);
   return listView({
     rows,
     columns: [
       { title: 'SCHEDULED FOR', of: ({ scheduledAt }) => scheduledAt.toISOString() },
-      { title: 'STATE', of: ({ state }) => state },
+      { title: 'STATE', of: (run) => displayedState(run, current) },
       { title: 'ATTEMPT', of: ({ attempt }) => attempt },
       { title: 'BY', of: ({ by }) => by },
       { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : formatDuration(lateMs)) },

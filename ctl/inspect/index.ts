@@ -54,5 +54,5 @@ export {
 } from './queues.js';
 export { prefixRange, singleKey } from './ranges.js';
 export { listRecipe, type Recipe, type Scope, withRecipe } from './recipes.js';
-export { listSchedules, openSchedule } from './schedules.js';
+export { displayedState, listSchedules, openSchedule, readCurrentRun } from './schedules.js';
 export { type ServiceInfo, services } from './services.js';
