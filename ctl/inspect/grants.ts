@@ -55,9 +55,27 @@ export interface Grants {
   readonly member: string;
 }
 
-/** Lists the queues of the selected namespace, or of every namespace if none is selected. */
-export function listQueues({ admin, namespace }: ClusterAccess, serializable: boolean): Promise<Grants> {
-  return readGrants(admin, prefixRange(Buffer.from(namespace)), serializable, namespace);
+/** Lists the queues of the selected namespace, or all queues that the user may read if none is selected. */
+export async function listQueues({ admin, namespace }: ClusterAccess, serializable: boolean): Promise<Grants> {
+  const whole = readGrants(admin, prefixRange(Buffer.from(namespace)), serializable, namespace);
+  if (namespace !== '') return whole;
+  return (await whole.catch(ignore('PERMISSION_DENIED'))) ?? readPermittedQueues(admin, serializable);
+}
+
+/** Reads the queues that the user may read, sorted by name. Members of older releases deny the request. */
+async function readPermittedQueues(admin: Admin, serializable: boolean): Promise<Grants> {
+  const byName = new Map<string, Queue>();
+  let member = '';
+  // `skipDenied` does not apply to the order by name. These orders return the queues with holders and with waiters.
+  for (const order of [GrantOrder.OLDEST, GrantOrder.MOST_AWAITED]) {
+    for (let after: Buffer | undefined = Buffer.alloc(0); after !== undefined; ) {
+      const page = await readGrantPage(admin, { order, after, serializable, skipDenied: true });
+      for (const queue of page.queues) byName.set(queue.fullName.toString('latin1'), queue);
+      member = page.member;
+      after = page.next;
+    }
+  }
+  return { queues: [...byName.values()].sort((a, b) => a.fullName.compare(b.fullName)), member };
 }
 
 /** Reads the queues of a range of full names, or all queues. The returned names are relative to `namespace`. */
@@ -110,10 +128,14 @@ export async function findQueues(
   serializable = false,
 ): Promise<Grants> {
   const names = [...kinds.map((kind) => `${kind}/${name}`), ...(name.includes('/') ? [name] : [])];
-  const found = await Promise.all(
-    names.map((full) => readGrants(admin, singleKey(Buffer.from(namespace + full)), serializable, namespace)),
+  const reads = names.map((full) =>
+    readGrants(admin, singleKey(Buffer.from(namespace + full)), serializable, namespace),
   );
+  const results = await Promise.all(reads.map((read) => read.catch(ignore('PERMISSION_DENIED'))));
+  const found = results.filter((grants) => grants !== undefined);
   const queues = found.flatMap((grants) => grants.queues).filter(isInUse);
+  // A user with one prefix may read only some of the names. A denial is thrown only if no other name matches.
+  if (queues.length === 0) await Promise.all(reads);
   return { queues, member: found[0]?.member ?? '' };
 }
 
