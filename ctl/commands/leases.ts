@@ -35,7 +35,8 @@ export const ls: Command = async ({ cluster }) => {
     rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
   }
   return listView({
-    rows,
+    // The response is ordered by expiry only on the leader, and every keepalive changes that order.
+    rows: rows.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
     columns: [
       { title: 'LEASE', of: ({ id }) => id },
       { title: 'LEFT', of: ({ remainingSeconds }) => ttlText(remainingSeconds) },

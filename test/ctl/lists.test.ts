@@ -1,0 +1,69 @@
+/** The rows of `cron ls`, `locks ls`, `elections ls` and `leases ls`, and their order. */
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { describe, expect, it } from 'vitest';
+import { hang, inBackground, startTimedMember, tablesOf } from '../console/timed-member.js';
+import { requirePeer } from '../harness/etcd.js';
+
+describe.runIf(requirePeer('quorate'))('quoratectl', () => {
+  it.each([
+    { overlap: 'forbid', keep: 100 },
+    { overlap: 'queue', keep: 100 },
+    // The later runs push the record of the hung run out of the history.
+    { overlap: 'queue', keep: 2 },
+  ] as const)('cron ls and the console show a hung run instead of its successor, with %o', async (policy) => {
+    const { client, clock, ctl, json, screen } = await startTimedMember();
+    const options = { rule: '*/10 * * * * *', timezone: 'UTC', ...policy };
+    let scheduledAt = '';
+    const first = await (await client('worker 1')).cron('db/sync', options, (run) => {
+      scheduledAt = run.scheduledAt.toISOString();
+      return hang();
+    });
+    await clock.advance(15_000);
+    inBackground(first.close({ timeout: Infinity }));
+    await (await client('worker 2')).cron('db/sync', options, hang);
+    await clock.advance(56_000);
+
+    expect((await ctl('cron', 'ls')).output).toMatch(/running \w+ ago +worker 1 /);
+    expect(await json('cron', 'ls', '--namespace=shop/')).toMatchObject([
+      { currentRun: { scheduledAt, by: 'worker 1' }, lastRun: { by: 'worker 2' } },
+    ]);
+    expect(JSON.stringify(tablesOf(await screen('schedules')))).toMatch(/running.*worker 1/);
+    const name = 'shop/cron/db/sync';
+    expect((await ctl('cron', 'history', name)).output).toMatch(/waiting +1 +worker 2/);
+    expect(JSON.stringify(tablesOf(await screen('schedule', { name })))).toContain('waiting');
+  });
+
+  it('lists and shows the locks and elections of a user with one prefix, without --namespace', async () => {
+    const { client, clock, enableAuth, toolsOf } = await startTimedMember();
+    const [own, other] = [await client('api'), await client('other', 'hidden/')];
+    // More than one page, and the oldest lock has the last name.
+    const names = Array.from({ length: 1_001 }, (_, place) => `a${1_000 + place}`);
+    for (const one of [own, other]) {
+      await one.mutex('stock').acquire();
+      inBackground(one.election('boss').lead(hang, { value: 'ann' }));
+    }
+    inBackground((await client('waiter')).mutex('stock').acquire());
+    await clock.advance(30_000);
+    await Promise.all(names.map((name) => own.mutex(name).acquire()));
+    await enableAuth({ ann: ['read', 'shop/'] });
+    const { ctl } = await toolsOf('ann');
+    const raw = (line: string) => ctl(...line.split(' '), '-o', 'raw');
+
+    const output = [...names, 'stock'].map((name) => `shop/mutex/${name}\n`).join('');
+    expect(await raw('elections ls')).toMatchObject({ code: 0, output: 'shop/election/boss\n' });
+    expect(await raw('locks ls')).toMatchObject({ code: 0, output });
+    expect(await raw('elections show shop/election/boss')).toMatchObject({ code: 0, output: 'ann\n' });
+    expect((await ctl('locks', 'show', 'shop/mutex/stock')).output).toContain('1 waiter');
+    for (const line of ['locks ls --namespace hidden/', 'locks show hidden/mutex/stock', 'locks show stock'])
+      expect((await raw(line)).errors, line).toContain('lacks permission');
+  });
+
+  it('leases ls orders by ID, whatever the order in which the member returns the leases', async () => {
+    const { client, ctl } = await startTimedMember();
+    const { rpc } = (await client('api')).admin;
+    for (const [place, ID] of [16n, -1n, 2n].entries())
+      await rpc.write(LeaseDefinition, 'leaseGrant', { ID, TTL: BigInt(60 + place) });
+    const { output } = await ctl('leases', 'ls', '-o', 'raw');
+    expect(output).toBe('0000000000000002\n0000000000000010\nffffffffffffffff\n');
+  });
+});
