@@ -42,9 +42,15 @@ export function mergeEvents(members: readonly Pick<MemberView, 'name' | 'events'
     bySubject.set(subject, earlier);
     const original = earlier.find((one) => isSame(one, event) && !one.members.includes(member));
     if (original === undefined) earlier.push(event);
-    else original.members.push(member);
+    else mergeInto(original, event);
     return original === undefined;
   });
+}
+
+function mergeInto(original: Merging, { members, logIndex, names, lock, client, user }: MergedEvent): void {
+  for (const member of members) original.members.push(member);
+  // Releases up to 0.2.0 send no log index, lock, client or user, so the record of a newer member supplies them.
+  if (original.logIndex === 0 && logIndex > 0) Object.assign(original, { logIndex, names, lock, client, user });
 }
 
 function subjectOf({ kind, text }: MergedEvent): string {

@@ -4,9 +4,11 @@ import { mergeEvents } from '../../ctl/inspect/events.js';
 
 type Given = readonly [seconds: number, kind: string, text: string, rest?: Partial<ClusterEvent>];
 
-function merged(logs: Readonly<Record<string, readonly Given[]>>): readonly string[] {
+type Logs = Readonly<Record<string, readonly Given[]>>;
+
+function membersOf(logs: Logs) {
   const none = { names: '', lock: new Uint8Array(), client: '', user: '', logIndex: 0 };
-  const members = Object.entries(logs).map(([name, given]) => ({
+  return Object.entries(logs).map(([name, given]) => ({
     name,
     events: given.map(([seconds, kind, text, rest], number) => ({
       ...none,
@@ -17,7 +19,12 @@ function merged(logs: Readonly<Record<string, readonly Given[]>>): readonly stri
       ...rest,
     })),
   }));
-  return mergeEvents(members).map((event) => `${event.wallTimeMs / 1_000} ${event.members.join()}: ${event.text}`);
+}
+
+function merged(logs: Logs): readonly string[] {
+  return mergeEvents(membersOf(logs)).map(
+    (event) => `${event.wallTimeMs / 1_000} ${event.members.join()}: ${event.text}`,
+  );
 }
 
 describe('mergeEvents', () => {
@@ -60,6 +67,21 @@ describe('mergeEvents', () => {
       '1 a,old: forced',
       '1 old: forced',
     ]);
+  });
+
+  it('keeps the lock, client and user of an event that a member of an older release observed first', () => {
+    const details = {
+      names: '"x", token 1, client "w"',
+      lock: Buffer.from('x'),
+      client: 'w',
+      user: 'root',
+      logIndex: 5,
+    };
+    const members = membersOf({
+      old: [[1, 'grant-forced', 'forced', { names: '"x", token 1' }]],
+      a: [[2, 'grant-forced', 'forced', details]],
+    });
+    expect(mergeEvents(members)).toMatchObject([{ ...details, wallTimeMs: 1_000, members: ['old', 'a'] }]);
   });
 
   it('lists one summary per period, although the counts of the members differ', () => {
