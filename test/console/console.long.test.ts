@@ -178,6 +178,20 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     await tokyo.close();
   });
 
+  it('names the time zone of the charts', async () => {
+    const tokyo = await browser.newPage({ timezoneId: 'Asia/Tokyo' });
+    onTestFinished(() => tokyo.close());
+    await open(tokyo, member.spec.endpoint, 'overview');
+    expect(await tokyo.locator('main').innerText()).toContain('Chart times are in GMT+9.');
+  });
+
+  it('counts the objects in the navigation', async () => {
+    await visit('overview');
+    expect(await page.getByRole('navigation', { name: 'Screens' }).innerText()).toMatch(
+      /Members\s+3\s[^]*Queues\s+1\s/,
+    );
+  });
+
   it('explains what to configure behind a proxy that replaces the Host header', async () => {
     const proxy = createServer((incoming, response) => {
       const options = { method: incoming.method, headers: { ...incoming.headers, host: member.spec.endpoint } };
@@ -324,6 +338,8 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
   });
 
   it('logs a user in and out, and shows only what that user may read', async () => {
+    // The next refresh of this screen opens the login form.
+    await visit('members');
     const admin = createAdmin(endpoints());
     for (const name of ['root', 'reader']) {
       await admin.users.add(name, 'secret');
