@@ -26,6 +26,11 @@ export const RECIPE_LAYOUTS: readonly KeyLayout[] = [
   REGISTRY_LAYOUT,
 ];
 
+/** Returns the name of a schedule, whose keys escape `/` and `%`. Its lock has the unescaped name. */
+export function unescapeScheduleName(escaped: string): string {
+  return escaped.replaceAll('%2F', '/').replaceAll('%25', '%');
+}
+
 /** Matches the keys of a layout. The groups are the prefix of the object's keys, and the namespace. */
 export function layoutPattern({ directory, keys }: KeyLayout): RegExp {
   return new RegExp(`^((.*)${directory}[^/]+/)(?:${keys})$`, 's');

@@ -7,7 +7,7 @@
  *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
  *   runs/SLOT     the run record
  */
-import { SCHEDULE_LAYOUT } from '#common/recipe-layouts.js';
+import { SCHEDULE_LAYOUT, unescapeScheduleName } from '#common/recipe-layouts.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 
 export const ROOT = SCHEDULE_LAYOUT.directory;
@@ -54,7 +54,7 @@ export function checkName(name: unknown): asserts name is string {
 export function scheduleOf(key: string): string | undefined {
   const end = key.indexOf('/', ROOT.length);
   if (!key.startsWith(ROOT) || end === -1) return undefined;
-  return key.slice(ROOT.length, end).replaceAll('%2F', '/').replaceAll('%25', '%');
+  return unescapeScheduleName(key.slice(ROOT.length, end));
 }
 
 export function slotText(slot: number): string {

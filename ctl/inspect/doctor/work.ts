@@ -1,4 +1,5 @@
 /** Turns the stuck schedules, queues, feeds and partition sets that a member reports into findings. */
+import { unescapeScheduleName } from '#common/recipe-layouts.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize, shellWord } from '../../output/text.js';
 import type { StuckWork } from '../stuck.js';
@@ -96,7 +97,7 @@ function findingOf(work: StuckWork): readonly Finding[] {
   const { code, namespace, ageMs } = work;
   const kind = KINDS[code];
   if (kind === undefined) return [];
-  const own = kind.subject === 'schedule' ? work.name.replaceAll('%2F', '/').replaceAll('%25', '%') : work.name;
+  const own = kind.subject === 'schedule' ? unescapeScheduleName(work.name) : work.name;
   const name = namespace === '' ? own : namespace + DIRECTORIES[kind.subject] + own;
   const facts = { ...work, name, short: shortName(name), word: shellWord(name), age: formatDuration(ageMs) };
   return [{ level: 'warning', code, ...kind.describe(facts), subjects: [{ kind: kind.subject, name }] }];

@@ -1,6 +1,8 @@
 /** Checks a cron schedule. Its keys are described in client/recipes/cron/schedule-keys.ts. */
+import { unescapeScheduleName } from '#common/recipe-layouts.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { KeyValue } from '../../state/model/result.js';
+import type { RecipeObject } from '../recipe-index.js';
 import { fieldsOf, keysUnder, type Problem, STUCK_MS, textOf, type WorkState } from './work-state.js';
 
 /** A schedule keeps failing after this many failed runs in a row. */
@@ -15,9 +17,10 @@ const OVERDUE_MS = 60_000;
 const RUNS_MAX = 1_100;
 
 /** `now` is the Unix time. */
-export function checkSchedule(state: WorkState, prefix: ByteString, now: number): readonly Problem[] {
+export function checkSchedule(state: WorkState, schedule: RecipeObject, now: number): readonly Problem[] {
+  const { prefix } = schedule;
   const runs = keysUnder(state, `${prefix}runs/`, RUNS_MAX);
-  return [...failing(state, prefix, runs), ...hung(state, prefix, runs), ...overdue(state, prefix, now)];
+  return [...failing(state, prefix, runs), ...hung(state, schedule, runs), ...overdue(state, prefix, now)];
 }
 
 /** The key `last` holds `SLOT {"next":…}`. An instance moves `next` on even if it skips a run. */
@@ -48,7 +51,11 @@ function failing(state: WorkState, prefix: ByteString, runs: readonly KeyValue[]
 }
 
 /** Runs have no time limit, so a run is compared with the schedule's rule and with the earlier runs. */
-function hung(state: WorkState, prefix: ByteString, runs: readonly KeyValue[]): readonly Problem[] {
+function hung(
+  state: WorkState,
+  { namespace, name, prefix }: RecipeObject,
+  runs: readonly KeyValue[],
+): readonly Problem[] {
   const { keyIndex } = state.machine;
   const [live] = keysUnder(state, `${prefix}live/`, 1);
   if (live === undefined || live.lease === 0n || state.ageOf(live.modRevision) < STUCK_MS) return [];
@@ -70,7 +77,7 @@ function hung(state: WorkState, prefix: ByteString, runs: readonly KeyValue[]): 
   if (!isBlocking && longestMs === undefined) return [];
   if (ageMs < Math.max(isBlocking ? STUCK_MS : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];
   // Skipped runs can push the run's own record out of the history. The metadata of its lock is `CLIENT SLOT`.
-  const holder = state.machine.grants.queue(prefix.slice(0, -1))?.granted[0]?.metadata;
+  const holder = state.machine.grants.queue(`${namespace}cron/${unescapeScheduleName(name)}`)?.granted[0]?.metadata;
   const client =
     fieldsOf(keyIndex.live(ownKey)?.value)['by'] ??
     (holder?.endsWith(slot) === true ? Buffer.from(holder.slice(0, -slot.length - 1), 'latin1').toString() : undefined);

@@ -80,7 +80,7 @@ export class WorkMonitor {
       caller === MEMBER ? writersMayRead(node.machine.auth, `${prefix}cursor`, keys) : mayRead(keys);
     const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
     const checks: Readonly<Record<string, (state: WorkState, object: RecipeObject) => readonly Problem[]>> = {
-      'cron/': (state, object) => checkSchedule(state, object.prefix, clock.wallTime()),
+      'cron/': (state, object) => checkSchedule(state, object, clock.wallTime()),
       'feed/': (state, object) => this.#feeds.check(state, object),
       'partitions/': (state, object) => checkPartitions(state, object.prefix),
       'queue/': (state, object) => {
