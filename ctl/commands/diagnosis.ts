@@ -122,6 +122,7 @@ function evidence(view: ClusterView): string {
     grid([...statusColumns(view), ...timingColumns], members),
     ...(history === undefined ? [] : [`History reaches back ${history}.`]),
     ...(events.length === 0 ? [] : ['', 'Recent events:', ...events]),
+    ...(all.some(({ kind }) => kind.startsWith('grant')) ? ['`quoratectl events` lists all lost locks by name.'] : []),
   ].join('\n');
 }
 

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { readGrants, describeClient } from '../inspect/grants.js';
+import { describeClient, listQueues } from '../inspect/grants.js';
 import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, toFailure, ignoreUnimplemented } from '../core/failure.js';
@@ -35,8 +35,8 @@ export const ls: Command = async ({ cluster }) => {
     rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
   }
   return listView({
-    // The response is ordered by expiry only on the leader, and every keepalive changes that order.
-    rows: rows.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
+    // The response is ordered by expiry only on the leader.
+    rows: rows.toSorted((a, b) => a.remainingSeconds - b.remainingSeconds || (a.id < b.id ? -1 : 1)),
     columns: [
       { title: 'LEASE', of: ({ id }) => id },
       { title: 'LEFT', of: ({ remainingSeconds }) => ttlText(remainingSeconds) },
@@ -55,7 +55,7 @@ export const show: Command = async ({ args, cluster }) => {
   if (lease.remainingSeconds < 0) throw noLease(lease.id);
   const [renewals, grants] = await Promise.all([
     readRenewals(admin, [lease.id]),
-    readGrants(admin).catch(ignoreUnimplemented),
+    listQueues({ admin, namespace: '' }, false).catch(ignoreUnimplemented),
   ]);
   const renewal = renewals.get(lease.id);
   const held = (grants?.queues ?? []).filter(({ granted }) => granted.some((one) => one.lease === lease.id));

@@ -56,7 +56,10 @@ export interface Grants {
 }
 
 /** Lists the queues of the selected namespace, or all queues that the user may read if none is selected. */
-export async function listQueues({ admin, namespace }: ClusterAccess, serializable: boolean): Promise<Grants> {
+export async function listQueues(
+  { admin, namespace }: Pick<ClusterAccess, 'admin' | 'namespace'>,
+  serializable: boolean,
+): Promise<Grants> {
   const whole = readGrants(admin, prefixRange(Buffer.from(namespace)), serializable, namespace);
   if (namespace !== '') return whole;
   return (await whole.catch(ignore('PERMISSION_DENIED'))) ?? readPermittedQueues(admin, serializable);

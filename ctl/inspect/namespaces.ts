@@ -24,6 +24,11 @@ export interface Namespaces {
   readonly gap: string | undefined;
 }
 
+/** Whether the names come from a member's index. An index that is empty and incomplete does not count. */
+export function hasNames(scan: Namespaces | undefined): scan is Required<Namespaces> {
+  return scan?.names !== undefined && (scan.names.size > 0 || scan.gap === undefined);
+}
+
 /**
  * Returns the namespaces with objects of the layout that the user may read. With etcd and members without an index, it
  * needs permission to read all keys.

@@ -6,7 +6,7 @@ import { tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { childrenOf } from './key-tree.js';
 import { type Found, type ReadOptions, readRange } from './keys.js';
-import { type Namespaces, scanNamespaces } from './namespaces.js';
+import { hasNames, type Namespaces, scanNamespaces } from './namespaces.js';
 import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from './ranges.js';
 
 /** The most instances, workers, owners or consumers that are read for one name. */
@@ -47,8 +47,7 @@ export async function listRecipe<Info>(cluster: ClusterAccess, recipe: Recipe<In
   let gap = scan === undefined ? 'this user may not read all keys' : scan.gap;
   for (const namespace of [cluster.namespace, ...(scan?.namespaces ?? [])]) {
     await withScope(cluster, namespace, async (scope) => {
-      // A user who may read no object gets the permission error of the search.
-      const indexed = scan?.names?.size ? (scan.names.get(namespace) ?? []).filter(isName) : undefined;
+      const indexed = hasNames(scan) ? (scan.names.get(namespace) ?? []).filter(isName) : undefined;
       const { names, isComplete } =
         indexed === undefined ? await namesIn(scope, recipe.directory) : firstNames(indexed);
       if (!isComplete) gap = `the limit is ${NAMES_MAX} names per namespace`;

@@ -1,10 +1,11 @@
 /** Finds schedules across client namespaces. */
 import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
 import { SCHEDULE_LAYOUT } from '@quorate/client/internal/records';
+import { clientNameIn } from '#common/client-name.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import type { ClusterAccess } from './cluster.js';
 import { readGrants, splitFullName } from './grants.js';
-import { scanNamespaces } from './namespaces.js';
+import { hasNames, scanNamespaces } from './namespaces.js';
 import { prefixRange, singleKey, type WireRange } from './ranges.js';
 
 /** The run that holds its schedule's lock. Schedules whose runs may overlap have no such lock. */
@@ -29,9 +30,9 @@ export async function listSchedules(cluster: ClusterAccess): Promise<ScheduleLis
   if (scan === undefined)
     return { schedules: await listNamespace(cluster, ''), gap: 'this user may not read all keys' };
   const schedules: ListedSchedule[] = [];
-  // Listing needs permission for a namespace's whole directory. A user who may read no schedule gets the error.
+  // Listing needs permission for a namespace's whole directory.
   const readable = (namespace: string): Promise<readonly ListedSchedule[] | undefined> =>
-    listNamespace(cluster, namespace).catch(scan.names?.size ? ignore('PERMISSION_DENIED') : undefined);
+    listNamespace(cluster, namespace).catch(hasNames(scan) ? ignore('PERMISSION_DENIED') : undefined);
   for (const namespace of ['', ...scan.namespaces]) {
     const prefix = namespace === '' ? '' : namespace + SCHEDULE_LAYOUT.directory;
     for (const info of (await readable(namespace)) ?? []) schedules.push({ ...info, name: prefix + info.name });
@@ -81,9 +82,10 @@ async function readCurrentRuns(
     .catch(ignore('PERMISSION_DENIED'));
   const runs = new Map<string, CurrentRun>();
   for (const { name, granted } of grants?.queues ?? []) {
-    // The holder's metadata is `CLIENT SCHEDULED_TIME`.
-    const [, by = '', time = ''] = /^(.*) (\S+Z)$/s.exec(granted[0]?.metadata.toString() ?? '') ?? [];
-    if (!Number.isNaN(Date.parse(time))) runs.set(name, { scheduledAt: new Date(time), state: 'running', by });
+    const metadata = granted[0]?.metadata.toString() ?? '';
+    const by = clientNameIn(metadata);
+    const scheduledAt = new Date(metadata.slice(by.length + 1));
+    if (!Number.isNaN(scheduledAt.getTime())) runs.set(name, { scheduledAt, state: 'running', by });
   }
   return runs;
 }

@@ -203,6 +203,7 @@ export const scheduleCommands: readonly CommandSpec[] = [
     aliases: ['cron list'],
     args: '',
     summary: 'list schedules with their next and last run',
+    details: 'FAILURES counts the failed and lost runs in the history that the schedule keeps.',
     isRepeatable: true,
     load: async () => (await import('../commands/schedules.js')).ls,
   },

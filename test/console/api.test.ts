@@ -346,7 +346,8 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
       const [outsider, admin] = [await logIn('outsider'), await logIn('root')];
       for (const address of allScreens(demo)) {
         const { status, text } = await view(address, outsider);
-        const isOpen = ['overview', 'members', 'leases', 'events', 'client'].includes(address[0]);
+        const lists = ['schedules', 'services', 'partitions', 'queues', 'feeds'];
+        const isOpen = ['overview', 'members', 'leases', 'events', 'client', ...lists].includes(address[0]);
         expect(status, address[0]).toBe(isOpen ? 200 : 403);
         // An error repeats the name that was requested.
         if (address[1] === undefined) expect(text, address[0]).not.toContain('-hidden');

@@ -17,6 +17,7 @@ it.runIf(requirePeer('quorate'))(
     const { output } = await ctl('events');
     expect(output).toMatch(/grant-revoked.*mutex\/taken/);
     expect(output).not.toContain('routine');
+    expect((await ctl('doctor')).output).toContain('`quoratectl events` lists');
     const ends = { 'mutex/taken': 'lease revoked', 'mutex/routine': 'released', 'feed/routine': 'released' };
     for (const [name, end] of Object.entries(ends))
       expect(JSON.stringify(await screen('lock', { name }))).toContain(`"text":"${end}"`);

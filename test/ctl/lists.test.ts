@@ -28,6 +28,7 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
       { currentRun: { scheduledAt, by: 'worker 1' }, lastRun: { by: 'worker 2' } },
     ]);
     expect(JSON.stringify(tablesOf(await screen('schedules')))).toMatch(/running.*worker 1/);
+    expect((await ctl('doctor')).output).toMatch(/has been running for \w+ on worker 1/);
     const name = 'shop/cron/db/sync';
     expect((await ctl('cron', 'history', name)).output).toMatch(/waiting +1 +worker 2/);
     expect(JSON.stringify(tablesOf(await screen('schedule', { name })))).toContain('waiting');
@@ -58,12 +59,24 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
       expect((await raw(line)).errors, line).toContain('lacks permission');
   });
 
-  it('leases ls orders by ID, whatever the order in which the member returns the leases', async () => {
+  it('shows a user with one prefix their lease, and an empty list instead of a permission error', async () => {
+    const { client, enableAuth, toolsOf } = await startTimedMember();
+    const own = await client('api');
+    const lease = await own.lease.grant({ ttl: 60_000 });
+    await own.mutex('stock').acquire({ lease });
+    await (await client('other', '')).registry('hidden').register({ address: '127.0.0.1:1' });
+    await enableAuth({ ann: ['read', 'shop/'] });
+    const { ctl } = await toolsOf('ann');
+    expect.soft((await ctl('leases', 'show', lease.id)).output).toContain('holds mutex shop/mutex/stock');
+    for (const noun of ['services', 'queues', 'feeds', 'partitions', 'cron', 'elections'])
+      expect.soft(await ctl(noun, 'ls', '-o', 'raw'), noun).toMatchObject({ code: 0, output: '' });
+  });
+
+  it('leases ls orders by the time left, and then by the displayed ID', async () => {
     const { client, ctl } = await startTimedMember();
     const { rpc } = (await client('api')).admin;
-    for (const [place, ID] of [16n, -1n, 2n].entries())
-      await rpc.write(LeaseDefinition, 'leaseGrant', { ID, TTL: BigInt(60 + place) });
+    for (const ID of [16n, -1n, 2n]) await rpc.write(LeaseDefinition, 'leaseGrant', { ID, TTL: ID === 2n ? 90n : 60n });
     const { output } = await ctl('leases', 'ls', '-o', 'raw');
-    expect(output).toBe('0000000000000002\n0000000000000010\nffffffffffffffff\n');
+    expect(output).toBe('0000000000000010\nffffffffffffffff\n0000000000000002\n');
   });
 });

@@ -19,7 +19,7 @@ export const SPACE_WARNINGS = [/^keys and history take/, MEMORY_WARNING, DISK_WA
 const STORE: Subject = { kind: 'store', name: '' };
 
 const SPACE_ADVICE =
-  'delete keys, drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
+  'delete keys (`quoratectl du`), drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
   'With a quota but no --auto-compaction-retention, or with --pressure-compaction=false, also compact the history';
 
 export function spaceFindings(members: readonly MemberView[]): readonly Finding[] {
@@ -58,7 +58,7 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
         subjects: [...(isSpace ? [STORE] : []), ...(member === undefined ? [] : memberSubjects(member.name))],
         what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
         effect: isSpace
-          ? 'the cluster refuses puts; reads, deletes, leases, locks and acknowledgements of jobs still work'
+          ? 'the cluster refuses puts, and schedules pause; reads, deletes, leases, locks and acknowledgements of jobs still work'
           : 'the cluster may refuse writes',
         advice: isSpace
           ? `${SPACE_ADVICE}. The alarm clears by itself below 90 % (for a disk, 50 %)`
