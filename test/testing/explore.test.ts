@@ -76,6 +76,14 @@ describe('explore', () => {
     expect(error.timeline.length).toBeGreaterThan(50);
   });
 
+  it('counts no handover if the same client gets a lock again', async () => {
+    const { report } = await replayed([], async (cluster) => {
+      const mutex = (await cluster.connect('a')).mutex('m');
+      for (const _ of [1, 2]) await mutex.run(() => undefined);
+    });
+    expect(report.lockHandovers).toBe(0);
+  });
+
   it('fails a scenario that never ends', async () => {
     const never = explore({ seeds: 1, timeLimit: 5_000 }, () => new Promise(() => undefined));
     await expect(never).rejects.toMatchObject({ cause: { code: 'TIME_LIMIT' } });
@@ -132,6 +140,22 @@ describe('a fault at an event', () => {
     });
     expect(lines.slice(3, 7)).toEqual(['a begins', 'a starts to use mutex/m', 'a is paused', 'a loses mutex/m']);
     expect(report).toMatchObject({ lockHandovers: 2, locksLost: 1, faults: { pauseClient: 1, killClient: 0 } });
+  });
+
+  it('comes before the reply to a read', async () => {
+    const { lines } = await replayed([fault('killClient', 'reply', 1)], (cluster) => {
+      cluster.spawn('a', (client) => client.kv.get('x'));
+      return cluster.advance(1_000);
+    });
+    expect(lines).toEqual(['the cluster has executed a read of a', 'a is killed']);
+  });
+
+  it('does not kill a client that cannot restart, or pause a client twice', async () => {
+    const faults = (['killClient', 'pauseClient', 'pauseClient'] as const).map((kind) => fault(kind, 'request', 1));
+    const { report } = await replayed(faults, async (cluster) =>
+      (await cluster.connect('a')).kv.put('x', '', { timeout: Infinity }),
+    );
+    expect(report.faults).toMatchObject({ killClient: 0, pauseClient: 1 });
   });
 
   it('finds a blind retry in a scenario without instances that takes under a second', async () => {
@@ -215,6 +239,8 @@ describe('the warnings of explore', () => {
     const report = await explore({ seeds: 2, eventFaults: false, faults: ['pauseClient'] }, async (cluster) => {
       await onePut(cluster);
       await cluster.advance(20_000);
+      await cluster.recover();
+      await (await cluster.connect('checker')).kv.get('x');
     });
     expect(report.faults.pauseClient).toBeGreaterThan(0);
     expect(report.warnings).toEqual([expect.stringContaining('tested nothing')]);
@@ -261,6 +287,13 @@ describe('the warnings of explore', () => {
     [
       'an assertion failed in a job of "a", where the SDK catches it: wrong',
       (client: Client) => client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => assert.fail('wrong')),
+    ],
+    [
+      'where the SDK catches it: from Jest',
+      (client: Client) =>
+        client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, () => {
+          throw Object.assign(new Error('from Jest'), { matcherResult: {} });
+        }),
     ],
   ])('report: %s', async (text, main) => {
     const { warnings } = await explore({ seeds: 1, faults: [], virtualGlobals: true }, (cluster) => {
@@ -309,6 +342,19 @@ describe('shrinking', () => {
     expect(error.message).toMatch(/both\n[^]*Shrunk from \d\d faults to 2/);
     const printed = runInThisContext(`({${error.message.slice(error.message.indexOf('  seeds: ['))}})`);
     expect((await failureOf({ ...options, ...printed }, needsTwo)).timeline).toEqual(error.timeline);
+  });
+
+  it('moves a fault to an early event if it causes the failure alone there', async () => {
+    const error = await failureOf({ ...options, faults: ['killClient'], eventFaults: false }, async (cluster) => {
+      let [starts, writes] = [0, 0];
+      cluster.spawn('a', async (client) => {
+        assert(++starts < 3 && starts === writes + 1);
+        await client.kv.put('x', '');
+        writes += 1;
+      });
+      await cluster.advance(90_000);
+    });
+    expect(error.faults).toMatchObject([{ kind: 'killClient', at: { event: 'request', count: 1 } }]);
   });
 
   it('does not run the scenario again with shrink: false', async () => {

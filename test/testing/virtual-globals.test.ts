@@ -97,6 +97,47 @@ describe('virtual timers', () => {
     expect(await inInstance(cluster, exercise(saved), 'b')).toEqual(expected);
   });
 
+  it.each<[string, number[], (record: () => void) => unknown]>([
+    [
+      'a refresh of a pending timer',
+      [150],
+      (record) => setTimeout((timer) => void timer.refresh(), 50, setTimeout(record, 100)),
+    ],
+    ['a delay that overflows', [1], (record) => setTimeout(record, 2 ** 31)],
+    ['an argument of setImmediate', [0], (record) => setImmediate((given) => given(), record)],
+    [
+      'intervals that pass while the consumer is busy',
+      [350, 350, 350, 400],
+      async (record) => {
+        let pause: Promise<void> | undefined;
+        for await (const _ of timerPromises.setInterval(100)) await (pause ??= saved.promised(250)).then(record);
+      },
+    ],
+  ])('fire at the same times as in Node.js: %s', async (_, expected, main) => {
+    const cluster = await start();
+    const times: number[] = [];
+    await inInstance(cluster, () => {
+      const startedAt = performance.now();
+      main(() => void times.push(Math.round(performance.now() - startedAt)));
+    });
+    await cluster.advance(450);
+    expect(times).toEqual(expected);
+  });
+
+  it('leave an unreferenced timer of a saved function in real time', async () => {
+    const cluster = await start();
+    const timer = await inInstance(cluster, () => saved.setTimeout(() => expect.fail('fired'), 600_000).unref());
+    onTestFinished(() => clearTimeout(timer));
+    await cluster.advance(601_000);
+  });
+
+  it('keep a timer of a saved function when another cluster closes', async () => {
+    const [other, cluster] = [await start(), await start()];
+    const { sleep } = await inInstance(cluster, () => ({ sleep: saved.promised(1_000, 'fired') }));
+    await other.close();
+    expect(await cluster.advanceUntil(sleep, { timeLimit: 2_000 })).toBe('fired');
+  });
+
   it('serve callbacks of the SDK', async () => {
     const cluster = await start();
     const times: number[] = [];
@@ -196,6 +237,14 @@ describe('code outside of instances', () => {
     await second.close();
     await explore({ seeds: 1, virtualGlobals: true }, () => expect.fail()).catch(() => undefined);
     snapshot().forEach((value, place) => expect(value).toBe(before[place]));
+  });
+
+  it('does not get fake timers back that it removed while the cluster was open', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    const cluster = await start();
+    vi.useRealTimers();
+    await cluster.close();
+    expect(setTimeout).toBe(saved.setTimeout);
   });
 
   it('can call into a process with run, which waits through a pause and rejects after a kill', async () => {
