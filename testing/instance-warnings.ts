@@ -1,5 +1,6 @@
 /** Collects the signs that an instance's code escaped the test, so that a passing run may have missed a bug. */
 import { messageOf, propertyOf } from '../client/core/quorate-error.js';
+import { applicationFrame } from './application-frame.js';
 import type { RealWait } from './globals/real-waits.js';
 
 const REMEDIES: Readonly<Record<RealWait, string>> = {
@@ -13,10 +14,10 @@ export class InstanceWarnings {
 
   /** `stack` is the stack trace of the call that started the wait. */
   realWait(instance: string, wait: RealWait, stack: string): void {
-    const place = stack.split('\n').find((line) => /^\s+at /.test(line) && !/\bnode:|<anonymous>\)$/.test(line));
+    const place = applicationFrame(stack);
     this.#add(
       wait,
-      `the instance ${JSON.stringify(instance)} waited on ${wait}${place?.replace(/^\s+/, ' ') ?? ''}. Virtual time ` +
+      `the instance ${JSON.stringify(instance)} waited on ${wait}${place === undefined ? '' : ` ${place}`}. Virtual time ` +
         `does not wait for it, so the code after it may never run. ${REMEDIES[wait]}`,
     );
   }

@@ -303,6 +303,22 @@ describe('the warnings of explore', () => {
     expect(warnings).toEqual([expect.stringContaining(text)]);
   });
 
+  it.each([
+    ['the application', '() => void setTimeout(() => {}, 1)', 'explore.test.ts'],
+    [
+      'a library if it is the only caller',
+      '() => void Promise.resolve().then(() => setTimeout(() => {}, 1))',
+      'library.js',
+    ],
+  ])('name the line of %s for a timer of a library', async (_, code, file) => {
+    const library = runInThisContext(code, '/app/node_modules/library.js');
+    const { warnings } = await explore({ seeds: 1, faults: [] }, (cluster) => {
+      cluster.spawn('a', () => library());
+      return cluster.advance(1_000);
+    });
+    expect(warnings).toEqual([expect.stringContaining(file)]);
+  });
+
   it('report a queue at module level that an ended instance blocks', async () => {
     let queue: Promise<unknown> = Promise.resolve();
     const { warnings } = await explore({ seeds: 2, faults: [], virtualGlobals: true }, (cluster) => {
@@ -342,6 +358,15 @@ describe('shrinking', () => {
     expect(error.message).toMatch(/both\n[^]*Shrunk from \d\d faults to 2/);
     const printed = runInThisContext(`({${error.message.slice(error.message.indexOf('  seeds: ['))}})`);
     expect((await failureOf({ ...options, ...printed }, needsTwo)).timeline).toEqual(error.timeline);
+  });
+
+  it('distinguishes two callers of a built-in function that throws', async () => {
+    const error = await failureOf(options, async (cluster) => {
+      await cluster.advance(90_000);
+      if (cluster.timeline.join().includes('crashes')) JSON.parse('after a crash');
+      JSON.parse('another failure');
+    });
+    expect(error.faults).toMatchObject([{ kind: 'crashMember' }]);
   });
 
   it('moves a fault to an early event if it causes the failure alone there', async () => {

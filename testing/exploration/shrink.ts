@@ -1,6 +1,7 @@
 /** Shrinks a failed run: drops faults, in halves and then in smaller groups, as long as the same failure occurs. */
 import { propertyOf } from '../../client/core/quorate-error.js';
 import type { Fault, FaultEvent, FaultKind } from '../api.js';
+import { applicationFrame } from '../application-frame.js';
 import type { Run } from './run.js';
 
 /** Shrinking stops after this many runs, or once they add up to this much virtual time. */
@@ -74,6 +75,6 @@ function* atEarlyEvents(fault: Fault): Generator<Fault> {
 function signatureOf({ failure }: Run): string {
   const stack = propertyOf(failure?.error, 'stack');
   if (typeof stack !== 'string') return String(failure?.error).replaceAll(/\d+/g, '');
-  const place = stack.split('\n').find((line) => /^\s+at /.test(line) && !/\bnode:|node_modules/.test(line));
+  const place = applicationFrame(stack);
   return [propertyOf(failure?.error, 'name'), propertyOf(failure?.error, 'code'), place].map(String).join();
 }
