@@ -80,7 +80,7 @@ describe('the fault injection test of the example application', () => {
 });
 
 describe('quorate/testing installed from the npm tarball', () => {
-  /** Ten tests that pass, and two that must fail with an explanation. */
+  /** Eleven tests that pass, and two that must fail with an explanation. */
   const tests = (fakeTimers: string): string => `
     const start = async (options) => {
       const cluster = await testCluster(options);
@@ -102,6 +102,13 @@ describe('quorate/testing installed from the npm tarball', () => {
       if (!String(error.cause).includes(failure) || error.faults.length > 3) throw error;
       await explore({ ...options, seeds: [error.seed], replay: error.faults }, (cluster) => scenario(cluster, true));
     }, 300_000);
+    test('an unhandled rejection', async () => {
+      const error = await explore({ seeds: 1, faults: [], virtualGlobals: true }, (cluster) => {
+        cluster.spawn('a', () => void Promise.reject('crash'));
+        return cluster.advance(1000);
+      }).catch((reason) => reason);
+      if (error.cause !== 'crash') throw error;
+    });
     test('real timers', failover);
     test('fake timers', () => (${fakeTimers}, failover()));
     test('awaits a lock', async () => {
@@ -117,7 +124,7 @@ describe('quorate/testing installed from the npm tarball', () => {
     const imports = `const { mock, test } = require('node:test'), limit = [];`;
     await writeFile(join(project, 'node.test.cjs'), requires + imports + tests('mock.timers.enable()'));
     const { output } = await node(['--no-experimental-require-module', '--test-reporter=tap', 'node.test.cjs']);
-    expect(output).toMatch(/# pass 10\n# fail 2\n/);
+    expect(output).toMatch(/# pass 11\n# fail 2\n/);
     expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
   });
 
@@ -127,7 +134,7 @@ describe('quorate/testing installed from the npm tarball', () => {
       import servicesOf from './services.cjs'; const services = servicesOf(sdk), limit = [3000];`;
     await writeFile(join(project, 'vi.test.js'), imports + tests('vi.useFakeTimers()'));
     const { output } = await node([join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', 'vi.test.js']);
-    expect(output).toContain('2 failed | 10 passed');
+    expect(output).toContain('2 failed | 11 passed');
     expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
   });
 
@@ -150,7 +157,7 @@ describe('quorate/testing installed from the npm tarball', () => {
           JSON.stringify(config),
           ...skip,
         ]);
-        expect(output).toContain(enableGlobally ? '2 failed, 1 skipped, 9 passed' : '2 failed, 10 passed');
+        expect(output).toContain(enableGlobally ? '2 failed, 1 skipped, 10 passed' : '2 failed, 11 passed');
         expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
       }
     },

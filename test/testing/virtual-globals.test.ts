@@ -138,6 +138,18 @@ describe('virtual timers', () => {
     expect(await cluster.advanceUntil(sleep, { timeLimit: 2_000 })).toBe('fired');
   });
 
+  it('ignore a rejected promise that a callback returns, if the application handles it', async () => {
+    const cluster = await start();
+    const refresh = (): unknown => {
+      const pending = Promise.reject(new Error('handled'));
+      pending.catch(() => cluster.note('handled'));
+      return pending;
+    };
+    cluster.spawn('a', () => setTimeout(refresh, 1));
+    await cluster.advance(1_000);
+    expect(cluster.timeline.at(-1)).toContain('handled');
+  });
+
   it('serve callbacks of the SDK', async () => {
     const cluster = await start();
     const times: number[] = [];

@@ -74,7 +74,7 @@ function moveToVirtualTime(instance: Instance, real: RealTimer, parked: Set<Real
         // `refresh` can start a timer again after it has fired.
         Reflect.set(real, '_onTimeout', callback);
       }
-      return typeof callback === 'function' ? Reflect.apply(callback, real, args) : undefined;
+      if (typeof callback === 'function') Reflect.apply(callback, real, args);
     },
   );
   real._idleTimeout = DELAY_MS_MAX;

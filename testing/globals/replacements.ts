@@ -6,6 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { performance as nodePerformance } from 'node:perf_hooks';
 import timers, { type TimerOptions } from 'node:timers';
 import timerPromises from 'node:timers/promises';
+import { runInThisContext } from 'node:vm';
 import { currentInstance, type Instance, virtualInstance } from './instance.js';
 import { ticks, wait } from './timer-promises.js';
 import { type TimerKind, VirtualTimer } from './virtual-timer.js';
@@ -146,6 +147,7 @@ function otherReplacements(): readonly Replacement[] {
   });
   return [
     [Math, 'random', calling(({ random }) => random())],
-    [process, 'emit', emit],
+    // In Jest, the global `process` is a copy that receives no events.
+    [runInThisContext('process') as object, 'emit', emit],
   ];
 }

@@ -87,15 +87,12 @@ export class VirtualTimer {
   }
 
   #fire(): void {
-    const { crash } = this.#instance;
     if (this.#kind === 'interval') this.#timer = this.#start();
     else timersById.get(this.#instance)?.delete(this.#id);
     try {
-      // Jest hides the event `unhandledRejection` from the code under test.
-      const result = this.#callback();
-      if (result instanceof Promise) result.catch(crash);
+      this.#callback();
     } catch (error) {
-      crash(error);
+      this.#instance.crash(error);
     }
   }
 }
