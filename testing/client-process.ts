@@ -134,6 +134,7 @@ export class ClientProcess implements TestProcess, Instance {
     const isAwaited = !isReported && !this.#deps.isSpawned;
     this.client?.abandon(isAwaited ? messageOf(error) : undefined);
     if (isAwaited) for (const fail of [...this.#sleeps]) fail(error);
+    if (!isReported) for (const reject of this.#runs) reject(error);
   }
 
   #killedError(): TestClusterError {

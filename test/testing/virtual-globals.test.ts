@@ -259,6 +259,15 @@ describe('code outside of instances', () => {
     expect(setTimeout).toBe(saved.setTimeout);
   });
 
+  it('gets the failure of the cluster from a pending run', async () => {
+    const cluster = await start();
+    const pending = (await inInstance(cluster, (own) => own)).run(never).catch((reason) => reason);
+    const error = new Error('failure');
+    cluster.fail(error);
+    await expect(cluster.close()).rejects.toBe(error);
+    expect(await Promise.race([pending, Promise.resolve('pending')])).toBe(error);
+  });
+
   it('can call into a process with run, which waits through a pause and rejects after a kill', async () => {
     const cluster = await start();
     const process = await inInstance(cluster, (own) => own);
