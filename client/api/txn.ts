@@ -284,7 +284,8 @@ type Ops = readonly Op<unknown>[];
 
 /** The tuple of results for a tuple of operations, in the same order. */
 export type Results<List extends Ops> = {
-  -readonly [Place in keyof List]: List[Place] extends Op<infer R> ? R : never;
+  // With `infer`, two copies of `Client` are not identical types, and their declarations of `app.quorate` conflict.
+  -readonly [Place in keyof List]: List[Place][typeof resultType];
 };
 
 /** The result of {@link Txn.commit}. `ok` is true if the `then` operations ran, and false if the `else` ones ran. */

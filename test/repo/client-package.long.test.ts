@@ -87,3 +87,11 @@ describe('@quorate/client with quorate/testing', () => {
     expect(await outputOf(both, process.execPath, '--no-experimental-require-module', compiled)).toBe('passed\n');
   });
 });
+
+it('declares the same Fastify properties in both packages and module formats, without skipLibCheck', async () => {
+  const files = ['plugin.mts', 'plugin.cts'];
+  for (const file of files)
+    await writeFile(join(both, file), "import 'quorate/fastify'; import '@quorate/client/fastify';");
+  const flags = '--noEmit --strict --types node --module nodenext'.split(' ');
+  expect(await outputOf(both, join(root, 'node_modules/.bin/tsc'), ...flags, ...files)).toBe('');
+});
