@@ -194,6 +194,17 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     expect(await findings()).toEqual([]);
   });
 
+  it('names the client of a hung run that has left the history, for a schedule with a slash', async () => {
+    const { client, clock, findings, json } = await startTimedMember();
+    const app = await client('app');
+    await app.cron('db/sync', everyTenSeconds, hang);
+    await clock.advance(15_000);
+    expect(await app.kv.delete({ prefix: 'cron/db%2Fsync/runs/' })).toMatchObject({ deleted: 1 });
+    await clock.advance(45_000);
+    expect(await findings()).toMatchObject([{ code: 'run-hung', what: expect.stringMatching(/ on app$/) }]);
+    expect(await json('cron', 'ls')).toMatchObject([{ currentRun: { by: 'app' } }]);
+  });
+
   it('is cut to 50 problems of a kind, with a hint', async () => {
     const { client, clock, json, findings } = await startTimedMember();
     const app = await client('app');

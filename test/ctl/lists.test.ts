@@ -8,7 +8,6 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
   it.each([
     { overlap: 'forbid', keep: 100 },
     { overlap: 'queue', keep: 100 },
-    // The later runs push the record of the hung run out of the history.
     { overlap: 'queue', keep: 2 },
   ] as const)('cron ls and the console show a hung run instead of its successor, with %o', async (policy) => {
     const { client, clock, ctl, json, screen } = await startTimedMember();
@@ -28,7 +27,6 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
       { currentRun: { scheduledAt, by: 'worker 1' }, lastRun: { by: 'worker 2' } },
     ]);
     expect(JSON.stringify(tablesOf(await screen('schedules')))).toMatch(/running.*worker 1/);
-    expect((await ctl('doctor')).output).toMatch(/has been running for \w+ on worker 1/);
     const name = 'shop/cron/db/sync';
     expect((await ctl('cron', 'history', name)).output).toMatch(/waiting +1 +worker 2/);
     expect(JSON.stringify(tablesOf(await screen('schedule', { name })))).toContain('waiting');
