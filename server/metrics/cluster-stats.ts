@@ -72,7 +72,8 @@ export class ClusterStats implements NodeObserver {
     this.#countTime(command, applied.outcome.ok, now - this.#begunAt);
     this.events += applied.events.length;
     this.#countLeases(applied, leads);
-    if (applied.grantNames !== undefined) this.#grants.applied(lossCause(command, stamp), applied.writes, now, leads);
+    if (applied.grantNames !== undefined)
+      this.#grants.applied(lossCause(command, applied, stamp), applied.writes, now, leads);
     if (leads) this.#countRefusal(command, applied);
     if (leads && command.kind === 'changeMember' && command.change === 'promote') this.promotions += 1;
   }

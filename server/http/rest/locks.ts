@@ -21,6 +21,7 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
+import { REST_ATTEMPT_PREFIX } from '../../member/diagnosis/loss-cause.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import { AS_MEMBER } from '../../member/member.js';
 import { type Exchange, reply } from '../reply.js';
@@ -81,7 +82,7 @@ export async function takeLock(
   try {
     const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
     const metadata = Buffer.from(`${agent} at ${request.socket.remoteAddress}`);
-    const acquireFields = { attempt: randomUUID(), lease, noWait: wait === 0, metadata };
+    const acquireFields = { attempt: REST_ATTEMPT_PREFIX + randomUUID(), lease, noWait: wait === 0, metadata };
     const timeoutMs = wait === 0 ? undefined : wait * 1_000;
     const take = (wanted: readonly Buffer[]): Promise<GrantAcquireResponse> => {
       const request = GrantAcquireRequest.create({ ...acquireFields, names: [...wanted] });

@@ -186,19 +186,16 @@ export class EventRecorder extends PeriodicTask {
     this.#memberOrigins.clear();
   }
 
-  #applied(
-    command: Command,
-    { outcome, writes, isReplay, lostGrants }: Applied,
-    { caller, stamp, index: logIndex }: CommandOrigin,
-  ): void {
+  #applied(command: Command, applied: Applied, { caller, stamp, index: logIndex }: CommandOrigin): void {
     const { node, events, nameOf, catchUp } = this.#deps;
+    const { outcome, writes, isReplay, lostGrants } = applied;
     if (!outcome.ok || isReplay === true) return;
     const origin = { logIndex, user: node.machine.auth.userOf(caller)?.name ?? '' };
     if (command.kind === 'changeMember') this.#memberOrigins.set(command.id, origin);
     if (catchUp.isLate(logIndex)) return;
-    const cause = lossCause(command, stamp);
+    const cause = lossCause(command, applied, stamp);
     if (cause !== undefined && lostGrants !== undefined) this.#lostLocks.add(lostGrants, cause, origin);
-    if (command.kind === 'changeAuth') {
+    if (command.kind === 'changeAuth' && writes.length > 0) {
       events.add('users-changed', AUTH_CHANGES[command.change.kind], { ...origin, names: namesIn(command.change) });
     } else if (command.kind === 'changeAlarm' && writes.length > 0) {
       const { member, type } = command.alarm;

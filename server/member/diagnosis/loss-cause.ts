@@ -1,13 +1,23 @@
 import type { Command, Stamp } from '../../state/model/command.js';
+import type { Applied } from '../../state/model/result.js';
 
 export type LossCause = 'expired' | 'revoked' | 'forced';
 
+/** Starts the ID of each acquire request of the REST API. */
+export const REST_ATTEMPT_PREFIX = 'rest-';
+
 /**
- * Returns how a command takes locks from their holders, or undefined if it releases them. The SDK releases locks by
- * revoking their lease in its session when it closes or stops a feed. The tools of operators revoke without a session.
+ * Returns how a command takes locks from their holders, or undefined if it releases them. A revocation is the routine
+ * release of the REST API, and of an SDK client that closes or stops a feed. The SDK sends it in a session, and the
+ * tools of operators do not.
  */
-export function lossCause({ kind }: Command, stamp: Stamp | undefined): LossCause | undefined {
+export function lossCause(
+  { kind }: Command,
+  { lostGrants = [] }: Applied,
+  stamp: Stamp | undefined,
+): LossCause | undefined {
   if (kind === 'leaseExpire') return 'expired';
   if (kind === 'grantForce') return 'forced';
-  return kind === 'leaseRevoke' && stamp === undefined ? 'revoked' : undefined;
+  if (kind !== 'leaseRevoke' || stamp !== undefined) return undefined;
+  return lostGrants.every(({ attempt }) => attempt.startsWith(REST_ATTEMPT_PREFIX)) ? undefined : 'revoked';
 }

@@ -165,8 +165,10 @@ describe('LostLocks', () => {
 it('the former holders of a lock keep a loss through routine releases and a storm of other losses', () => {
   const machine = StateMachine.create({ members: [] });
   const stats = new GrantStats({ now: () => 0, wallTime: () => 0 });
-  const apply = (command: Command): void =>
-    stats.applied(lossCause(command, undefined), machine.apply(command).writes, 0, true);
+  const apply = (command: Command): void => {
+    const applied = machine.apply(command);
+    stats.applied(lossCause(command, applied, undefined), applied.writes, 0, true);
+  };
   const hold = (id: bigint, name: string): void => {
     apply({ kind: 'leaseGrant', id, ttlMs: 1_000 });
     apply(acquire(`a${id}`, id, { names: [name], metadata: `client-${id}` }));

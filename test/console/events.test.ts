@@ -23,3 +23,18 @@ it.runIf(requirePeer('quorate'))(
       expect(JSON.stringify(await screen('lock', { name }))).toContain(`"text":"${end}"`);
   },
 );
+
+it('the release of a lock through the REST API is no event', async () => {
+  const { url, ctl } = await startTimedMember();
+  const { lease } = Object(await (await fetch(`${url}/locks/nightly`, { method: 'POST' })).json());
+  expect((await fetch(`${url}/locks/nightly?lease=${lease}`, { method: 'DELETE' })).status).toBe(204);
+  expect(await ctl('events')).toMatchObject({ code: 0, output: expect.not.stringContaining('nightly') });
+});
+
+it('enabling authentication twice is one event', async () => {
+  const { enableAuth, toolsOf } = await startTimedMember();
+  await enableAuth({});
+  const { ctl } = await toolsOf('root');
+  expect((await ctl('auth', 'enable')).code).toBe(0);
+  expect((await ctl('events')).output.match(/authentication was enabled/g)).toHaveLength(1);
+});
