@@ -1,6 +1,7 @@
 /**
  * Searches the locks and leases for the web console, within the permissions of one user. No index serves these searches,
- * so they keep only their result and yield to the event loop after each slice.
+ * so they keep only their result and yield to the event loop after each slice. Permissions can change meanwhile, so
+ * the result is authorized again.
  */
 import { clientNameIn, shortClientName } from '#common/client-name.js';
 import type { ClientLock, LeaseSearch, LockSearch } from '../http/console/console-port.js';
@@ -25,21 +26,21 @@ export function mayReadLock(machine: StateMachine, caller: Caller, key: ByteStri
 }
 
 export async function searchLocks(
-  { node: { machine }, clock }: SearchDeps,
+  { node, clock }: SearchDeps,
   caller: Caller,
   { prefix, part, limit }: LockSearch,
 ): Promise<readonly ByteString[]> {
   const found: ByteString[] = [];
-  await visitInSlices(clock, lockNames(machine, prefix), (name) => {
-    if (name.includes(part) && mayReadLock(machine, caller, name)) found.push(name);
+  await visitInSlices(clock, lockNames(node.machine, prefix), (name) => {
+    if (name.includes(part) && mayReadLock(node.machine, caller, name)) found.push(name);
     return found.length < limit;
   });
-  return found;
+  return found.filter((name) => mayReadLock(node.machine, caller, name));
 }
 
 /** `client` is a result of `shortClientName`. */
 export async function locksOfClient(
-  { node: { machine }, clock }: SearchDeps,
+  { node, clock }: SearchDeps,
   caller: Caller,
   client: string,
   limit: number,
@@ -48,29 +49,30 @@ export async function locksOfClient(
   const isOwn = (metadata: ByteString): boolean =>
     metadata.startsWith(start) && shortClientName(clientNameIn(bytesFrom(metadata).toString())) === client;
   const found: ClientLock[] = [];
-  await visitInSlices(clock, lockNames(machine, ''), (name) => {
-    const { granted = [], waiting = [] } = machine.grants.queue(name) ?? {};
+  await visitInSlices(clock, lockNames(node.machine, ''), (name) => {
+    const { granted = [], waiting = [] } = node.machine.grants.queue(name) ?? {};
     for (const { metadata, barsUntilMs, token, place, lease, grantedMs, cameMs } of [...granted, ...waiting]) {
-      if (!isOwn(metadata) || barsUntilMs > 0 || !mayReadLock(machine, caller, name)) continue;
-      const ageMs = machine.sessions.timeMs - (token > 0 ? grantedMs : cameMs);
+      if (!isOwn(metadata) || barsUntilMs > 0 || !mayReadLock(node.machine, caller, name)) continue;
+      const ageMs = node.machine.sessions.timeMs - (token > 0 ? grantedMs : cameMs);
       if (found.push({ name, token, place, lease, ageMs }) === limit) return false;
     }
     return true;
   });
-  return found;
+  return found.filter(({ name }) => mayReadLock(node.machine, caller, name));
 }
 
 /** A lease outside the page costs only a comparison of IDs. A sorted index would cost memory for every lease. */
 export async function searchLeases(
-  { node: { machine }, clock }: SearchDeps,
+  { node, clock }: SearchDeps,
   caller: Caller,
   { from, matches, limit }: LeaseSearch,
 ): Promise<readonly bigint[]> {
   const found: bigint[] = [];
+  const mayRead = (id: bigint): boolean => node.machine.authorize(caller, { kind: 'readLease', id }) === undefined;
   let highest: bigint | undefined;
-  await visitInSlices(clock, machine.leases.all(), ({ id }) => {
+  await visitInSlices(clock, node.machine.leases.all(), ({ id }) => {
     if ((highest !== undefined && id >= highest) || (from !== undefined && id < from)) return true;
-    if (!matches(id) || machine.authorize(caller, { kind: 'readLease', id }) !== undefined) return true;
+    if (!matches(id) || !mayRead(id)) return true;
     const place = countLeading(found.length, (at) => (found[at] ?? id) < id);
     // A lease that is revoked and granted again between two slices is visited twice.
     if (found[place] !== id) found.splice(place, 0, id);
@@ -78,7 +80,7 @@ export async function searchLeases(
     highest = found[limit - 1];
     return true;
   });
-  return found;
+  return found.filter(mayRead);
 }
 
 /** Only the leader knows which client has renewed a lease. The caller must have the root role. */

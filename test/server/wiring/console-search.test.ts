@@ -46,6 +46,14 @@ describe("the console's searches", () => {
     expect(await locksOfClient(start(), MEMBER, 'app', 10)).toMatchObject([{ name: lockOf(COUNT) }]);
   });
 
+  it('omit what the user may no longer read when they end', async () => {
+    const deny = (machine: StateMachine) => Object.assign(machine, { authorize: () => ({ ok: false }) });
+    const search = { from: undefined, matches: () => true, limit: 3 };
+    expect.soft(await searchLeases(start(deny), MEMBER, search)).toEqual([]);
+    expect.soft(await searchLocks(start(deny), MEMBER, { prefix: '', part: '00001', limit: 3 })).toEqual([]);
+    expect.soft(await locksOfClient(start(deny), MEMBER, 'app 1', 3)).toEqual([]);
+  });
+
   it('return the lowest matching lease IDs, each once, while a lease is granted again', async () => {
     const from = BigInt(COUNT - 9);
     const deps = start((machine) => {
