@@ -4,7 +4,6 @@ import {
   feeds as feedRecipe,
   feedStateText,
   listRecipe,
-  type PartitionSetInfo,
   partitionSets,
   queues as queueRecipe,
   rangesText,
@@ -120,17 +119,10 @@ export const partitions = listView(partitionSets, {
   },
 });
 
-const NO_WORKERS = { count: 0, workers: [], unowned: [], orphaned: [], isTruncated: false };
-/** A finding links to a set whose workers have all died, although such a set has no keys. */
-const anyPartitionSet: Recipe<PartitionSetInfo> = {
-  ...partitionSets,
-  read: async (scope, name) => (await partitionSets.read(scope, name)) ?? { name, ...NO_WORKERS },
-};
-
-export const partitionSet = detailView(anyPartitionSet, 'Partitions', (request, set) => [
+export const partitionSet = detailView(partitionSets, 'Partitions', (request, set) => [
   facts({
-    Partitions: set.count || 'unknown',
-    Unowned: set.workers.length === 0 ? state('warning', 'all') : rangesText(set.unowned),
+    Partitions: set.count,
+    Unowned: rangesText(set.unowned),
     Orphaned: rangesText(set.orphaned.map(({ index }) => index)),
   }),
   table({

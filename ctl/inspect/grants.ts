@@ -137,8 +137,9 @@ export async function findQueues(
   const results = await Promise.all(reads.map((read) => read.catch(ignore('PERMISSION_DENIED'))));
   const found = results.filter((grants) => grants !== undefined);
   const queues = found.flatMap((grants) => grants.queues).filter(isInUse);
-  // A user with one prefix may read only some of the names. A denial is thrown only if no other name matches.
-  if (queues.length === 0) await Promise.all(reads);
+  // A user with one prefix may read only some of the names. A denial is thrown only if it can hide the lock.
+  const isReadableFullName = splitFullName(name, kinds) !== undefined && results.at(-1) !== undefined;
+  if (queues.length === 0 && !isReadableFullName) await Promise.all(reads);
   return { queues, member: found[0]?.member ?? '' };
 }
 

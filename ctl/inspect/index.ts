@@ -42,7 +42,7 @@ export { type Group, readUsage, shareText, type Size } from './key-usage.js';
 export { type Entry, readRange } from './keys.js';
 export { formatLeaseId, parseLeaseId } from './leases.js';
 export { findMember } from './members.js';
-export { type PartitionSetInfo, partitionSets, rangesText } from './partitions.js';
+export { partitionSets, rangesText } from './partitions.js';
 export {
   type DeadLetterRepair,
   type QueueDetails,

@@ -36,6 +36,7 @@ export interface PartitionSetInfo {
 
 export const partitionSets: Recipe<PartitionSetInfo> = {
   noun: 'partition set',
+  missingNote: ', or it has no workers left',
   ...PARTITIONS_LAYOUT,
   async read(scope, name) {
     const { entries, more } = await readUnder(scope, partitionsPrefix(name));

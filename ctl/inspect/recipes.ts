@@ -26,6 +26,8 @@ export interface Scope {
 export interface Recipe<Info> extends KeyLayout {
   /** The word for one object in messages, such as `queue`. */
   readonly noun: string;
+  /** Ends the error for a name that does not exist. */
+  readonly missingNote?: string;
   /** Returns undefined if the name has no keys, or only keys that another program wrote. */
   readonly read: (scope: Scope, name: string) => Promise<Info | undefined>;
 }
@@ -73,7 +75,8 @@ export function withRecipe<Info, Result>(
   if (!isName(name)) throw usageError(`${JSON.stringify(text)} is not a valid name of a ${recipe.noun}`);
   return withScope(cluster, namespace, async (scope) => {
     const info = await recipe.read(scope, name);
-    if (info === undefined) throw new Failure('notFound', `there is no ${recipe.noun} ${JSON.stringify(text)}`);
+    if (info === undefined)
+      throw new Failure('notFound', `there is no ${recipe.noun} ${JSON.stringify(text)}${recipe.missingNote ?? ''}`);
     return use(info, scope);
   });
 }

@@ -3,6 +3,7 @@ import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
 import { SCHEDULE_LAYOUT } from '@quorate/client/internal/records';
 import { clientNameIn } from '#common/client-name.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
+import { oneLine } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { readGrants, splitFullName } from './grants.js';
 import { hasNames, scanNamespaces } from './namespaces.js';
@@ -33,11 +34,15 @@ export async function listSchedules(cluster: ClusterAccess): Promise<ScheduleLis
   // Listing needs permission for a namespace's whole directory.
   const readable = (namespace: string): Promise<readonly ListedSchedule[] | undefined> =>
     listNamespace(cluster, namespace).catch(hasNames(scan) ? ignore('PERMISSION_DENIED') : undefined);
+  let { gap } = scan;
   for (const namespace of ['', ...scan.namespaces]) {
     const prefix = namespace === '' ? '' : namespace + SCHEDULE_LAYOUT.directory;
-    for (const info of (await readable(namespace)) ?? []) schedules.push({ ...info, name: prefix + info.name });
+    const listed = await readable(namespace);
+    if (listed === undefined && scan.names?.has(namespace))
+      gap = `this user may not read all of ${oneLine(namespace)}${SCHEDULE_LAYOUT.directory}`;
+    for (const info of listed ?? []) schedules.push({ ...info, name: prefix + info.name });
   }
-  return { schedules, gap: scan.gap };
+  return { schedules, gap };
 }
 
 /** Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as a full name. */

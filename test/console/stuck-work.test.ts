@@ -171,7 +171,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
   });
 
   it('is reported for a partition set whose last worker died, until a worker has run again', async () => {
-    const { client, clock, findings, screen, metrics } = await startTimedMember();
+    const { client, clock, findings, call, metrics } = await startTimedMember();
     const app = await client('app');
     await stageDeadWorker(app, 'orders');
     await clock.advance(20_000);
@@ -181,7 +181,7 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     expect(await findings()).toMatchObject([
       { code: 'partitions-unowned', what: expect.stringMatching(/4 partitions .* worker-9/), subjects: [{ name }] },
     ]);
-    expect(JSON.stringify(await screen('partition-set', { name }))).toContain('no workers');
+    expect((await call('view/partition-set', { name })).text).toContain('no workers');
     expect(await metrics()).toContain('quorate_work_stuck_items{problem="partitions-unowned"} 4\n');
     inBackground(app.partitions('orders', { count: 4 }).run(() => undefined));
     await clock.advance(1_000);

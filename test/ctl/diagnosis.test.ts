@@ -47,6 +47,13 @@ it('quoratectl doctor prints an event once, and keeps the events of each member 
   expect(JSON.parse(output).members).toMatchObject(Array(3).fill({ events: [{ kind: 'leader-known' }] }));
 });
 
+it('quoratectl doctor reports the stuck work that the leader knows, as the alerts do', async () => {
+  const stuck = [{ code: 'partitions-unowned', name: Buffer.from('orders'), count: 4 }];
+  members = await FakeMembers.start(three({ a: { stuck }, b: { look: { appliedIndex: 901n } } }));
+  const { output } = await runCtl(['doctor'], { environment: { QUORATE_ENDPOINTS: members.addresses[1] ?? '' } });
+  expect(output).toContain('4 partitions of orders');
+});
+
 describe('quoratectl top', () => {
   const total = (name: string, ended: bigint, ms: number, more = {}) => ({ name, ended, timed: ended, ms, ...more });
   const busy = three({

@@ -17,6 +17,7 @@ import {
   MemberRole,
   PeerView,
   RenewalsResponse,
+  StuckWork,
 } from '@quorate/proto/quorate/v1/diagnosis.js';
 
 export interface FakeMember {
@@ -30,6 +31,7 @@ export interface FakeMember {
   readonly events?: readonly { readonly agoMs: number; readonly kind: string; readonly text: string }[];
   /** The lock queues that this member reports. */
   readonly queues?: readonly Parameters<typeof GrantQueue.fromPartial>[0][];
+  readonly stuck?: readonly Partial<StuckWork>[];
   readonly isLearner?: boolean;
   /** The member's port refuses connections. */
   readonly isDown?: boolean;
@@ -105,7 +107,10 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
       return lookOf(looks > 1 ? { ...fake, look: { ...fake.look, ...fake.later } } : fake, fakes, header);
     }),
     events: own(() => ({ header, events: eventsOf(fake) })),
-    stuck: fake.isOlder === true ? unknown : own(() => ({ work: [], more: false })),
+    stuck:
+      fake.isOlder === true
+        ? unknown
+        : own(() => ({ work: (fake.stuck ?? []).map((one) => StuckWork.fromPartial(one)), more: false })),
     renewals: own(() => RenewalsResponse.fromPartial({ isLeader: fake.id === leader })),
   });
   server.addService(MaintenanceService, {

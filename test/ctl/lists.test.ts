@@ -66,8 +66,16 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
     await enableAuth({ ann: ['read', 'shop/'] });
     const { ctl } = await toolsOf('ann');
     expect.soft((await ctl('leases', 'show', lease.id)).output).toContain('holds mutex shop/mutex/stock');
+    expect.soft((await ctl('locks', 'show', 'shop/mutex/free')).errors).toContain('no holder');
     for (const noun of ['services', 'queues', 'feeds', 'partitions', 'cron', 'elections'])
       expect.soft(await ctl(noun, 'ls', '-o', 'raw'), noun).toMatchObject({ code: 0, output: '' });
+  });
+
+  it('cron ls warns a user who may read a schedule but not its directory', async () => {
+    const { client, enableAuth, toolsOf } = await startTimedMember();
+    await (await client('api')).cron('report', { rule: '0 0 1 1 *', timezone: 'UTC' }, () => undefined);
+    await enableAuth({ ann: ['read', 'shop/cron/report/'] });
+    expect((await (await toolsOf('ann')).ctl('cron', 'ls')).errors).toContain('may not read all of shop/cron/');
   });
 
   it('leases ls orders by the time left, and then by the displayed ID', async () => {

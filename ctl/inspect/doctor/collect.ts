@@ -30,13 +30,18 @@ export async function collectClusterView(
   return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases, stuck };
 }
 
-/** Queries the member with the newest state. During an update, it tries the others until one has the check. */
+/**
+ * Queries the leader, whose report the alerts use, or else the member with the newest state. During an update, it tries
+ * the others until one has the check.
+ */
 async function stuckWork(
   { admin, target }: ClusterAccess,
   members: readonly MemberView[],
 ): Promise<StuckReport | undefined> {
   const direct = members.filter(({ report, relay }) => report !== undefined && relay === undefined);
-  const addresses = new Set(direct.toSorted((a, b) => appliedOf(b) - appliedOf(a)).map(({ address }) => address));
+  const leader = leaderOf(members);
+  const ranked = direct.toSorted((a, b) => Number(b === leader) - Number(a === leader) || appliedOf(b) - appliedOf(a));
+  const addresses = new Set(ranked.map(({ address }) => address));
   let report: StuckReport | undefined;
   for (const endpoint of addresses) {
     report = await readStuckWork(admin, '', { endpoint, timeout: target.memberTimeoutMs }).catch((error: unknown) => ({

@@ -1,6 +1,6 @@
 /**
  * Remembers the partition sets whose last worker lost its lease. All keys of a set are leased, so the state has no trace
- * of such a set. A worker that stops gracefully revokes its lease, and its set is not reported.
+ * of such a set. A worker that stops or throws revokes its lease. Its application knows, so the set is not reported.
  */
 import { layoutPattern, PARTITIONS_LAYOUT } from '#common/recipe-layouts.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -23,13 +23,14 @@ interface DeadWorker extends Pick<Problem, 'count' | 'client'> {
 }
 
 export class AbandonedSets {
-  /** The sets in which the last change of the workers was an expiry, by prefix, oldest first. */
+  /** The last worker of each set, by the set's prefix, oldest first. */
   readonly #sets = new Map<ByteString, DeadWorker>();
 
-  constructor(node: Pick<RaftNode, 'onEvents'>) {
+  constructor(node: Pick<RaftNode, 'machine' | 'onEvents'>) {
     node.onEvents(
       (events) => {
-        for (const event of events) if (event.cause === 'leaseExpired' || this.#sets.size > 0) this.#observe(event);
+        for (const event of events)
+          if (event.cause === 'leaseExpired' || this.#sets.size > 0) this.#observe(node, event);
       },
       () => this.#sets.clear(),
     );
@@ -38,18 +39,18 @@ export class AbandonedSets {
   check(state: WorkState): readonly (Problem & RecipeObject)[] {
     return [...this.#sets].flatMap(([prefix, { revision, ...worker }]) => {
       const ageMs = state.ageOf(revision);
-      if (ageMs >= REPORTED_MS || countUnder(state, `${prefix}workers/`) > 0) this.#sets.delete(prefix);
+      if (ageMs >= REPORTED_MS) this.#sets.delete(prefix);
       if (ageMs < STUCK_MS || !this.#sets.has(prefix)) return [];
       return [{ code: 'partitions-unowned', ageMs, ...worker, ...recipeObject(PARTITIONS_LAYOUT.directory, prefix) }];
     });
   }
 
-  #observe({ kv: { key }, prevKv, cause, revision }: Event): void {
+  #observe(node: Pick<WorkState, 'machine'>, { kv: { key }, prevKv, cause, revision }: Event): void {
     if (key.length > KEY_BYTES_MAX || !key.includes('/workers/')) return;
     const prefix = WORKER_KEY.exec(key)?.[1];
     if (prefix === undefined) return;
     this.#sets.delete(prefix);
-    if (cause !== 'leaseExpired') return;
+    if (cause !== 'leaseExpired' || countUnder(node, `${prefix}workers/`) > 0) return;
     const { name, count } = fieldsOf(prevKv?.value);
     if (!isPartitionCount(count)) return;
     this.#sets.set(prefix, { revision: revision.main, count, client: textOf(name) || 'unnamed' });

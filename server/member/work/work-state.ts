@@ -39,7 +39,7 @@ export interface WorkState {
 const RECORD_BYTES_MAX = 16 * 1024;
 const TEXT_LENGTH_MAX = 500;
 
-export function countUnder({ machine }: WorkState, prefix: ByteString): number {
+export function countUnder({ machine }: Pick<WorkState, 'machine'>, prefix: ByteString): number {
   return machine.keyIndex.countLive(prefixKeyRange(prefix));
 }
 

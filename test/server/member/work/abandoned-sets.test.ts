@@ -8,13 +8,16 @@ import { expire, grant, put, revoke } from '../../state/commands.js';
 function start() {
   const machine = StateMachine.create({ members: [] });
   const listeners = { applied(_events: readonly Event[]) {}, reloaded() {} };
-  const sets = new AbandonedSets({ onEvents: (applied, reloaded) => Object.assign(listeners, { applied, reloaded }) });
+  const sets = new AbandonedSets({
+    machine,
+    onEvents: (applied, reloaded) => Object.assign(listeners, { applied, reloaded }),
+  });
   const runWorker = (set: string, end: Command = expire(0, 1n), record = '{"count":2}'): void => {
     for (const command of [grant(1n), put(`partitions/${set}/workers/1`, record, { lease: 1n }), end])
       listeners.applied(machine.apply(command).events);
   };
   const reported = (ageMs = 60_000) => sets.check({ machine, ageOf: () => ageMs }).map(({ name }) => name);
-  return { runWorker, reported, listeners };
+  return { machine, runWorker, reported, listeners };
 }
 
 describe('AbandonedSets', () => {
@@ -39,10 +42,12 @@ describe('AbandonedSets', () => {
     expect(reported()).toEqual([]);
   });
 
-  it('forgets the oldest set at its limit', () => {
-    const { runWorker, reported } = start();
+  it('forgets the oldest set at its limit, and does not count a set that has another worker', () => {
+    const { machine, runWorker, reported } = start();
     const names = Array.from({ length: ABANDONED_SETS_MAX + 1 }, (_, index) => `s${index}`);
     for (const name of names) runWorker(name);
+    machine.apply(put('partitions/healthy/workers/2'));
+    runWorker('healthy');
     expect(reported()).toEqual(names.slice(1));
   });
 
