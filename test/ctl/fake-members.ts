@@ -19,6 +19,7 @@ import {
   RenewalsResponse,
   StuckWork,
 } from '@quorate/proto/quorate/v1/diagnosis.js';
+import { freePort } from '../harness/ports.js';
 
 export interface FakeMember {
   readonly id: bigint;
@@ -67,12 +68,12 @@ export class FakeMembers {
     const servers = fakes.map((fake) => serverOf(fake, fakes, members));
     const addresses: string[] = [];
     for (const [place, server] of servers.entries()) {
-      const port = await bind(server);
       const { id, name, isLearner = false, isDown = false, isBalancer = false } = fakes[place] as FakeMember;
+      // The kernel could give a closed ephemeral port to the next server.
+      const port = await (isDown ? freePort() : bind(server));
       const address = `127.0.0.1:${port}`;
       addresses.push(address);
       if (!isBalancer) members.push({ ID: id, name, peerURLs: [], clientURLs: [`http://${address}`], isLearner });
-      if (isDown) server.forceShutdown();
     }
     return new FakeMembers(servers, addresses);
   }
