@@ -2,7 +2,8 @@
  * A gRPC client of one member, for suites that kill members. It never retries or fails over, and its errors state
  * whether the call may have taken effect. Keys and values are strings.
  */
-import { type ChannelOptions, Client, credentials, type ServiceError } from '@grpc/grpc-js';
+import { type ChannelOptions, Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { AuthenticateRequest, AuthenticateResponse } from '@quorate/proto/etcd/auth.js';
 import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import {
   PutRequest,
@@ -90,14 +91,25 @@ const hashKv: Codec<HashKVRequest, HashKVResponse> = {
   request: HashKVRequest,
   response: HashKVResponse,
 };
+const authenticate: Codec<AuthenticateRequest, AuthenticateResponse> = {
+  path: '/etcdserverpb.Auth/Authenticate',
+  request: AuthenticateRequest,
+  response: AuthenticateResponse,
+};
 
 /** A client of one member. A gRPC error rejects the call with a `CallError`. */
 export class MemberClient {
   readonly #client: Client;
+  readonly #metadata = new Metadata();
 
   /** `endpoint` is host:port. */
   constructor(endpoint: string) {
     this.#client = new Client(endpoint, credentials.createInsecure(), options);
+  }
+
+  /** Authenticates all later calls as this user. */
+  async logIn(name: string, password: string): Promise<void> {
+    this.#metadata.set('token', (await this.#call(authenticate, { name, password })).token);
   }
 
   async put(key: string, value: string, timeoutMs?: number): Promise<Answer> {
@@ -148,6 +160,7 @@ export class MemberClient {
         (value: Request) => Buffer.from(request.encode(value).finish()),
         (bytes: Buffer) => response.decode(bytes),
         message,
+        this.#metadata,
         { deadline: Date.now() + timeoutMs },
         (error: ServiceError | null, value?: Response) => {
           if (value !== undefined) resolve(value);

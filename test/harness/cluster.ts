@@ -50,6 +50,10 @@ export interface ClusterOptions {
   /** Environment variables for Quorate members, in addition to those of this process. */
   readonly env?: Readonly<Record<string, string>>;
   readonly detours?: Detours;
+  /** The IP address of each member. Default: loopback. */
+  readonly addresses?: readonly string[];
+  /** Returns a command that executes the member's command line in the same process, such as `ip netns exec NAME`. */
+  readonly launcherOf?: (spec: MemberSpec) => readonly string[];
 }
 
 /** One member, whose data directory persists across restarts of its process. */
@@ -84,20 +88,15 @@ export class ClusterMember {
    * Starts the process on the member's existing data, optionally with another release. It does not wait for readiness.
    */
   async start(main = this.#options.main ?? quorateMain): Promise<void> {
-    const { program, extraArgs = [], argsOf, env } = this.#options;
+    const { program, extraArgs = [], argsOf, launcherOf, env } = this.#options;
     const nodeArgs = this.#options.nodeArgs ?? (main === quorateMain ? quickStartArgs : []);
     const flags = [...memberArguments(this.spec), ...extraArgs, ...(argsOf?.(this.spec) ?? [])];
     const { logFile } = this.spec;
-    this.#process =
-      program !== 'quorate'
-        ? await startProcess({ command: etcdCommands[program], args: flags, logFile })
-        : await startProcess({
-            command: process.execPath,
-            args: [...nodeArgs, main, ...flags],
-            logFile,
-            // With NODE_EXTRA_CA_CERTS, Node.js parses all root certificates at startup, in 0.1 s of CPU time.
-            env: { UV_THREADPOOL_SIZE: '16', ...process.env, NODE_EXTRA_CA_CERTS: undefined, ...env },
-          });
+    const executable = program === 'quorate' ? [process.execPath, ...nodeArgs, main] : [etcdCommands[program]];
+    const [command = '', ...args] = [...(launcherOf?.(this.spec) ?? []), ...executable, ...flags];
+    // With NODE_EXTRA_CA_CERTS, Node.js parses all root certificates at startup, in 0.1 s of CPU time.
+    const nodeEnv = { UV_THREADPOOL_SIZE: '16', ...process.env, NODE_EXTRA_CA_CERTS: undefined, ...env };
+    this.#process = await startProcess({ command, args, logFile, env: program === 'quorate' ? nodeEnv : {} });
   }
 
   /** Sends SIGKILL without waiting for the exit. Returns `performance.now()` from just before the signal. */
@@ -164,7 +163,7 @@ export class Cluster {
   /** Bootstraps a cluster and waits until its members agree on a leader and have caught up. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const root = await mkdtemp(join(tmpdir(), `quorate-cluster-${options.program}-`));
-    const specs = await planMembers(options.size ?? 3, root, options.detours);
+    const specs = await planMembers(options.size ?? 3, root, options.detours, options.addresses);
     const cluster = new Cluster(options, specs, root);
     try {
       await Promise.all(cluster.members.map((member) => member.start()));

@@ -126,11 +126,13 @@ export async function planMembers(
   count: number,
   root: string,
   { forClients = straight, forPeers = straight }: Detours = {},
+  addresses: readonly string[] = [],
 ): Promise<readonly MemberSpec[]> {
   const named = [];
   for (let number = 1; number <= count; number += 1) {
-    const peerEndpoint = `127.0.0.1:${await freePort()}`;
-    const endpoint = `127.0.0.1:${await freePort()}`;
+    const address = addresses[number - 1] ?? '127.0.0.1';
+    const peerEndpoint = `${address}:${await freePort()}`;
+    const endpoint = `${address}:${await freePort()}`;
     named.push({
       name: `m${number}`,
       peerListenUrl: `http://${peerEndpoint}`,
