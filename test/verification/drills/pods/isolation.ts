@@ -19,7 +19,8 @@ mkdir /run/netns
 printf 'nameserver ${GATEWAY}\\nsearch ${NAMESPACE}.svc.${CLUSTER_DOMAIN} svc.${CLUSTER_DOMAIN} ${CLUSTER_DOMAIN}\\noptions ndots:5\\n' >/run/resolv.conf
 mount --bind /run/resolv.conf /etc/resolv.conf
 ip link set lo up
-ip link add pods type bridge
+# Without a fixed MAC address, the bridge changes its own as pods come and go.
+ip link add pods address 02:00:00:00:00:01 type bridge
 ip address add ${GATEWAY}/16 dev pods
 ip link set pods up
 exec "$@"`;
@@ -27,10 +28,10 @@ exec "$@"`;
 export const isIsolated: boolean = process.env[MARK] === '1';
 
 /** Returns the reason why the drills cannot run on this machine, or undefined if they can. */
-export function missingRequirement(): string | undefined {
+export function missingRequirement(morePrograms: readonly string[] = []): string | undefined {
   if (process.platform !== 'linux' || process.getuid?.() !== 0)
     return 'they need root on Linux, for network namespaces';
-  const missing = NEEDED.filter((program) => spawnSync(program, ['--help']).error !== undefined);
+  const missing = [...NEEDED, ...morePrograms].filter((program) => spawnSync(program, ['--help']).error !== undefined);
   return missing.length > 0 ? `these programs are missing: ${missing.join(', ')}` : undefined;
 }
 

@@ -2,26 +2,15 @@
  * Emulates the kubelet for one pod: a network namespace, a volume, and a container that is probed and is restarted
  * whenever it exits, until the pod is deleted.
  */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { MemberClient } from '../../../harness/cluster-client.js';
 import { quorateMain } from '../../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
+import { createNetwork, deleteNetwork } from './network.js';
 import { probeResults, pause } from './probing.js';
 import { type Container, environmentOf, type PodSpec, portOf, type Probe } from './set-spec.js';
 
-const run = promisify(execFile);
-
 /** Environment variables that stand in for the container image's defaults. */
 export const IMAGE_ENVIRONMENT = { QUORATE_STORAGE_ENGINE: 'classic-level' };
-
-const CREATE_NETWORK = `set -e
-ip netns add "$1"
-ip link add "$2" type veth peer name eth0 netns "$1"
-ip link set "$2" master pods up
-ip -n "$1" address add "$3/16" dev eth0
-ip -n "$1" link set eth0 up
-ip -n "$1" link set lo up`;
 
 /** Starts the container. Its mounts are private and disappear when its process exits. */
 const START_CONTAINER = `set -e
@@ -77,8 +66,7 @@ export class Pod {
   }
 
   static async start(options: PodOptions): Promise<Pod> {
-    const link = `pod${options.address.split('.').slice(2).join('-')}`;
-    await run('sh', ['-c', CREATE_NETWORK, 'sh', options.name, link, options.address]);
+    await createNetwork(options.name, options.address);
     return new Pod(options, await startContainer(options));
   }
 
@@ -116,7 +104,7 @@ export class Pod {
 
   async #remove(): Promise<void> {
     await this.#ended;
-    await run('ip', ['netns', 'delete', this.name]);
+    await deleteNetwork(this.name);
   }
 
   async #keepRunning(): Promise<void> {
