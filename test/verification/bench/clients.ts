@@ -32,7 +32,7 @@ export async function openSdkWriter(target: Target, endpoints: readonly string[]
   return { write: () => client.kv.put('probe', 'v'), close: () => client.close() };
 }
 
-function importSdk({ checkout = THIS_CHECKOUT }: Target): Promise<typeof Quorate> {
+export function importSdk({ checkout = THIS_CHECKOUT }: Pick<Target, 'checkout'>): Promise<typeof Quorate> {
   return import(pathToFileURL(join(checkout, 'dist/client/index.js')).href);
 }
 

@@ -118,7 +118,7 @@ export function invalidResult(name: string, reason: string): Error {
 }
 
 /** Returns the total CPU time that the contender's servers have used, in microseconds. */
-export async function cpuMicrosOf({ pids }: Contender): Promise<number> {
+export async function cpuMicrosOf({ pids }: Pick<Contender, 'pids'>): Promise<number> {
   const stats = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/stat`, 'latin1')));
   return stats.reduce((sum, stat) => {
     // Fields are counted after the parenthesized program name, which may contain any character.

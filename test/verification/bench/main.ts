@@ -4,6 +4,12 @@
  * npm run bench -- lock [--seconds 0.5] [--rounds 5] [--part plain,guarded,release-op] [SYSTEMS]
  * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
+ * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
+ *                           [--member leader|follower] [--route list,address,haproxy,nginx, also haproxy-tcp]
+ *                           [--fault killed,frozen,vanished,cut,cut-inbound,cut-outbound,slow-disk,hung-disk,vanished-tls]
+ * npm run bench -- idle [--clients 2000] [--seconds 30] [--member leader|follower] [--route list] [--baseline CHECKOUT]
+ * npm run bench -- disconnect [--rounds 5] [--grace MS] [--clients 50] [--member leader|follower] [--route list,address]
+ *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
  * npm run bench -- expiry [--keys 1000000]
@@ -42,6 +48,12 @@ import { ENGINES, startCluster, startersOf, type System, withContenders } from '
 import { countingReport } from './counting.js';
 import { runExpiry } from './expiry.js';
 import { holderReport, leaderReport } from './failover.js';
+import { runDisconnect } from './failures/disconnect.js';
+import { FAULT_NAMES } from './failures/faults.js';
+import { runGaps } from './failures/gaps.js';
+import { runIdle } from './failures/idle.js';
+import { enterNamespaces } from './failures/network.js';
+import { ROUTE_NAMES, type Selection, subjectsOf } from './failures/selection.js';
 import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
@@ -73,6 +85,11 @@ const { positionals, values } = parseArgs({
     part: { type: 'string' },
     depth: { type: 'string' },
     workers: { type: 'string' },
+    member: { type: 'string' },
+    fault: { type: 'string' },
+    route: { type: 'string' },
+    clients: { type: 'string' },
+    grace: { type: 'string' },
     baseline: { type: 'string' },
     beside: { type: 'string' },
     profile: { type: 'string' },
@@ -100,6 +117,22 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
         console.log(`\n${await report}`);
       }
     });
+  },
+  async failures() {
+    const selected = selection(programs(), 'list,address,haproxy,nginx');
+    await enterNamespaces();
+    await runGaps(selected, chosen('fault', values.fault, FAULT_NAMES), schedule(12, 1));
+  },
+  async idle() {
+    const selected = selection(['quorate'], 'list');
+    await enterNamespaces();
+    await runIdle(selected, positive('clients', values.clients ?? '2000'), positive('seconds', values.seconds ?? '30'));
+  },
+  async disconnect() {
+    const selected = selection(['quorate'], 'list,address');
+    const grace = values.grace === undefined ? undefined : positive('grace', values.grace);
+    await enterNamespaces();
+    await runDisconnect(selected, { clients: positive('clients', values.clients ?? '50'), grace, rounds: rounds(5) });
   },
   async recipes() {
     const times = schedule(0.5, 9);
@@ -192,6 +225,14 @@ function compareWithPlain(start: (nodeArgs: readonly string[]) => Promise<Conten
   const starters = [() => start(nodeArgs), () => startCluster('plain', false, { program: 'quorate', nodeArgs })];
   const loads = sdkLoads(keyLoads(512), nodeArgs);
   return withContenders(starters, (contenders) => compare(contenders, loads, schedule(0.5, 9)));
+}
+
+function selection(names: readonly Program[], defaultRoutes: string): Selection {
+  return {
+    subjects: subjectsOf(names, baseline),
+    roles: chosen('member', values.member, ['leader', 'follower']),
+    routes: chosen('route', values.route ?? defaultRoutes, ROUTE_NAMES),
+  };
 }
 
 function programs(): readonly Program[] {

@@ -76,6 +76,11 @@ function ratioOf<F extends { readonly program: Program }>(
   return ours === undefined || theirs === undefined ? [] : [(rateOf(ours) / rateOf(theirs)).toFixed(2)];
 }
 
+/** Formats the result of one target. `npm run explore` reports each line that starts with MISSED. */
+export function verdict(isReached: boolean, text: string): string {
+  return `${isReached ? 'reached' : 'MISSED '}  ${text}`;
+}
+
 export function aligned(rows: readonly (readonly string[])[]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => row[column]?.length ?? 0)));
   return rows.map((row) => row.map((cell, column) => cell.padStart(widths[column] ?? 0)).join('  ')).join('\n');

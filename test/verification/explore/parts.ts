@@ -83,6 +83,11 @@ export const PARTS: readonly Part[] = [
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
   { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3'), benchStep('crash', '1')] },
   { name: 'failover', share: 3, steps: () => [benchStep('failover', '3')] },
+  {
+    name: 'failures',
+    share: 10,
+    steps: () => [benchStep('disconnect', '3'), benchStep('idle', '1'), benchStep('failures', '1')],
+  },
 ];
 
 const MUTANTS_PER_STEP = 6;

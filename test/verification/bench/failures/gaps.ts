@@ -1,0 +1,126 @@
+/** The `failures` benchmark: what an application observes while one member of three fails. See ../README.md. */
+import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ClusterMember } from '../../../harness/cluster.js';
+import type { Schedule } from '../compare.js';
+import { invalidResult } from '../lineup.js';
+import { Application } from './application.js';
+import { startEtcdClients } from './etcd-application.js';
+import { type Fault, inject } from './faults.js';
+import { HEADER, lineOf, type Row, type Sample, verdictOf } from './gap-table.js';
+import { type Activity, GROUP_SIZE, type Observation, PROBE_KEY, Progress } from './observation.js';
+import { openRoute } from './routes.js';
+import type { Role, Route, RouteName, Selection } from './selection.js';
+import { addressOf, Testbed } from './testbed.js';
+
+const PROBE_INTERVAL_MS = 50;
+/** The fault comes after a random part of this time, so that it has no fixed phase to heartbeats and renewals. */
+const JITTER_MS = 1_000;
+/** How often a round is set up, if an election disturbs it before the fault. */
+const SETUPS_MAX = 3;
+
+export async function runGaps(
+  { subjects, roles, routes }: Selection,
+  faults: readonly Fault[],
+  { rounds, seconds }: Schedule,
+): Promise<void> {
+  console.log(HEADER);
+  const verdicts = [];
+  const cases = faults.flatMap((fault) =>
+    roles.flatMap((role) => subjects.map((subject) => ({ fault, role, subject }))),
+  );
+  for (const { fault, role, subject } of cases) {
+    const isSecure = fault === 'vanished-tls';
+    if (isSecure && (subject.name === 'etcd' || role !== roles[0])) continue;
+    const results: (readonly Sample[])[] = [];
+    for (let setups = 0; results.length < rounds; setups += 1) {
+      if (setups >= rounds * SETUPS_MAX) throw invalidResult(subject.name, 'the leader keeps changing without a fault');
+      const result = await Testbed.run(subject, { isSecure }, (testbed) =>
+        measure(testbed, routes, role, fault, seconds),
+      );
+      if (result !== undefined) results.push(result);
+    }
+    for (const [index, route] of routes.entries()) {
+      const row: Row = {
+        role,
+        fault,
+        system: subject.name,
+        route,
+        samples: results.flatMap((each) => each[index] ?? []),
+      };
+      console.log(lineOf(row));
+      if (subject.name === 'quorate') verdicts.push(verdictOf(row));
+    }
+  }
+  console.log(`\n${verdicts.join('\n')}`);
+}
+
+/** Returns one sample per route, or undefined if the leader changed before the fault. */
+async function measure(
+  testbed: Testbed,
+  names: readonly RouteName[],
+  role: Role,
+  fault: Fault,
+  seconds: number,
+): Promise<readonly Sample[] | undefined> {
+  const { term } = await testbed.cluster.untilLeadership();
+  const victim = await testbed.memberWith(role);
+  const probe = startProbe(testbed, victim);
+  const routes = new Map<RouteName, Route>();
+  for (const name of names) routes.set(name, await openRoute(name, testbed));
+  const observations = await startClients(testbed, routes, victim);
+  await delay(Math.random() * JITTER_MS);
+  if ((await testbed.cluster.untilLeadership()).term !== term) return undefined;
+
+  const stalls = monitorEventLoopDelay();
+  stalls.enable();
+  const from = performance.now();
+  await inject(fault, victim, testbed);
+  await delay(seconds * 1_000);
+  const to = performance.now();
+  stalls.disable();
+  return observations.map(({ progress, locks, failures }) => {
+    const gapsOf = (activity: Activity) => progress[activity].map((each) => each.longestGap(from, to));
+    return {
+      cluster: probe.longestGap(from, to),
+      gaps: { writes: gapsOf('writes'), handovers: gapsOf('handovers'), watches: gapsOf('watches') },
+      areLocksLost: locks.map((isLost) => isLost()),
+      failures: [...failures],
+      stallMs: stalls.max / 1e6,
+    };
+  });
+}
+
+/** Writes to the healthy members in turn, without waiting for responses. Its gap is the cluster's own recovery. */
+function startProbe(testbed: Testbed, victim: ClusterMember): Progress {
+  const progress = new Progress(false);
+  const healthy = testbed.cluster.members.filter((member) => member !== victim);
+  const timer = setInterval(() => {
+    healthy
+      .reverse()[0]
+      ?.client.put(PROBE_KEY, 'value')
+      .then(
+        () => progress.record(),
+        // Writes fail during an election, which shows as the gap.
+        () => undefined,
+      );
+  }, PROBE_INTERVAL_MS);
+  testbed.defer(() => clearInterval(timer));
+  return progress;
+}
+
+async function startClients(
+  testbed: Testbed,
+  routes: ReadonlyMap<RouteName, Route>,
+  victim: ClusterMember,
+): Promise<readonly Observation[]> {
+  if (testbed.subject.name === 'etcd')
+    return Promise.all([...routes.values()].map((route) => startEtcdClients(route, testbed, victim)));
+  const applications = [...routes].map(([name, route]) => new Application(name, route, testbed));
+  await Promise.all(applications.map((each) => each.startUnpinned()));
+  const before = await testbed.watchesOn(victim);
+  await Promise.all(applications.map((each) => each.startPinned(addressOf(victim))));
+  const [pinned, expected] = [(await testbed.watchesOn(victim)) - before, routes.size * GROUP_SIZE];
+  if (pinned !== expected) console.log(`warning: the member that fails next gained ${pinned} watches, not ${expected}`);
+  return applications.map(({ observation }) => observation);
+}
