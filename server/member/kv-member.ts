@@ -32,6 +32,7 @@ import {
   type RangeReply,
   type RequestOptions,
   SERIALIZABLE,
+  type ServingState,
   type StreamReader,
   type TxnReply,
   type WatchSource,
@@ -177,6 +178,14 @@ export class KvMember implements Member, WatchSource {
   get isLearner(): boolean {
     const { core, id } = this.#node;
     return isLearner(core.conf, id);
+  }
+
+  get servingState(): ServingState {
+    return this.#node.serving.state;
+  }
+
+  onServingChange(listener: (state: ServingState) => void): void {
+    this.#node.serving.onChange(listener);
   }
 
   get isReady(): boolean {

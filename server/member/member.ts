@@ -5,6 +5,7 @@
  */
 import type { ByteString } from '../lib/bytes.js';
 import type { RequestMemory } from '../lib/request-memory.js';
+import type { ServingState } from '../node/health/serving.js';
 import type { BackupReader } from '../storage/member-store.js';
 import { type Caller, MEMBER } from '../state/model/caller.js';
 import type {
@@ -20,6 +21,7 @@ import type {
 import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/model/result.js';
 import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
+export type { ServingState };
 export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';
 export { estimateEventBytes as eventSize } from '../watch/event-run.js';
 export { STALL_CHECK_MS, STALLED_MS_MAX } from '../watch/watch-limits.js';
@@ -132,6 +134,9 @@ export interface Member {
   readonly admin: Admin;
   /** Whether this member is a learner. A learner may lag far behind, so the servers reject most requests to it. */
   readonly isLearner: boolean;
+  /** Whether this member is useful to clients now. It leaves `serving` about 0.6 election timeouts after a fault. */
+  readonly servingState: ServingState;
+  onServingChange(listener: (state: ServingState) => void): void;
   /** Whether this member is serving and knows a leader. The gRPC health service reports this. */
   readonly isReady: boolean;
   /**

@@ -21,6 +21,7 @@ import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
 import { diskFailure, type Fatal, loopFailure } from './fatal.js';
+import { Serving } from './health/serving.js';
 import { idleTicksOf } from './idle-ticks.js';
 import { handOver } from './leader-transfer.js';
 import { Housekeeping } from './persist/housekeeping.js';
@@ -67,6 +68,7 @@ export class RaftNode implements PeerReceiver {
   readonly #scheduler: Scheduler;
   readonly #commitNotifier: CommitNotifier;
   readonly #statusNotifier: StatusNotifier;
+  readonly #serving: Serving;
   readonly #conditions: Conditions;
   readonly #housekeeping: Housekeeping;
   readonly #hashCheck: HashCheck;
@@ -131,6 +133,7 @@ export class RaftNode implements PeerReceiver {
     const schedule = (): void => this.#scheduler.schedule();
     this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: deps.clock, schedule });
     this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
+    this.#serving = new Serving(this.#raft, options);
     this.#conditions = new Conditions(deps.clock);
     const snapshots = new Snapshots(store, transport, logger, failed);
     this.#snapshots = snapshots;
@@ -161,6 +164,9 @@ export class RaftNode implements PeerReceiver {
   /** Whether this member is serving and knows a leader. */
   get isReady(): boolean {
     return this.#raft.leader !== 0n && this.isServing;
+  }
+  get serving(): Pick<Serving, 'state' | 'onChange'> {
+    return this.#serving;
   }
   get requestTimeoutMs(): number {
     return requestTimeoutMs(this.#deps.options);
@@ -332,12 +338,17 @@ export class RaftNode implements PeerReceiver {
       // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
       // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
-      if (message.kind === 'raft') this.#raft.step(message.message);
+      if (message.kind === 'raft') this.#step(message.message);
       else if (message.kind === 'forward') this.#router.take(from, message);
       else if (message.kind === 'forwardResult') this.#router.takeResult(message);
       else this.#leases.receive(from, message);
       this.#scheduler.schedule(true);
     });
+  }
+
+  #step(message: Message): void {
+    this.#raft.step(message);
+    this.#serving.received(message);
   }
 
   async receiveSnapshot(incoming: IncomingSnapshot): Promise<LogIndex> {
@@ -399,6 +410,7 @@ export class RaftNode implements PeerReceiver {
     // Defer the leader's disk write until its appends are sent, because replication takes longer than that write.
     if (hasAppended) clock.defer(() => this.#guard(() => this.#saveQueue.flush(clock.now())));
     else this.#saveQueue.flush(clock.now());
+    this.#serving.update(this.isServing);
     this.#statusNotifier.update(this.isReady, this.machine.members());
   }
 
@@ -447,12 +459,20 @@ export class RaftNode implements PeerReceiver {
 
   #send(message: Message): void {
     const { to } = message;
-    if (message.type !== 'installSnapshot') this.#deps.transport.send(to, { kind: 'raft', message });
+    if (message.type !== 'installSnapshot')
+      this.#deps.transport.send(to, { kind: 'raft', message: this.#annotate(message) });
     else if (!this.#snapshots.isSending(to)) {
       const sent = this.#snapshots.send(to, message.term, message.meta.index);
       void sent.then((index) => this.#callCore(() => this.#raft.reportSnapshot(to, index), undefined));
       void sent.then((index) => index !== undefined && this.#hashCheck.snapshotInstalled(to));
     }
+  }
+
+  #annotate(message: Message): Message {
+    if (message.type === 'readIndexRequest') this.#serving.readSent();
+    if (message.type !== 'heartbeat') return message;
+    const view = { applied: this.#raft.appliedIndex, isCutOff: this.#serving.isCutOff(message.to), hasSlowDisk: false };
+    return { ...message, view };
   }
 
   /** Rebuilds the in-memory state from the snapshot just installed on disk. Nothing is applied or read until then. */
@@ -479,6 +499,7 @@ export class RaftNode implements PeerReceiver {
   #tick(ticks: number, now: number): void {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
     this.#housekeeping.checkDisk(now);
+    this.#serving.tick(ticks, this.isServing);
     this.#proposals.expire(now);
     this.#router.tick(now);
     this.#admission?.tick(now);
@@ -549,6 +570,7 @@ export class RaftNode implements PeerReceiver {
     this.#reads.failAll(new QuorateError('STOPPED'));
     this.#leases.failAll(new QuorateError('STOPPED'));
     this.#conditions.settle();
+    this.#serving.stop();
     this.#statusNotifier.notifyReady(this.isReady);
   }
 }

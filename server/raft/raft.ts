@@ -122,6 +122,9 @@ export class Raft {
   get appliedIndex(): LogIndex {
     return this.#core.log.appliedIndex;
   }
+  get stableIndex(): LogIndex {
+    return this.#core.log.stableIndex;
+  }
   /** The extent of the log in memory. Cheaper than `status()`. */
   get logSize(): Pick<RaftStatus, 'startIndex' | 'lastIndex' | 'logBytes'> {
     const { startIndex, lastIndex, bytes } = this.#core.log;

@@ -91,6 +91,16 @@ export interface Heartbeat extends Envelope {
   readonly commit: LogIndex;
   /** The ID of the newest ReadIndex round that a quorum has not yet confirmed, or 0 if there is none. */
   readonly readToken: number;
+  readonly view?: LeaderView;
+}
+
+/** What a follower needs to decide whether it can serve clients. The node adds and reads it; the core ignores it. */
+export interface LeaderView {
+  readonly applied: LogIndex;
+  /** The leader receives no responses from this follower, or none from a quorum. */
+  readonly isCutOff: boolean;
+  /** This follower's disk stays much slower than those of a majority. */
+  readonly hasSlowDisk: boolean;
 }
 
 export interface HeartbeatResponse extends Envelope {

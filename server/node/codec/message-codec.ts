@@ -35,7 +35,8 @@ function bodyToWire(message: Exclude<Message, AppendRequest>): wire.RaftMessage[
     }
     case 'heartbeat': {
       const { commit, readToken } = message;
-      return { $case: 'heartbeat', value: { commit: BigInt(commit), readToken: BigInt(readToken) } };
+      const view = message.view && { ...message.view, applied: BigInt(message.view.applied) };
+      return { $case: 'heartbeat', value: { commit: BigInt(commit), readToken: BigInt(readToken), view } };
     }
     case 'heartbeatResponse':
       return { $case: 'heartbeatResponse', value: { readToken: BigInt(message.readToken) } };
@@ -93,8 +94,15 @@ export function messageFromWire({ from, to, term, message }: wire.RaftMessage): 
       };
     }
     case 'heartbeat': {
-      const { commit, readToken } = message.value;
-      return { type: 'heartbeat', ...envelope, commit: safeInteger(commit), readToken: safeInteger(readToken) };
+      const { commit, readToken, view } = message.value;
+      const added = view && { view: { ...view, applied: safeInteger(view.applied) } };
+      return {
+        type: 'heartbeat',
+        ...envelope,
+        commit: safeInteger(commit),
+        readToken: safeInteger(readToken),
+        ...added,
+      };
     }
     case 'heartbeatResponse':
       return { type: 'heartbeatResponse', ...envelope, readToken: safeInteger(message.value.readToken) };

@@ -12,6 +12,7 @@ import type {
   PutReply,
   RangeReply,
   RequestOptions,
+  ServingState,
   TxnReply,
 } from '../../../server/member/member.js';
 import type { Alarm } from '../../../server/state/model/command.js';
@@ -35,6 +36,7 @@ export class FakeMember implements Member, Admin {
   readonly admin: Admin = this;
   readonly calls: RecordedCall[] = [];
   isReady = true;
+  servingState: ServingState = 'serving';
   isLearner = false;
   /** Awaited before every result, so that a test can keep calls pending. */
   hold: Promise<void> = Promise.resolve();
@@ -57,6 +59,7 @@ export class FakeMember implements Member, Admin {
     featureLevel: 0,
     alarms: [],
   };
+  readonly #servingListeners: ((state: ServingState) => void)[] = [];
   #listeners: ((isReady: boolean) => void)[] = [];
 
   readonly range = this.#stub('range', () => this.onRange);
@@ -78,6 +81,15 @@ export class FakeMember implements Member, Admin {
 
   get expectsLeader(): boolean {
     return this.isReady;
+  }
+
+  setServing(state: ServingState): void {
+    this.servingState = state;
+    for (const listener of this.#servingListeners) listener(state);
+  }
+
+  onServingChange(listener: (state: ServingState) => void): void {
+    this.#servingListeners.push(listener);
   }
 
   setReady(isReady: boolean): void {

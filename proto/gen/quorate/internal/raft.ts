@@ -176,6 +176,18 @@ export interface Heartbeat {
   commit: bigint;
   /** The ID of the latest batch of reads that awaits confirmation of leadership, or 0 if there is none. */
   readToken: bigint;
+  /** Absent from 0.3.0 and older. */
+  view: LeaderView | undefined;
+}
+
+/** What a follower needs from the leader to decide whether it can serve clients. Consensus does not depend on it. */
+export interface LeaderView {
+  /** The leader's applied index. */
+  applied: bigint;
+  /** True if the leader receives no responses from this follower, or none from a quorum. */
+  isCutOff: boolean;
+  /** True if this follower's disk stays much slower than those of a majority. */
+  hasSlowDisk: boolean;
 }
 
 /** Acknowledges a heartbeat, which confirms the leader for the reads up to `read_token`. */
@@ -1218,7 +1230,7 @@ export const AppendResponse: MessageFns<AppendResponse> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { commit: 0n, readToken: 0n };
+  return { commit: 0n, readToken: 0n, view: undefined };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -1234,6 +1246,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
         throw new globalThis.Error("value provided for field message.readToken of type uint64 too large");
       }
       writer.uint32(16).uint64(message.readToken);
+    }
+    if (message.view !== undefined) {
+      LeaderView.encode(message.view, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1267,6 +1282,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.readToken = reader.uint64() as bigint;
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.view = LeaderView.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1286,6 +1309,91 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     const message = createBaseHeartbeat();
     message.commit = (object.commit !== undefined && object.commit !== null) ? BigInt(object.commit) : 0n;
     message.readToken = (object.readToken !== undefined && object.readToken !== null) ? BigInt(object.readToken) : 0n;
+    message.view = (object.view !== undefined && object.view !== null)
+      ? LeaderView.fromPartial(object.view)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLeaderView(): LeaderView {
+  return { applied: 0n, isCutOff: false, hasSlowDisk: false };
+}
+
+export const LeaderView: MessageFns<LeaderView> = {
+  encode(message: LeaderView, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.applied !== 0n) {
+      if (BigInt.asUintN(64, message.applied) !== message.applied) {
+        throw new globalThis.Error("value provided for field message.applied of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.applied);
+    }
+    if (message.isCutOff !== false) {
+      writer.uint32(16).bool(message.isCutOff);
+    }
+    if (message.hasSlowDisk !== false) {
+      writer.uint32(24).bool(message.hasSlowDisk);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaderView {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaderView();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.applied = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isCutOff = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.hasSlowDisk = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LeaderView>): LeaderView {
+    return LeaderView.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LeaderView>): LeaderView {
+    const message = createBaseLeaderView();
+    message.applied = (object.applied !== undefined && object.applied !== null) ? BigInt(object.applied) : 0n;
+    message.isCutOff = object.isCutOff ?? false;
+    message.hasSlowDisk = object.hasSlowDisk ?? false;
     return message;
   },
 };

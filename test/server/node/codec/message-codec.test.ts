@@ -59,7 +59,7 @@ describe('Raft message codec', () => {
 
   it('throws RangeError for an unsafe integer', () => {
     const huge = 2n ** 60n;
-    const heartbeat = { $case: 'heartbeat', value: { commit: huge, readToken: 0n } } as const;
+    const heartbeat = { $case: 'heartbeat', value: { commit: huge, readToken: 0n, view: undefined } } as const;
     expect(() => messageFromWire({ from: 1n, to: 2n, term: 3n, message: heartbeat })).toThrow(RangeError);
     expect(() =>
       messageFromWire({ from: 1n, to: 2n, term: huge, message: { $case: 'timeoutNow', value: {} } }),

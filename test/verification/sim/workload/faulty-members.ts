@@ -17,6 +17,8 @@ function wrap(kv: Member, changed: Partial<Member>): Member {
     compact: (command, physical, options) => kv.compact(command, physical, options),
     admin: kv.admin,
     isLearner: false,
+    servingState: 'serving',
+    onServingChange: (listener) => kv.onServingChange(listener),
     isReady: true,
     expectsLeader: true,
     onReadyChange: (listener) => kv.onReadyChange(listener),

@@ -22,6 +22,7 @@ import type {
   RangeChunkReply,
   RangeReply,
   RequestOptions,
+  ServingState,
   TxnReply,
 } from '../../../../server/member/member.js';
 import { MEMBER } from '../../../../server/state/model/caller.js';
@@ -212,6 +213,14 @@ export class KvEndpoint implements Member, Admin {
 
   get isLearner(): boolean {
     return this.#deps.kv.isLearner;
+  }
+
+  get servingState(): ServingState {
+    return this.#deps.kv.servingState;
+  }
+
+  onServingChange(listener: (state: ServingState) => void): void {
+    this.#deps.kv.onServingChange(listener);
   }
 
   get isReady(): boolean {

@@ -1,0 +1,153 @@
+/**
+ * Decides whether this member is useful to clients. It sends no messages and sets no timers: it observes the Raft
+ * messages, and the leader adds to each heartbeat what a follower cannot know by itself.
+ *
+ * Time is the sum of the Raft ticks, which skip most of a process pause, so a paused member does not blame its peers.
+ */
+import { isQuorum } from '../../raft/quorum.js';
+import type { Raft } from '../../raft/raft.js';
+import type { AppendRequest, Heartbeat, LeaderView, LogIndex, Message, NodeId, Term } from '../../raft/types.js';
+import { type NodeOptions, tickMs } from '../options.js';
+
+/**
+ * `leaderless`: the member has no two-way contact with a leader, or the leader has none with a quorum. `lagging`: the
+ * member applies committed entries much later than other members.
+ */
+export type ServingState = 'serving' | 'leaderless' | 'lagging';
+
+/** Silence or lag is tolerated for this many election timeouts or heartbeat intervals, whichever is longer. */
+const TOLERATED = { elections: 0.6, heartbeats: 3 } as const;
+/** Beyond this many targets, the newest one is replaced. */
+const TARGETS_MAX = 256;
+
+export class Serving {
+  readonly #raft: Raft;
+  readonly #options: NodeOptions;
+  readonly #toleratedMs: number;
+  readonly #listeners: ((state: ServingState) => void)[] = [];
+  #state: ServingState = 'leaderless';
+  #time = 0;
+  /** The term of the last known leader, and when that leader became known. */
+  #term: Term = 0;
+  #termSince = 0;
+  /** The last contact with a leader. On the leader, the last time at which it had a quorum. */
+  #contactAt = -Infinity;
+  readonly #receivedAt = new Map<NodeId, number>();
+  /** From the leader's last heartbeat. Undefined if the leader runs 0.3.0 or older. */
+  #view: LeaderView | undefined;
+  /** When the oldest ReadIndex request without a response was sent. */
+  #readSentAt = Infinity;
+  /** Log indexes that other members have reached and this member has not, oldest first. */
+  readonly #targets: { readonly index: LogIndex; readonly since: number }[] = [];
+
+  constructor(raft: Raft, options: NodeOptions) {
+    this.#raft = raft;
+    this.#options = options;
+    this.#toleratedMs = Math.max(TOLERATED.elections * options.electionMs, TOLERATED.heartbeats * options.heartbeatMs);
+  }
+
+  get state(): ServingState {
+    return this.#state;
+  }
+
+  onChange(listener: (state: ServingState) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Observes a message that the Raft core has just processed. */
+  received(message: Message): void {
+    if (message.term !== this.#raft.term) return;
+    this.#checkTerm();
+    const { type, from } = message;
+    if (type === 'heartbeat' || type === 'appendRequest') this.#receivedFromLeader(message);
+    else if (type === 'heartbeatResponse' || type === 'appendResponse') this.#receivedAt.set(from, this.#time);
+    else if (type === 'readIndexResponse') this.#readSentAt = Infinity;
+  }
+
+  readSent(): void {
+    this.#readSentAt = Math.min(this.#readSentAt, this.#time);
+  }
+
+  /** Leader only: whether `peer` or a quorum has stopped responding. */
+  isCutOff(peer: NodeId): boolean {
+    this.#checkTerm();
+    return !this.#responds(peer) || !this.#hasQuorum;
+  }
+
+  tick(ticks: number, hasState: boolean): void {
+    this.#time += ticks * tickMs(this.#options);
+    this.#evaluate(hasState);
+  }
+
+  /** Called after each loop iteration, so that a recovery does not wait for a tick. */
+  update(hasState: boolean): void {
+    if (this.#state !== 'serving' || !hasState) this.#evaluate(hasState);
+  }
+
+  stop(): void {
+    this.#set('leaderless');
+  }
+
+  #receivedFromLeader(message: Heartbeat | AppendRequest): void {
+    if (message.type === 'heartbeat') this.#view = message.view;
+    // A leader of an older release does not report a one-way cut, but the periodic reads of the health check reveal it.
+    const isCutOff = this.#view?.isCutOff ?? !this.#isRecent(this.#readSentAt);
+    this.#contactAt = isCutOff ? -Infinity : this.#time;
+    // With the leader's applied index as the target, an entry that is slow to apply on all members makes none lag.
+    this.#addTarget(this.#view?.applied ?? message.commit);
+  }
+
+  #checkTerm(): void {
+    const { term, leader } = this.#raft;
+    if (term === this.#term || leader === 0n) return;
+    this.#term = term;
+    this.#termSince = this.#time;
+    this.#receivedAt.clear();
+    this.#view = undefined;
+    this.#readSentAt = Infinity;
+  }
+
+  #isRecent(time: number): boolean {
+    return this.#time - time < this.#toleratedMs;
+  }
+
+  #responds(id: NodeId): boolean {
+    return id === this.#raft.id || this.#isRecent(this.#receivedAt.get(id) ?? this.#termSince);
+  }
+
+  get #hasQuorum(): boolean {
+    return isQuorum(this.#raft.conf.voters, (id) => this.#responds(id));
+  }
+
+  /** A leader lags only if its disk is behind those of a majority, so the only member of a cluster never lags. */
+  get #reachedIndex(): LogIndex {
+    return this.#raft.role === 'leader' ? this.#raft.stableIndex : this.#raft.appliedIndex;
+  }
+
+  #addTarget(index: LogIndex): void {
+    if (index <= (this.#targets.at(-1)?.index ?? this.#reachedIndex)) return;
+    if (this.#targets.length >= TARGETS_MAX) this.#targets.pop();
+    // After a restart or a partition, the missing entries may be of any age.
+    this.#targets.push({ index, since: this.#state === 'leaderless' ? -Infinity : this.#time });
+  }
+
+  #evaluate(hasState: boolean): void {
+    this.#checkTerm();
+    if (this.#raft.role === 'leader') {
+      this.#contactAt = this.#hasQuorum ? this.#time : -Infinity;
+      this.#addTarget(this.#raft.commitIndex);
+    }
+    while ((this.#targets[0]?.index ?? Infinity) <= this.#reachedIndex) this.#targets.shift();
+    const lagMs = this.#time - (this.#targets[0]?.since ?? this.#time);
+    // A member recovers only at half the limit, so that a lag near the limit does not make the state flap.
+    const lagMsMax = this.#state === 'serving' ? this.#toleratedMs : this.#toleratedMs / 2;
+    if (!this.#isRecent(this.#contactAt)) this.#set('leaderless');
+    else this.#set(!hasState || lagMs >= lagMsMax || this.#view?.hasSlowDisk === true ? 'lagging' : 'serving');
+  }
+
+  #set(state: ServingState): void {
+    if (state === this.#state) return;
+    this.#state = state;
+    for (const listener of this.#listeners) listener(state);
+  }
+}
