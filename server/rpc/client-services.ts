@@ -36,6 +36,7 @@ import { serveWork, type WorkSource } from './admin/work-service.js';
 import { serveKv } from './kv/kv-service.js';
 import { serveRangeStream } from './kv/range-stream.js';
 import { LeaderLoss } from './call/leader-loss.js';
+import { Heartbeats } from './call/heartbeats.js';
 import { serveLeases } from './lease/lease-service.js';
 import { serveLocks } from './coordination/lock-service.js';
 import { LongCalls } from './call/long-calls.js';
@@ -115,7 +116,8 @@ export function registerClientServices(
 ): ClientServices {
   const { member, leases, watches, grants, auth, diagnosis, clock, random, logger } = options;
   const { stats = new CallStats(), quotaBytes = 0 } = options;
-  const streams = new StreamCalls(methods, stats, limiter.heap);
+  const heartbeats = new Heartbeats({ member, memberId: options.sessions.memberId, clock });
+  const streams = new StreamCalls(methods, stats, limiter.heap, heartbeats);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
   const guard = new StreamGuard({ member, longCalls, leaderLoss, auth });
@@ -151,6 +153,7 @@ export function registerClientServices(
     stop() {
       const idle = limiter.close();
       longCalls.stop();
+      heartbeats.stop();
       leaderLoss.stop();
       return idle;
     },

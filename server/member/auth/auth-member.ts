@@ -27,6 +27,8 @@ export interface Credentials {
   readonly clientName?: () => string;
   /** Returns the call's W3C `traceparent` header, unvalidated, if there is one. */
   readonly traceparent?: () => string | undefined;
+  /** Whether the client has requested heartbeats on its stream. */
+  readonly wantsHeartbeats?: boolean;
 }
 
 export interface AuthStatus {

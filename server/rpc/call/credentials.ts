@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { CLIENT_NAME_HEADER, decodeClientName } from '#common/client-name.js';
+import { HEARTBEATS_HEADER } from '#common/heartbeats.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 
 /** Request headers or gRPC metadata, with lowercase names. */
@@ -21,6 +22,7 @@ export function credentialsIn(metadata: CallMetadata, socket: Socket | undefined
     address: () => address,
     clientName: () => decodeClientName(metadata[CLIENT_NAME_HEADER]),
     traceparent: () => textIn(metadata['traceparent']),
+    wantsHeartbeats: metadata[HEARTBEATS_HEADER] === 'true',
   };
 }
 

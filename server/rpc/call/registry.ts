@@ -5,6 +5,7 @@ import type { MethodStats, CallStats, CallType } from '../../stats/call-stats.js
 import { status } from '@grpc/grpc-js';
 import { MessageBundle } from '../framing/message-bundle.js';
 import { type GrpcStatus, wireStatusOf } from './errors.js';
+import type { Heartbeats } from './heartbeats.js';
 import { IGNORING_READER, type MessageStream, type ServeStream, type StreamReader } from './message-stream.js';
 import type { ServeUnary } from './unary-call.js';
 
@@ -27,8 +28,10 @@ export class StreamCalls {
   readonly #methods: MethodRegistry;
   readonly #stats: CallStats;
   readonly #heap: HeapAccount;
+  readonly #heartbeats: Heartbeats | undefined;
 
-  constructor(methods: MethodRegistry, stats: CallStats, heap = new HeapAccount()) {
+  constructor(methods: MethodRegistry, stats: CallStats, heap = new HeapAccount(), heartbeats?: Heartbeats) {
+    this.#heartbeats = heartbeats;
     this.#heap = heap;
     this.#methods = methods;
     this.#stats = stats;
@@ -42,7 +45,7 @@ export class StreamCalls {
     const path = methodPath(service, method);
     const type: CallType = method.requestStream ? 'bidi_stream' : 'server_stream';
     const methodStats = this.#stats.method(path, type);
-    const limited = retaining(serve, this.#heap);
+    const limited = retaining((stream) => this.#heartbeats?.serve(stream, serve) ?? serve(stream), this.#heap);
     this.#methods.streams.set(path, (stream) => counted(stream, limited, methodStats, this.#stats));
   }
 }

@@ -1,0 +1,104 @@
+import { describe, expect, it } from 'vitest';
+import { readHeartbeat } from '../../../../client/wire/heartbeat-wire.js';
+import type { ServingState } from '../../../../server/member/member.js';
+import { Heartbeats, HEARTBEATS_PER_SECOND_MAX } from '../../../../server/rpc/call/heartbeats.js';
+import { IGNORING_READER, type ServeStream } from '../../../../server/rpc/call/message-stream.js';
+import { VirtualClock } from '../../node/virtual-clock.js';
+import { noCredentials } from '../open-auth.js';
+
+function start() {
+  const clock = new VirtualClock();
+  const listeners: (() => void)[] = [];
+  const member = {
+    servingState: 'serving' as ServingState,
+    expectsLeader: true,
+    onServingChange: (listener: (state: ServingState) => void) => listeners.push(() => listener(member.servingState)),
+    onReadyChange: (listener: (isReady: boolean) => void) => listeners.push(() => listener(member.expectsLeader)),
+  };
+  const heartbeats = new Heartbeats({ member, memberId: 1n, clock });
+  const become = (servingState: ServingState) => {
+    Object.assign(member, { servingState, expectsLeader: servingState !== 'leaderless' });
+    for (const listener of listeners) listener();
+  };
+  const open = ({ wantsHeartbeats = true, hasRoom = true, serve = (() => IGNORING_READER) as ServeStream } = {}) => {
+    const sent: { at: number; state: string; intervalMs: number }[] = [];
+    const ignore = () => undefined;
+    const write = (bytes: unknown) => {
+      sent.push({ at: clock.now(), ...(readHeartbeat(bytes as Buffer) ?? expect.unreachable()) });
+      return hasRoom;
+    };
+    const credentials = { ...noCredentials, wantsHeartbeats };
+    const stream = { credentials, requiresLeader: true, write, pause: ignore, resume: ignore, end: ignore };
+    return { sent, reader: heartbeats.serve(stream, serve), log: () => sent.map(({ at, state }) => `${at} ${state}`) };
+  };
+  return { clock, heartbeats, become, open };
+}
+
+describe('Heartbeats', () => {
+  it('sends the state at the start, every 250 ms and at each change, until the stream closes', async () => {
+    const { clock, become, open } = start();
+    const { log, reader } = open();
+    await clock.advance(300);
+    become('lagging');
+    await clock.advance(300);
+    reader.closed();
+    await clock.advance(1_000);
+    expect(log()).toEqual(['0 serving', '250 serving', '300 lagging', '500 lagging']);
+  });
+
+  it('sends nothing without the header, or on a stream that its service has rejected', async () => {
+    const { clock, open } = start();
+    const streams = [open({ wantsHeartbeats: false }), open({ serve: (stream) => (stream.end(), IGNORING_READER) })];
+    await clock.advance(1_000);
+    expect(streams.flatMap(({ sent }) => sent)).toEqual([]);
+  });
+
+  it('limits its rate with many streams, and keeps every announced interval', async () => {
+    const { clock, open } = start();
+    const streams = Array.from({ length: 4_000 }, () => open());
+    await clock.advance(24_000);
+    const count = streams.flatMap(({ sent }) => sent).filter(({ at }) => at > 4_000).length;
+    expect(count).toBe(20 * HEARTBEATS_PER_SECOND_MAX);
+    const late = streams.filter(({ sent }) =>
+      sent.some((one, n) => (sent[n + 1]?.at ?? 24_000) > one.at + one.intervalMs),
+    );
+    expect(late).toEqual([]);
+  });
+
+  it('follows a request with one heartbeat, although the interval is long', async () => {
+    const { clock, open } = start();
+    for (let count = 0; count < 4_000; count += 1) open();
+    const { log, reader } = open();
+    await clock.advance(1_100);
+    reader.message(Buffer.alloc(0));
+    await clock.advance(2_000);
+    expect(log()).toEqual(['0 serving', '1250 serving']);
+  });
+
+  it('queues nothing for a client that does not read, and sends a changed state when it reads again', async () => {
+    const { clock, become, open } = start();
+    const { log, reader } = open({ hasRoom: false });
+    become('lagging');
+    await clock.advance(5_000);
+    reader.drained();
+    expect(log()).toEqual(['0 serving', '5000 lagging']);
+  });
+
+  it.each([
+    ['an election', [1_000]],
+    ['a shutdown', [1_000]],
+    ['a timeout', [3_000]],
+    ['a close', []],
+  ])('holds a stream that requires a leader until %s', async (event, expected) => {
+    const { clock, heartbeats, become, open } = start();
+    const servedAt: number[] = [];
+    become('leaderless');
+    const { reader } = open({ serve: () => (servedAt.push(clock.now()), IGNORING_READER) });
+    await clock.advance(1_000);
+    if (event === 'an election') become('serving');
+    if (event === 'a shutdown') heartbeats.stop();
+    if (event === 'a close') reader.closed();
+    await clock.advance(5_000);
+    expect(servedAt).toEqual(expected);
+  });
+});
