@@ -5,8 +5,8 @@ import type { LeaseBinding } from '../node/ports.js';
 import type { MemberDeps } from './requests.js';
 
 const GRACE_MS = { min: 100, max: 60_000 } as const;
-/** An epoch consists of two safe integers and a dot. */
-const EPOCH_LENGTH_MAX = 33;
+/** An epoch consists of two safe integers, two separators and the number of a stream. */
+const EPOCH_LENGTH_MAX = 35;
 /** How often a member drops the bindings of leases that have ended. */
 const PRUNE_EVERY_MS = 10_000;
 

@@ -97,7 +97,10 @@ export interface LeaseBinding {
   graceMs: number;
   /** A number that the client increases with each renewal of this lease, across all streams. */
   sequence: bigint;
-  /** The last `binding_epoch` that this stream returned for the lease, or empty. */
+  /**
+   * The lease's last `binding_epoch`, or empty until this stream has returned one. If it ends with `/`, the client may
+   * send the renewal on two streams and append `1` and `2`. The grace period then starts only when both have closed.
+   */
   epoch: string;
 }
 

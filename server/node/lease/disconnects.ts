@@ -5,7 +5,10 @@
  * A disconnect notice names the last renewal of the closed stream, and counts only if no newer renewal exists. Sequence
  * numbers order the renewals that this leader has recorded. The epoch rules out newer renewals that it has not recorded:
  * a client that names the record's epoch sent its renewal after the record was created.
+ *
+ * A renewal that the client has sent on a pair of streams needs the notices of both.
  */
+import { PAIR_MARK } from '#common/binding-epoch.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Term } from '../../raft/types.js';
@@ -26,10 +29,17 @@ export interface DisconnectsDeps {
   readonly requestTimeoutMs: number;
 }
 
+interface NewestRenewal {
+  readonly epoch: string;
+  sequence: bigint;
+  /** The number of the stream of a pair whose notice for this renewal has arrived. */
+  closed?: string | undefined;
+}
+
 export class Disconnects {
   readonly #deps: DisconnectsDeps;
   /** The newest renewal of each lease whose client sends bindings. */
-  readonly #newest = new Map<bigint, { readonly epoch: string; sequence: bigint }>();
+  readonly #newest = new Map<bigint, NewestRenewal>();
   /** The running grace periods by lease ID, each with the value of `#servedMs` at which it ends. */
   readonly #graces = new Map<bigint, number>();
   readonly #due = new Set<bigint>();
@@ -58,10 +68,11 @@ export class Disconnects {
     let newest = this.#newest.get(id);
     if (newest === undefined) {
       this.#epochs += 1;
-      newest = { epoch: `${this.#deps.term}.${this.#epochs}`, sequence: binding.sequence };
+      newest = { epoch: `${this.#deps.term}.${this.#epochs}${PAIR_MARK}`, sequence: binding.sequence };
       this.#newest.set(id, newest);
     } else if (binding.sequence > newest.sequence) {
       newest.sequence = binding.sequence;
+      newest.closed = undefined;
       this.#cancelGrace(id);
     }
     return newest.epoch;
@@ -70,9 +81,12 @@ export class Disconnects {
   /** Starts the lease's grace period, unless the notice is outdated or a duplicate. */
   disconnected(id: bigint, { epoch, sequence, graceMs }: LeaseBinding): void {
     const newest = this.#newest.get(id);
-    if (newest?.epoch !== epoch || sequence < newest.sequence) return;
+    if (newest === undefined || !epoch.startsWith(newest.epoch) || sequence < newest.sequence) return;
     // The notice may have overtaken its own renewal, which must not cancel the grace period when it arrives.
     this.renewed(id, { epoch, sequence, graceMs });
+    const stream = epoch.slice(newest.epoch.length);
+    newest.closed ??= stream;
+    if (stream !== '' && stream === newest.closed) return;
     if (this.#graces.has(id) || this.#graces.size >= LIMITS.leaseGracesMax) return;
     this.#graces.set(id, this.#servedMs + this.#gapMs(this.#deps.clock.now()) + graceMs);
   }

@@ -368,7 +368,7 @@ describe('a lease request queued on a busy leader', () => {
 });
 
 describe('a lease with the option to expire on client disconnect', () => {
-  const binding = (sequence: bigint, epoch = `${TERM}.1`): LeaseBinding => ({ graceMs: 500, sequence, epoch });
+  const binding = (sequence: bigint, epoch = `${TERM}.1/`): LeaseBinding => ({ graceMs: 500, sequence, epoch });
 
   /** Runs the leader with a quorum for `ms`, and returns whether the lease still exists. */
   async function survives(fixture: KeeperFixture, ms: number): Promise<boolean> {
@@ -388,7 +388,7 @@ describe('a lease with the option to expire on client disconnect', () => {
     const responses = fixture.request(1n, true, binding(2n));
     fixture.step();
     fixture.confirm();
-    expect(responses).toMatchObject([{ epoch: `${TERM}.1` }]);
+    expect(responses).toMatchObject([{ epoch: `${TERM}.1/` }]);
     return fixture;
   }
 
@@ -416,9 +416,20 @@ describe('a lease with the option to expire on client disconnect', () => {
     expect(await survives(fixture, 1_000)).toBe(true);
   });
 
+  it.each([
+    { notices: 'one stream twice', sequences: [3n, 3n], streams: [1, 1], isKept: true },
+    { notices: 'both streams for different renewals', sequences: [3n, 4n], streams: [1, 2], isKept: true },
+    { notices: 'both streams', sequences: [3n, 3n], streams: [2, 1], isKept: false },
+  ])('bound to a pair of streams, is kept ($isKept) after notices of $notices', async (row) => {
+    const fixture = bound();
+    for (const [at, sequence] of row.sequences.entries())
+      fixture.request(1n, false, binding(sequence, `${TERM}.1/${row.streams[at]}`));
+    expect(await survives(fixture, 1_000)).toBe(row.isKept);
+  });
+
   it('ignores a renewal and a disconnect report addressed to an earlier leader', async () => {
     const fixture = bound();
-    for (const renew of [true, false]) fixture.request(1n, renew, binding(5n, `${TERM - 1}.1`));
+    for (const renew of [true, false]) fixture.request(1n, renew, binding(5n, `${TERM - 1}.1/`));
     expect(await survives(fixture, 1_000)).toBe(true);
   });
 
