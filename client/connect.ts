@@ -50,10 +50,9 @@ import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { randomId, systemRandom } from './lib/random.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
-import { Connections } from './transport/connections.js';
+import { Connections, type MemberConnection } from './transport/connections.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
-import type { Connection } from './transport/transport.js';
 import { namespaceFrom } from './wire/key-range.js';
 import { WorkerKeeper } from './calls/renewer/worker-keeper.js';
 
@@ -229,9 +228,9 @@ export interface SharedDeps
     Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
-  readonly leaseConnectionTo: (address: string) => Connection;
+  readonly leaseConnectionTo: (address: string) => MemberConnection;
   /** The connections for admin calls. Default: `connectionTo`. */
-  readonly adminConnectionTo?: (address: string) => Connection;
+  readonly adminConnectionTo?: (address: string) => MemberConnection;
   /** Whether the endpoints could belong to different clusters. */
   readonly needsGuard: boolean;
   readonly openStreams: OpenStreams;
@@ -273,12 +272,12 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   checkOptionNames(policy, options);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
-  const connections = new Connections(transport);
+  const connections = new Connections(transport, clock);
   // Keepalives use separate connections, so that other traffic cannot delay them.
-  const leaseConnections = new Connections(transport);
+  const leaseConnections = new Connections(transport, clock);
   const discovered: DiscoveredMembers = { addresses: [] };
   const rotation = new MemberRotation(addresses, random, discovered);
-  const connectionTo = (address: string): Connection => connections.to(address);
+  const connectionTo = (address: string): MemberConnection => connections.to(address);
   const authenticator =
     options.auth === undefined ? undefined : new Authenticator(options.auth, rotation, connectionTo);
   const requests = new Requests(namespaceFrom(options.namespace));
@@ -425,7 +424,10 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     memberWallTime: () => deps.memberTime.wallTime(deps.clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(deps, request, options),
-    state: () => caller.state ?? 'connected',
+    state() {
+      const { state = 'connected' } = caller;
+      return state === 'connected' ? deps.openStreams.state : state;
+    },
     abandon: (detail) => caller.abandon?.(detail),
     stats() {
       caller.count();

@@ -20,7 +20,7 @@ export interface Credentials {
 export interface Tokens {
   metadata(): Metadata;
   /** Fetches a new token after a member rejected the current one. Rejects with QuorateError. */
-  refresh(preferredMember?: string): Promise<void>;
+  refresh(preferredMember?: string, connection?: Connection): Promise<void>;
 }
 
 /** The token source of a client without credentials. */
@@ -34,8 +34,8 @@ export class Authenticator implements Tokens {
   readonly #rotation: MemberRotation;
   readonly #connectionTo: (address: string) => Connection;
   #metadata: Metadata = {};
-  /** The logins in flight, by preferred member. */
-  readonly #logins = new Map<string | undefined, Promise<void>>();
+  /** The logins in flight, by preferred connection or member. */
+  readonly #logins = new Map<Connection | string | undefined, Promise<void>>();
   /** The `resolve` functions of the pending `login` calls. */
   readonly #waiters = new Set<() => void>();
 
@@ -49,12 +49,15 @@ export class Authenticator implements Tokens {
     return this.#metadata;
   }
 
-  /** Fetches a new token, first from `preferredMember` if given. Concurrent calls for one member share a request. */
-  refresh(preferredMember?: string): Promise<void> {
+  /**
+   * Fetches a new token, first from `preferredMember` on `connection` if given. Concurrent calls with the same preference
+   * share a request.
+   */
+  refresh(preferredMember?: string, connection?: Connection): Promise<void> {
+    const key = connection ?? preferredMember;
     const login =
-      this.#logins.get(preferredMember) ??
-      this.#fetch(preferredMember).finally(() => this.#logins.delete(preferredMember));
-    this.#logins.set(preferredMember, login);
+      this.#logins.get(key) ?? this.#fetch(preferredMember, connection).finally(() => this.#logins.delete(key));
+    this.#logins.set(key, login);
     return login;
   }
 
@@ -75,11 +78,11 @@ export class Authenticator implements Tokens {
   }
 
   /** Logs in at `preferredMember`, and at other members if it cannot issue a token, for example without a leader. */
-  async #fetch(preferredMember: string | undefined): Promise<void> {
+  async #fetch(preferredMember: string | undefined, connection: Connection | undefined): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       const isPreferred = attempt === 1 && preferredMember !== undefined;
       const member = isPreferred ? preferredMember : this.#rotation.current;
-      const result = await this.#authenticate(member);
+      const result = await this.#authenticate((isPreferred ? connection : undefined) ?? this.#connectionTo(member));
       if (typeof result === 'string') {
         this.#metadata = { token: result };
         return;
@@ -102,15 +105,15 @@ export class Authenticator implements Tokens {
     }
   }
 
-  #authenticate(member: string, login: Login = this.#credentials): Promise<string | Fault> {
+  #authenticate(connection: Connection, login: Login = this.#credentials): Promise<string | Fault> {
     const { fallback } = login;
     return new Promise((resolve) => {
       const body = encodeLogin(login);
-      this.#connectionTo(member).unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
+      connection.unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
         if (status.name === 'OK' && response !== undefined) return resolve(tokenIn(response));
         const fault = classifyStatus(status);
         const isRejected = fault.code === 'AUTHENTICATION_FAILED' || fault.code === 'NO_PASSWORD_USER';
-        resolve(isRejected && fallback !== undefined ? this.#authenticate(member, fallback) : fault);
+        resolve(isRejected && fallback !== undefined ? this.#authenticate(connection, fallback) : fault);
       });
     });
   }

@@ -1,7 +1,7 @@
 import type { MemberRotation } from '../core/member-rotation.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import type { Connection } from '../transport/transport.js';
+import type { MemberConnection } from '../transport/connections.js';
 import type { CallOptions } from './call-options.js';
 import type { History } from './history.js';
 import type { Request } from '../wire/request.js';
@@ -41,7 +41,7 @@ export interface ClientCaller extends Caller {
 /** The parts of a client that both kinds of Caller use. */
 export interface CallerOptions {
   readonly rotation: MemberRotation;
-  readonly connectionTo: (address: string) => Connection;
+  readonly connectionTo: (address: string) => MemberConnection;
   readonly tokens: Tokens;
   readonly namespaceLength: number;
   readonly timeoutMs: number;
@@ -63,9 +63,9 @@ export type CallerEvent =
 /**
  * The state of a client's connection to the cluster.
  * - `connecting`: a client from `createClient` has not connected yet. A client from `connect` never has this state.
- * - `connected`: the client has a session on a member that knows a leader.
- * - `leaderless`: the client's member knows no leader, as during an election or without a quorum. Writes wait.
- * - `reconnecting`: the client has lost its member and is trying the others. Calls wait.
+ * - `connected`: the client's session and watches are on members that have a leader and apply entries.
+ * - `leaderless`: such a member has no leader, as during an election or without a quorum. Writes or watches wait.
+ * - `reconnecting`: such a member is unreachable or lags, and the client is trying the others. Calls or watches wait.
  * - `closed`: `close` was called. This state is final.
  */
 export type ClientState = 'connecting' | 'connected' | 'leaderless' | 'reconnecting' | 'closed';

@@ -74,6 +74,12 @@ export class MemberRotation {
     return this.addresses.map((address) => `${address}: ${reasonOf(address)}`).join('; ');
   }
 
+  /** Makes `address` the current one, because the session stream uses it. */
+  select(address: string): void {
+    this.answered(address);
+    this.#current = address;
+  }
+
   answered(address: string): void {
     this.#reasons.clear();
     const isConfigured = this.#configured.includes(address);

@@ -28,6 +28,21 @@ export class StreamRotation {
     return this.#current;
   }
 
+  get addresses(): readonly string[] {
+    return this.#configured;
+  }
+
+  /** Returns an independent rotation that starts at the next endpoint. */
+  fork(): StreamRotation {
+    return new StreamRotation(this.#configured, { below: (count) => (this.#index + 1) % count }, this.#discovered);
+  }
+
+  /** Makes `address` the current one, because the stream uses it. */
+  select(address: string): void {
+    this.#current = address;
+    if (this.#configured.includes(address)) this.#index = this.#configured.indexOf(address);
+  }
+
   /** Moves to another member after a stream to `address` has failed. */
   failed(address: string): void {
     if (address !== this.#current) return;

@@ -49,6 +49,13 @@ export interface ChannelSettings {
   readonly clock: Clock;
 }
 
+/** The state that all channels to one address share. */
+export class DialHistory {
+  handshakeTimeoutMs: number = HANDSHAKE_TIMEOUT_MS;
+  /** Each channel starts at the next IP address of the name, because the previous one may be that of a bad member. */
+  channels = 0;
+}
+
 type Phase = 'name resolution' | 'TCP connection' | 'handshake';
 
 export class GrpcChannel {
@@ -58,22 +65,22 @@ export class GrpcChannel {
   #socket: Socket | undefined;
   /** The phase and deadline timer of the connection attempt in progress, if any. */
   #attempt: { readonly phase: Phase; readonly timer: Timer } | undefined;
-  #handshakeTimeoutMs: number;
+  readonly #history: DialHistory;
   #dials = 0;
   #closeReason: string | undefined;
 
-  /**
-   * The caller must start a call immediately, which triggers the first connection attempt. `previous` is the channel
-   * that this one replaces, whose handshake timeout carries over.
-   */
-  constructor(settings: ChannelSettings, previous?: GrpcChannel) {
+  /** The caller must start a call immediately, which triggers the first connection attempt. */
+  constructor(settings: ChannelSettings, history: DialHistory) {
     const { address, proxy } = settings;
     this.#settings = settings;
-    this.#handshakeTimeoutMs = previous === undefined ? HANDSHAKE_TIMEOUT_MS : previous.#handshakeTimeoutMs;
+    this.#history = history;
     const dialed = proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`;
     const path = socketPathOf(address);
     const { target, options } =
-      path === undefined ? abortableTarget(dialed, this.#sockets.signal) : { target: `unix:${path}`, options: {} };
+      path === undefined
+        ? abortableTarget(dialed, this.#sockets.signal, history.channels)
+        : { target: `unix:${path}`, options: {} };
+    history.channels += 1;
     const credentials = new ObservedCredentials(settings.credentials, {
       onDial: () => this.#onDial(),
       onSocket: (socket) => this.#onSocket(socket),
@@ -86,6 +93,10 @@ export class GrpcChannel {
   /** Why the channel closed itself (a connect timeout or too many dials), or undefined if it has not. */
   get closeReason(): string | undefined {
     return this.#closeReason;
+  }
+
+  get isResolving(): boolean {
+    return this.#attempt?.phase === 'name resolution';
   }
 
   /** Bytes received on the latest socket. This includes partial messages, which grpc-js does not report. */
@@ -127,7 +138,7 @@ export class GrpcChannel {
       this.#attempt?.timer.cancel();
       this.#attempt = undefined;
     }
-    if (state === connectivityState.READY) this.#handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS;
+    if (state === connectivityState.READY) this.#history.handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS;
     if (state === connectivityState.SHUTDOWN) return;
     this.client.getChannel().watchConnectivityState(state, Infinity, () => this.#followState());
   }
@@ -153,7 +164,7 @@ export class GrpcChannel {
     }
     if (this.#attempt === undefined) return;
     this.#socket = socket;
-    if (this.#attempt.phase !== 'handshake') this.#enter('handshake', this.#handshakeTimeoutMs);
+    if (this.#attempt.phase !== 'handshake') this.#enter('handshake', this.#history.handshakeTimeoutMs);
   }
 
   #enter(phase: Phase, timeoutMs: number): void {
@@ -162,7 +173,7 @@ export class GrpcChannel {
     this.#attempt?.timer.cancel();
     const timer = this.#settings.clock.setTimer(() => {
       const isSlowHandshake = phase === 'handshake' && this.#socket?.destroyed === false;
-      this.#handshakeTimeoutMs = isSlowHandshake
+      this.#history.handshakeTimeoutMs = isSlowHandshake
         ? Math.min(HANDSHAKE_TIMEOUT_MS_MAX, timeoutMs + HANDSHAKE_TIMEOUT_STEP_MS)
         : HANDSHAKE_TIMEOUT_MS;
       this.#closeReason = `no answer within ${timeoutMs} ms (${phase})`;

@@ -3,7 +3,7 @@
  * the client knows for certain, without parsing error texts, when a request was never sent.
  */
 import { type ClientDuplexStream, connectivityState, Metadata as GrpcMetadata, type StatusObject } from '@grpc/grpc-js';
-import { type ChannelSettings, GrpcChannel } from './grpc-channel.js';
+import { type ChannelSettings, DialHistory, GrpcChannel } from './grpc-channel.js';
 import type { CallStatus, Connection, Metadata, Stream, StreamHandler, UnaryDone, UnaryOptions } from './transport.js';
 
 const identity = (bytes: Uint8Array): Buffer =>
@@ -19,17 +19,23 @@ const GIVEN_UP: CallStatus = { name: 'CANCELLED', text: 'given up', wasSent: tru
 
 export class GrpcConnection implements Connection {
   readonly #settings: ChannelSettings;
+  readonly #history: DialHistory;
   readonly #calls = new OpenCalls();
   /** The current channel, created by the first call. */
   #channel: GrpcChannel | undefined;
   #isClosed = false;
 
-  constructor(settings: ChannelSettings) {
+  constructor(settings: ChannelSettings, history = new DialHistory()) {
+    this.#history = history;
     this.#settings = settings;
   }
 
   get bytesReceived(): number {
     return this.#channel?.bytesReceived ?? 0;
+  }
+
+  get isResolving(): boolean {
+    return this.#channel?.isResolving === true;
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
@@ -81,7 +87,7 @@ export class GrpcConnection implements Connection {
   #usableChannel(): GrpcChannel {
     this.#channel?.closeIfSpent();
     if (this.#channel === undefined || this.#channel.closeReason !== undefined) {
-      this.#channel = new GrpcChannel(this.#settings, this.#channel);
+      this.#channel = new GrpcChannel(this.#settings, this.#history);
     }
     return this.#channel;
   }

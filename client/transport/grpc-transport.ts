@@ -2,6 +2,7 @@ import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
 import { authorityOf, socketPathOf } from '../lib/address.js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
+import { DialHistory } from './grpc-channel.js';
 import { GrpcConnection } from './grpc-connection.js';
 import { TlsCredentials, TlsMaterial, type TlsOptions } from './tls-credentials.js';
 import type { Connection, Transport } from './transport.js';
@@ -36,6 +37,7 @@ const CHANNEL_OPTIONS: ChannelOptions = {
 export class GrpcTransport implements Transport {
   readonly #tls: TlsMaterial | undefined;
   readonly #proxy: URL | undefined;
+  readonly #histories = new Map<string, DialHistory>();
 
   /**
    * Creates a transport. It opens no connection until a call is made.
@@ -55,6 +57,8 @@ export class GrpcTransport implements Transport {
     const credentials =
       this.#tls === undefined ? ChannelCredentials.createInsecure() : new TlsCredentials(this.#tls, authority);
     const options = { ...CHANNEL_OPTIONS, 'grpc.default_authority': this.#tls?.tls.serverName ?? authority };
-    return new GrpcConnection({ address, proxy, credentials, options, clock: systemClock });
+    const history = this.#histories.get(address) ?? new DialHistory();
+    this.#histories.set(address, history);
+    return new GrpcConnection({ address, proxy, credentials, options, clock: systemClock }, history);
   }
 }

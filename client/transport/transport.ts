@@ -78,6 +78,8 @@ export interface Stream {
 export interface Connection {
   /** Bytes received since the last reconnect, including partial messages. Undefined if the transport has no count. */
   readonly bytesReceived?: number;
+  /** True while the connection waits for DNS. The client then opens no further connection to its address. */
+  readonly isResolving?: boolean;
   /**
    * Starts a unary call to `method`, such as `/etcdserverpb.KV/Range`.
    * @returns An idempotent function that cancels the call. `done` then receives `CANCELLED`.

@@ -12,7 +12,7 @@ import {
 import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core/ids.js';
 import { bufferFrom, copyOf } from './bytes.js';
 import type { BindingFields } from '../core/lease-binding.js';
-import { readResponse } from './generated-message.js';
+import { decoded, readResponse } from './generated-message.js';
 import type { Namespace } from './key-range.js';
 import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
@@ -101,7 +101,7 @@ export interface Renewed {
 }
 
 export function readKeepAliveResponse(bytes: Uint8Array): Renewed {
-  const { ID, TTL, header, bindingEpoch: epoch } = LeaseKeepAliveResponse.decode(bytes);
+  const { ID, TTL, header, bindingEpoch: epoch } = decoded(LeaseKeepAliveResponse, bytes);
   return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, clusterId: clusterIdIn(header), epoch };
 }
 

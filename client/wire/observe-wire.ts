@@ -18,8 +18,8 @@ export interface Observed {
   readonly holders: readonly Holder[];
 }
 
-export function observeMessage(name: Buffer, change: number): Uint8Array {
-  return GrantObserveRequest.encode({ name, change: BigInt(change) }).finish();
+export function observeMessage(name: Buffer): Uint8Array {
+  return GrantObserveRequest.encode({ name, change: 0n }).finish();
 }
 
 export function readObserved(bytes: Uint8Array): Observed {

@@ -7,6 +7,7 @@ import { type ChannelOptions, experimental } from '@grpc/grpc-js';
 
 const SCHEME = 'quorate-dns';
 const SIGNAL_OPTION = 'quorate.socket_signal';
+const OFFSET_OPTION = 'quorate.address_offset';
 
 class AbortableResolver implements experimental.Resolver {
   readonly #dns: experimental.Resolver;
@@ -24,9 +25,14 @@ class AbortableResolver implements experimental.Resolver {
         },
       })),
     });
+    const rotated = (endpoints: readonly experimental.Endpoint[]): experimental.Endpoint[] => {
+      const first = (options[OFFSET_OPTION] as number) % Math.max(1, endpoints.length);
+      return [...endpoints.slice(first), ...endpoints.slice(0, first)];
+    };
     this.#dns = experimental.createResolver(
       { scheme: 'dns', path },
-      (result, ...rest) => listener(result.ok ? { ok: true, value: result.value.map(withSignal) } : result, ...rest),
+      (result, ...rest) =>
+        listener(result.ok ? { ok: true, value: rotated(result.value).map(withSignal) } : result, ...rest),
       options,
     );
   }
@@ -44,13 +50,17 @@ class AbortableResolver implements experimental.Resolver {
   }
 }
 
-/** Returns the target and options of a channel to `address` (host:port). Aborting `signal` destroys all its sockets. */
+/**
+ * Returns the target and options of a channel to `address` (host:port). Aborting `signal` destroys all its sockets. The
+ * channel tries the name's IP addresses in a cycle that starts at the index `offset`.
+ */
 export function abortableTarget(
   address: string,
   signal: AbortSignal,
+  offset = 0,
 ): { readonly target: string; readonly options: ChannelOptions } {
   // Each socket adds a listener, and a name can have many addresses.
   setMaxListeners(0, signal);
   experimental.registerResolver(SCHEME, AbortableResolver);
-  return { target: `${SCHEME}:${address}`, options: { [SIGNAL_OPTION]: signal } };
+  return { target: `${SCHEME}:${address}`, options: { [SIGNAL_OPTION]: signal, [OFFSET_OPTION]: offset } };
 }

@@ -120,6 +120,7 @@ export class FaultyNetwork implements Transport {
   }
 
   connect(address: string): Connection {
+    const own = new WeakSet<FaultyStream>();
     return {
       unary: (method, request, options, done) => {
         const server = this.#servers.get(address);
@@ -136,9 +137,10 @@ export class FaultyNetwork implements Transport {
         if (server === undefined) stream.end(REFUSED);
         else stream.join((toClient) => server.stream(method, metadata, toClient));
         this.#streams.add(stream);
+        own.add(stream);
         return stream;
       },
-      close: () => this.cut(address),
+      close: () => this.#streams.forEach((stream) => own.has(stream) && stream.break()),
     };
   }
 }

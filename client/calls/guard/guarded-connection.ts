@@ -1,7 +1,7 @@
 /** A Connection that delivers only responses of the cluster that a ClusterGuard allows. */
+import type { MemberConnection, PooledConnection } from '../../transport/connections.js';
 import type {
   CallStatus,
-  Connection,
   Metadata,
   Stream,
   StreamHandler,
@@ -17,15 +17,19 @@ const RANGE = '/etcdserverpb.KV/Range';
 const RANGE_STREAM = '/etcdserverpb.KV/RangeStream';
 const ignore = (): void => undefined;
 
-export class GuardedConnection implements Connection {
+export class GuardedConnection implements MemberConnection {
   readonly #guard: ClusterGuard;
   readonly #address: string;
-  readonly #inner: Connection;
+  readonly #inner: MemberConnection;
 
-  constructor(guard: ClusterGuard, address: string, inner: Connection) {
+  constructor(guard: ClusterGuard, address: string, inner: MemberConnection) {
     this.#guard = guard;
     this.#address = address;
     this.#inner = inner;
+  }
+
+  get pooled(): PooledConnection | undefined {
+    return this.#inner.pooled;
   }
 
   get bytesReceived(): number {

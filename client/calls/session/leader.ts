@@ -22,69 +22,44 @@ export class KnownLeader {
     return this.#address;
   }
 
-  update({ leaderId, term, clientUrls, memberUrls }: Leadership): void {
+  /** Returns whether the leader or the term has changed. */
+  update({ leaderId, term, clientUrls, memberUrls }: Leadership): boolean {
     this.#rotation.learn(memberUrls.map(addressOf));
     this.#address = this.#rotation.prefer(clientUrls.map(addressOf));
-    if (term < this.#term || (term === this.#term && leaderId === this.#id)) return;
+    if (term < this.#term || (term === this.#term && leaderId === this.#id)) return false;
     this.#term = term;
     this.#id = leaderId;
     this.#onEvent({ kind: 'leaderChanged', leader: this.#address ?? clientUrls[0], term });
+    return true;
   }
 }
 
-/** How long the client stays with a member that has no leader: three default election timeouts. */
-const LEADERLESS_MS = 3_000;
 /** The delay before the client retries connecting to the leader. It doubles after each failure. */
 const MISSED_MS = 1_000;
 const MISSED_MS_MAX = 60_000;
 
-/**
- * Decides when a client that is not connected to the leader tries another member. The client leaves a member that has
- * no leader, because that member may be partitioned or removed. It also keeps retrying a leader that it could not
- * reach, because writes through a follower take an extra hop.
- */
-export class LeaderTimeout {
+/** Retries the move to a leader that the client could not use, because writes through a follower take an extra hop. */
+export class LeaderRetry {
   readonly #clock: Clock;
-  readonly #onTimeout: () => void;
+  readonly #retry: () => void;
   #timer: Timer | undefined;
-  #hasLeader = true;
   #misses = 0;
 
-  /** `onTimeout` is called when it is time to try another member, repeatedly while the current member has no leader. */
-  constructor(clock: Clock, onTimeout: () => void) {
+  constructor(clock: Clock, retry: () => void) {
     this.#clock = clock;
-    this.#onTimeout = onTimeout;
+    this.#retry = retry;
   }
 
-  /** Whether the connected member last reported a leader. */
-  get hasLeader(): boolean {
-    return this.#hasLeader;
-  }
-
-  /** Records whether the connected member has a leader. If not, starts the timer for trying another member. */
-  update(hasLeader: boolean): void {
-    this.stop();
-    this.#hasLeader = hasLeader;
-    this.#misses = 0;
-    if (!hasLeader) this.#wait(LEADERLESS_MS);
-  }
-
-  /** Schedules a retry, with exponential backoff, after the client failed to move its session stream to the leader. */
+  /** Schedules a retry, with exponential backoff. */
   missed(): void {
-    if (!this.#hasLeader) return;
-    this.#wait(Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));
+    this.#timer?.cancel();
+    this.#timer = this.#clock.setTimer(this.#retry, Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));
     this.#misses += 1;
   }
 
-  stop(): void {
+  /** Cancels the retry and resets the backoff. */
+  reset(): void {
     this.#timer?.cancel();
-  }
-
-  #wait(ms: number): void {
-    this.stop();
-    this.#timer = this.#clock.setTimer(() => {
-      if (!this.#hasLeader) this.#wait(LEADERLESS_MS);
-      this.#onTimeout();
-    }, ms);
+    this.#misses = 0;
   }
 }

@@ -1,18 +1,18 @@
 /**
- * An additional session stream to another member, for reads that any member can serve. When it ends, its pending reads
- * are handed back to be retried on the main stream.
+ * An additional session stream to another member, for reads that any member can serve. When it ends or its member
+ * stops serving, its pending reads are handed back to be retried on the main stream.
  */
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, requestsFrame } from '../../wire/client-frames.js';
 import { eachReply, FAILURE_FIELD, readFailure } from '../../wire/server-frames.js';
 import type { CallerOptions } from '../caller.js';
-import { Exchange, type ExchangeOptions, needsToken } from './exchange.js';
+import { codeOfEnd } from '../failover/link-end.js';
+import { Link } from '../failover/link.js';
+import { EXCHANGE, Exchange, type ExchangeOptions } from './exchange.js';
 import type { PendingCall } from '../pending-call.js';
 
 const FRAME_BYTES_MAX = 512 * 1024;
-/** Seconds of silence to tolerate while a read is pending. Low, because another member can serve the read. */
-const SILENT_CHECKS_MAX = 1;
 
 export interface ReadStreamHooks {
   onResponse(call: PendingCall, reader: ResponseReader): void;
@@ -31,7 +31,7 @@ export class ReadStream {
   readonly #options: ReadStreamOptions;
   readonly #hooks: ReadStreamHooks;
   readonly #ledger: SessionLedger<PendingCall>;
-  readonly #exchange: Exchange;
+  readonly #link: Link;
   #isOpen = false;
   #isFlushDue = false;
   #isSending = false;
@@ -40,23 +40,29 @@ export class ReadStream {
     this.#options = options;
     this.#hooks = hooks;
     this.#ledger = new SessionLedger(options.random);
-    this.#exchange = new Exchange(
-      { ...options, silentChecksMax: SILENT_CHECKS_MAX },
-      {
-        onWelcome: (welcome) => {
-          this.#isOpen = true;
-          this.#ledger.begin(welcome);
-        },
-        onReplies: (bytes) => this.#onReplies(bytes),
-        onLeadership: () => undefined,
-        onEnd: (end) => {
-          // Refresh the token, so that the next stream opens with a valid one.
-          if (needsToken(end)) options.tokens.refresh().catch(() => undefined);
-          this.#end();
-        },
-        expectsReply: () => this.#ledger.inFlightCount > 0,
+    const { member, clock, connectionTo, tokens } = options;
+    this.#link = new Link({
+      member,
+      clock,
+      method: EXCHANGE,
+      connection: connectionTo(member),
+      metadata: tokens.metadata(),
+      onChange: () => this.#link.state === 'serving' || this.#fail(),
+      onEnd: (end) => {
+        // Refresh the token, so that the next stream opens with a valid one.
+        if (codeOfEnd(end) === 'INVALID_AUTH_TOKEN') tokens.refresh().catch(() => undefined);
+        this.#fail();
       },
-    );
+    });
+    this.#link.reader = new Exchange(this.#link, options, {
+      onWelcome: (welcome) => {
+        this.#isOpen = true;
+        this.#ledger.begin(welcome);
+      },
+      onReplies: (bytes) => this.#onReplies(bytes),
+      expectsReply: () => this.#ledger.inFlightCount > 0,
+      onSilence: () => this.#fail(),
+    });
   }
 
   /** True from the completed handshake until the stream ends. */
@@ -76,13 +82,14 @@ export class ReadStream {
 
   /** Closes the stream and passes its unanswered reads to the `onEnd` hook. */
   leave(): void {
-    this.#exchange.leave();
-    this.#end();
-  }
-
-  #end(): void {
+    this.#link.close();
     this.#isOpen = false;
     this.#hooks.onEnd(this.#ledger.pendingEntries());
+  }
+
+  #fail(): void {
+    this.#link.connection.pooled?.retire();
+    this.leave();
   }
 
   #flushSoon(): void {
@@ -105,7 +112,7 @@ export class ReadStream {
     stats.sent += calls.length;
     stats.frames += 1;
     this.#isSending = true;
-    this.#exchange.send(requestsFrame([...cancels, ...calls], 0), () => {
+    this.#link.send(requestsFrame([...cancels, ...calls], 0), () => {
       this.#isSending = false;
       if (this.#ledger.waitingCount > 0) this.#flush();
     });

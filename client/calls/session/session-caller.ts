@@ -2,6 +2,7 @@
  * Sends requests over a session, which applies each write at most once despite retries. It keeps one main stream,
  * preferably to the leader, and batches the requests of one tick into one frame. SessionLedger does the bookkeeping.
  */
+import { assert } from '#common/assert.js';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { ErrorCode } from '../../core/error-code.js';
 import type { MemberTime } from '../../core/member-time.js';
@@ -23,21 +24,14 @@ import {
 } from '../../wire/server-frames.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.js';
-import {
-  describeEnd,
-  detectProtocol,
-  Exchange,
-  type ExchangeEnd,
-  HandshakeTimeout,
-  needsToken,
-  type Protocol,
-} from './exchange.js';
+import { Failover } from '../failover/failover.js';
+import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
+import type { Link } from '../failover/link.js';
+import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
 import type { History } from '../history.js';
-import { KnownLeader, LeaderTimeout } from './leader.js';
+import { KnownLeader, LeaderRetry } from './leader.js';
 import { PendingCall } from '../pending-call.js';
-import type { ReadStreamOptions } from './read-stream.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
-import { Reconnection } from './reconnection.js';
 import { SessionKeepalive } from './keepalive.js';
 import { PendingCalls } from '../pending-calls.js';
 
@@ -45,8 +39,6 @@ import { PendingCalls } from '../pending-calls.js';
 const FRAME_BYTES_MAX = 512 * 1024;
 /** How long the old stream may take to finish its pending requests once a stream to the leader is open. */
 const DRAIN_MS = 1_000;
-/** A connection attempt that fails within this time was refused, as opposed to unanswered. */
-const QUICK_FAILURE_MS = 500;
 
 export interface SessionCallerOptions extends CallerOptions {
   readonly clientName: string;
@@ -54,8 +46,6 @@ export interface SessionCallerOptions extends CallerOptions {
   readonly history: History;
   readonly memberTime: MemberTime;
 }
-
-type MemberExchange = { readonly exchange: Exchange; readonly member: string };
 
 export class SessionCaller implements Caller {
   readonly #options: SessionCallerOptions;
@@ -65,21 +55,16 @@ export class SessionCaller implements Caller {
   readonly #pending: PendingCalls<PendingCall>;
   readonly #readBalancer: ReadBalancer;
   readonly #leader: KnownLeader;
-  readonly #leaderTimeout: LeaderTimeout;
-  readonly #handshakeTimeout: HandshakeTimeout;
+  readonly #leaderRetry: LeaderRetry;
+  readonly #failover: Failover<Exchange>;
   readonly #keepalive: SessionKeepalive;
   readonly writes: Writes;
   #sessionId = 0n;
   /** The cluster that issued the session. */
   #clusterId = 0n;
-  /** The session's gRPC stream and the member that serves it, or undefined while the client is disconnected. */
-  #current: MemberExchange | undefined;
-  /** A stream whose handshake is in progress. */
-  #opening: MemberExchange | undefined;
   /** An open stream that replaces the main stream once the main stream's pending replies have arrived. */
-  #successor: (MemberExchange & { readonly welcome: Welcome }) | undefined;
+  #successor: Link | undefined;
   #drainTimer: Timer | undefined;
-  readonly #reconnection: Reconnection;
   #backoffTimer: Timer | undefined;
   #isFlushDue = false;
   #isSending = false;
@@ -99,7 +84,7 @@ export class SessionCaller implements Caller {
     });
     this.writes = this.#pending.writes;
     this.#readBalancer = new ReadBalancer(options.rotation.addresses, options.clock, {
-      optionsFor: (member) => this.#streamOptions(member),
+      optionsFor: (member) => ({ ...options, member, sessionId: this.#sessionId }),
       onResponse: (call, reader) => this.#pending.resolve(call, reader),
       onRefusal: (call, refusal) => this.#refuse(call, refusal),
       onReturned: (call) => {
@@ -107,14 +92,18 @@ export class SessionCaller implements Caller {
         this.#submit(call);
       },
     });
-    this.#reconnection = new Reconnection({
-      ...options,
-      connect: () => this.#connect(options.rotation.current),
-      onRefused: (error) => this.#onNoToken(error),
+    this.#failover = new Failover(options, {
+      method: EXCHANGE,
+      create: (link) => this.#createExchange(link),
+      onSwitch: (exchange, left) => {
+        if (left !== undefined) this.#reportLoss(left.member, left.reason, true);
+        this.#use(exchange, left?.member);
+      },
+      onEnd: ({ link }, end, wasCurrent) => this.#onEnd(link, end, wasCurrent),
+      onLoginFailed: (error) => this.#onNoToken(error),
     });
-    this.#handshakeTimeout = new HandshakeTimeout(() => options.rotation.addresses.length);
     this.#leader = new KnownLeader(options.rotation, options.onEvent);
-    this.#leaderTimeout = new LeaderTimeout(options.clock, () => this.#retryMove());
+    this.#leaderRetry = new LeaderRetry(options.clock, () => this.#moveToLeader());
     this.#keepalive = new SessionKeepalive(options.clock, (call) => {
       if (this.#pending.isClosing) return;
       this.#pending.addBackground();
@@ -122,10 +111,9 @@ export class SessionCaller implements Caller {
     });
   }
 
-  #streamOptions(member: string): ReadStreamOptions {
-    const { connectionTo, tokens } = this.#options;
-    const sessionId = this.#sessionId;
-    return { ...this.#options, member, connection: connectionTo(member), metadata: tokens.metadata(), sessionId };
+  /** The session's main stream, or undefined while the client is disconnected. */
+  get #current(): Link | undefined {
+    return this.#failover.current?.link;
   }
 
   /** Tries members until one responds, for at most `leftMs`. `timeoutMs` is only for the error message. */
@@ -136,7 +124,7 @@ export class SessionCaller implements Caller {
       opening.reject(new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail }));
     }, leftMs);
     this.#detected = opening;
-    this.#connect(this.#options.rotation.current);
+    this.#failover.start();
     try {
       return await opening.promise;
     } catch (error) {
@@ -177,8 +165,8 @@ export class SessionCaller implements Caller {
       ...this.#keepalive.calls,
     ]);
     if (this.#pending.count > 0 && !this.#isClosed) await this.#pending.drained(timeoutMs);
-    const exchange = this.#current?.exchange;
-    this.#current = undefined;
+    const exchange = this.#failover.current;
+    this.#failover.stop(exchange);
     this.#end();
     await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now());
   }
@@ -190,8 +178,7 @@ export class SessionCaller implements Caller {
   }
 
   get state(): ClientState {
-    if (this.#current === undefined) return 'reconnecting';
-    return this.#leaderTimeout.hasLeader ? 'connected' : 'leaderless';
+    return this.#failover.current?.welcome?.leadership.leaderId === 0n ? 'leaderless' : this.#failover.state;
   }
 
   count(): void {
@@ -203,14 +190,13 @@ export class SessionCaller implements Caller {
     if (this.#isClosed) return;
     this.#pending.isClosing = true;
     this.#isClosed = true;
-    this.#reconnection.stop();
+    this.#failover.stop();
     for (const timer of [this.#backoffTimer, this.#drainTimer]) timer?.cancel();
     this.#keepalive.stop();
-    this.#leaderTimeout.stop();
+    this.#leaderRetry.reset();
     this.#pending.stop();
     this.#readBalancer.close();
     this.#detected?.reject(new QuorateError('CLOSED'));
-    this.#leaveStreams();
     this.#rejectAll(this.#ledger.pendingEntries());
   }
 
@@ -222,100 +208,90 @@ export class SessionCaller implements Caller {
     for (const call of calls) this.#giveUp(call, code, detail);
   }
 
-  #connect(member: string): void {
-    if (this.#isClosed) return;
-    const startedAt = this.#clock.now();
-    const options = { ...this.#streamOptions(member), handshakeTimeout: this.#handshakeTimeout };
-    const exchange: Exchange = new Exchange(options, {
-      onWelcome: (welcome) => this.#onWelcome(exchange, member, welcome),
-      onReplies: (bytes) => this.#onReplies(bytes),
-      onLeadership: (leadership) => this.#onLeadership(member, leadership),
-      onEnd: (end) => this.#onEnd(exchange, member, end, this.#clock.now() - startedAt < QUICK_FAILURE_MS),
-      // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
-      expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
-      onSilence: () => {
-        if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
+  #createExchange(link: Link): Exchange {
+    const { clientName, clock } = this.#options;
+    return new Exchange(
+      link,
+      { clientName, clock, sessionId: this.#sessionId },
+      {
+        onWelcome: (welcome) => this.#onWelcome(link, welcome),
+        onReplies: (bytes) => this.#onReplies(bytes),
+        onLeadership: (leadership) => link === this.#current && this.#onLeadership(leadership),
+        // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
+        expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
+        onSilence: () => {
+          if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
+        },
       },
-    });
-    this.#opening = { exchange, member };
+    );
   }
 
-  #onWelcome(exchange: Exchange, member: string, welcome: Welcome): void {
+  #onWelcome(link: Link, welcome: Welcome): void {
     // Two clusters can give this client the same session ID, but their sequence numbers and cached replies differ.
-    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) {
-      this.#leaveSession();
-      return this.#reconnection.again();
-    }
-    this.#opening = undefined;
-    if (this.#current === undefined) return this.#use(exchange, member, welcome);
-    // Drain the current stream first, so that switching members leaves no write with an unknown outcome.
-    this.#successor = { exchange, member, welcome };
-    this.#drainTimer = this.#clock.setTimer(() => this.#switchToSuccessor(), DRAIN_MS);
-    if (!this.#ledger.isReplyDue) this.#switchToSuccessor();
+    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) return this.#leaveSession();
+    // Each stream that was opened before the first Welcome registers a session of its own.
+    if (this.#sessionId !== 0n && welcome.sessionId !== this.#sessionId)
+      return link.fail({ kind: 'left', reason: 'another stream has opened the session first' });
+    if (this.#failover.state !== 'connected') return link.markReady();
+    // Drain the current stream first, so that a move to the leader leaves no write with an unknown outcome.
+    this.#successor = link;
+    this.#drainTimer?.cancel();
+    this.#drainTimer = this.#clock.setTimer(() => this.#endDrain(), DRAIN_MS);
+    if (!this.#ledger.isReplyDue) this.#endDrain();
   }
 
-  #switchToSuccessor(): void {
+  /** Offers the successor, if any, to the failover, and resumes sending. */
+  #endDrain(): void {
     const successor = this.#successor;
     if (successor === undefined) return;
     this.#drainTimer?.cancel();
     this.#successor = undefined;
-    this.#current?.exchange.leave();
-    this.#ledger.streamLost();
-    this.#use(successor.exchange, successor.member, successor.welcome);
+    successor.markReady();
+    this.#flushSoon();
   }
 
-  #use(exchange: Exchange, member: string, welcome: Welcome): void {
+  /** Continues the session on a new main stream. `suspect` is the member that the client has left, if it was not serving. */
+  #use({ link: { member }, welcome }: Exchange, suspect: string | undefined): void {
+    assert(welcome !== undefined, 'a session stream is ready only after its handshake');
+    this.#ledger.streamLost();
+    this.#drainTimer?.cancel();
+    this.#successor = undefined;
     this.#options.history.observeClusterId(welcome.clusterId);
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
     this.#clusterId = welcome.clusterId;
     if (isNew) this.#ledger.begin(welcome);
     else this.#ledger.resume(welcome);
-    this.#current = { exchange, member };
     this.#pending.requestBytesMax = welcome.requestBytesMax;
-    this.#options.rotation.answered(member);
     this.#isSending = false;
     this.#options.logger.debug('connected', { member, sessionId: welcome.sessionId });
     this.#options.onEvent({ kind: 'connected', member });
     this.#detected?.resolve('session');
     this.#keepalive.keepSession(welcome.sessionTtlMs);
-    this.#onLeadership(member, welcome.leadership);
+    this.#onLeadership(welcome.leadership, suspect);
     this.#flush();
   }
 
-  #onEnd(exchange: Exchange, member: string, end: ExchangeEnd, isQuick: boolean): void {
-    const { rotation, logger, onEvent } = this.#options;
-    const isExpired = end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED';
-    // A member that reports an expired session is healthy, so a sole endpoint gets its second try for the new session.
-    if (isExpired) rotation.answered(member);
-    rotation.failed(member, describeEnd(end), isQuick);
-    if (this.#opening?.exchange === exchange) this.#opening = undefined;
-    if (this.#successor?.exchange === exchange) {
-      this.#drainTimer?.cancel();
-      this.#successor = undefined;
+  #onEnd(link: Link, end: LinkEnd, wasCurrent: boolean): void {
+    if (wasCurrent) this.#ledger.streamLost();
+    if (this.#detectProtocol(end)) return this.#failover.stop();
+    if (codeOfEnd(end) === 'SESSION_EXPIRED') {
+      // A member that reports an expired session is healthy, so the new session starts there.
+      this.#options.rotation.select(link.member);
+      this.#leaveSession();
     }
-    const wasCurrent = this.#current?.exchange === exchange;
-    if (wasCurrent) {
-      this.#current = undefined;
-      this.#ledger.streamLost();
-      this.#stats.reconnects += 1;
-    }
-    const isRefused = needsToken(end);
-    if ((!isRefused && this.#detectProtocol(end)) || this.#isClosed) return;
-    if (isExpired) this.#leaveSession();
     if (end.kind === 'status' && end.status.quorateCode === 'MULTIPLE_CLUSTERS')
       this.#rejectAll(this.#ledger.pendingEntries(), 'MULTIPLE_CLUSTERS', end.status.text);
-    // The move to another member failed, but the current stream still works. Try again later.
-    if (this.#current !== undefined) {
-      if (isRefused) this.#options.tokens.refresh().catch(() => undefined);
-      return this.#leaderTimeout.missed();
-    }
-    if (this.#successor !== undefined) return this.#switchToSuccessor();
-    if (this.#opening !== undefined) return;
-    const reason = describeEnd(end);
-    logger.debug('connection lost', { member, reason });
-    onEvent({ kind: 'reconnecting', member, reason });
-    this.#reconnection.again(isRefused, rotation.isInterleaved);
+    // If the main stream remains, a move to another member has failed. Try again later.
+    if (this.#current !== undefined) this.#leaderRetry.missed();
+    else this.#reportLoss(link.member, describeEnd(end), wasCurrent);
+    if (wasCurrent || link === this.#successor) this.#endDrain();
+  }
+
+  #reportLoss(member: string, reason: string, wasCurrent: boolean): void {
+    if (wasCurrent) this.#stats.reconnects += 1;
+    this.#options.logger.debug('connection lost', { member, reason });
+    this.#options.onEvent({ kind: 'reconnecting', member, reason });
   }
 
   /** Handles a failed token refresh. A permanent error rejects the pending calls, but not later ones. */
@@ -325,7 +301,7 @@ export class SessionCaller implements Caller {
   }
 
   /** Settles a pending `start` and returns true, if the server has no sessions (etcd) or the error is fatal. */
-  #detectProtocol(end: ExchangeEnd): boolean {
+  #detectProtocol(end: LinkEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;
     if (found instanceof QuorateError) this.#detected?.reject(found);
@@ -333,24 +309,17 @@ export class SessionCaller implements Caller {
     return true;
   }
 
-  #onLeadership(member: string, leadership: Leadership): void {
-    this.#leader.update(leadership);
-    if (this.#current?.member !== member) return;
-    this.#leaderTimeout.update(leadership.leaderId !== 0n);
-    if (this.#leader.address !== undefined) this.#moveTo(this.#leader.address);
+  #onLeadership(leadership: Leadership, suspect?: string): void {
+    if (this.#leader.update(leadership)) this.#leaderRetry.reset();
+    // Returning at once to a leader that the client has just left could move the session back and forth.
+    if (suspect !== undefined && suspect === this.#leader.address) this.#leaderRetry.missed();
+    else this.#moveToLeader();
   }
 
-  #retryMove(): void {
-    const { rotation } = this.#options;
-    const member = this.#current?.member;
-    if (member === undefined) return;
-    if (this.#leader.address === undefined) rotation.failed(member);
-    this.#moveTo(this.#leader.address ?? rotation.current);
-  }
-
-  /** Opens a stream to `member`. The current stream stays in use until the new one is ready. */
-  #moveTo(member: string): void {
-    if (member !== this.#current?.member && (this.#opening ?? this.#successor) === undefined) this.#connect(member);
+  #moveToLeader(): void {
+    const { address } = this.#leader;
+    if (address !== undefined && this.#current !== undefined && address !== this.#current.member)
+      this.#failover.moveTo(address);
   }
 
   #flushSoon(): void {
@@ -370,9 +339,9 @@ export class SessionCaller implements Caller {
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
     if (cancels.length + calls.length === 0) return this.#flushWhenAllowed(now);
-    const { exchange, member } = this.#current;
+    const link = this.#current;
     for (const call of calls) {
-      call.markSent(member, now);
+      call.markSent(link.member, now);
       if (call.isWrite) this.#keepalive.wroteAt = now;
       if (call.attempts > 1) this.#stats.retries += 1;
     }
@@ -380,7 +349,7 @@ export class SessionCaller implements Caller {
     this.#stats.sent += calls.length;
     this.#stats.frames += 1;
     this.#isSending = true;
-    exchange.send(requestsFrame(requests, this.#ledger.settled), () => {
+    link.send(requestsFrame(requests, this.#ledger.settled), () => {
       this.#isSending = false;
       if (this.#ledger.waitingCount > 0) this.#flush();
     });
@@ -394,7 +363,7 @@ export class SessionCaller implements Caller {
   }
 
   #onReplies(bytes: Uint8Array): void {
-    this.#reconnection.resetBackoff();
+    this.#failover.resetBackoff();
     let isExpired = false;
     const now = this.#clock.now();
     const time = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
@@ -402,11 +371,8 @@ export class SessionCaller implements Caller {
       else this.#onResponse(number, field, reader);
     });
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
-    if (isExpired) {
-      this.#leaveSession();
-      return this.#reconnection.again();
-    }
-    if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#switchToSuccessor();
+    if (isExpired) return this.#leaveSession();
+    if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }
 
@@ -434,10 +400,10 @@ export class SessionCaller implements Caller {
     return verdict === 'expired';
   }
 
-  /** Closes the streams of an expired session. Writes with an unknown outcome fail; other requests continue. */
+  /** Replaces an expired session. Writes with an unknown outcome fail; other requests continue. */
   #leaveSession(): void {
-    this.#leaveStreams();
-    this.#drainTimer?.cancel();
+    this.#failover.restart();
+    this.#endDrain();
     this.#sessionId = 0n;
     this.#readBalancer.leaveAll();
     for (const call of this.#ledger.expired()) {
@@ -447,11 +413,6 @@ export class SessionCaller implements Caller {
     for (const call of this.#ledger.pendingEntries()) call.forgetSeen();
     this.#options.history.verify();
     this.#options.onEvent({ kind: 'sessionExpired' });
-  }
-
-  #leaveStreams(): void {
-    for (const stream of [this.#current, this.#opening, this.#successor]) stream?.exchange.leave();
-    [this.#current, this.#opening, this.#successor] = [undefined, undefined, undefined];
   }
 
   #giveUp(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {

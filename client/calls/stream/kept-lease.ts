@@ -1,13 +1,21 @@
 /** The client's state of one lease that a LeaseKeeper renews. */
 import type { LeaseId } from '../../core/ids.js';
-import { LeaseBinding } from '../../core/lease-binding.js';
+import { type BindingFields, LeaseBinding } from '../../core/lease-binding.js';
 import { LeaseDeadline, type LeaseState, type Moment, momentOf } from '../../core/lease-deadline.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { keepAliveMessage, type Renewed } from '../../wire/lease-wire.js';
+import type { Renewed } from '../../wire/lease-wire.js';
 
-/** The keeper fails over when a renewal gets no response for a sixth of the TTL, or for this long if that is less. */
+/** A renewal is overdue after a sixth of the TTL, or after this long if that is less. */
 const RESPONSE_MS_MAX = 2_000;
-const responseTimeoutMs = (ttlMs: number): number => Math.min(RESPONSE_MS_MAX, ttlMs / 6);
+/** If all members are slow, a renewal may take this many times as long as the last one, up to twice the usual limit. */
+const SLOW_RESPONSE_FACTOR = 1.5;
+
+/** One renewal on one stream. */
+export interface Renewal {
+  readonly lease: KeptLease;
+  readonly sent: Moment;
+  readonly binding: BindingFields | undefined;
+}
 
 /** The current state of a lease that is being kept alive. */
 export interface HeldLease {
@@ -44,29 +52,31 @@ export interface LeaseEvents {
   onLost(): void;
 }
 
-/** The deadline, timers and pending renewals of one lease in a LeaseKeeper. */
+/** The deadline, timers and binding of one lease in a LeaseKeeper. */
 export class KeptLease implements HeldLease {
   readonly id: LeaseId;
   readonly #clock: Clock;
   readonly #events: LeaseEvents;
   readonly #deadline: LeaseDeadline;
-  /** The send times of the renewals that have no response on the current stream, oldest first. */
-  #unanswered: Moment[] = [];
+  /** True from the time that a renewal is due until one succeeds. */
+  isRenewing = false;
+  /** When the newest acknowledged renewal was sent, and how long it took. */
+  #acknowledged: Moment;
+  #responseMs = 0;
   #renewTimer: Timer | undefined;
   #lossTimer: Timer | undefined;
   #riskTimer: Timer | undefined;
   #isOver = false;
   readonly #clusterId: string;
-  readonly #binding: LeaseBinding | undefined;
-  /** Whether the binding needs another renewal at once. */
-  #isBindingPending: boolean;
+  /** Undefined without `releaseOnDisconnect`. */
+  readonly binding: LeaseBinding<object> | undefined;
 
   constructor({ id, sent, ttlMs, clusterId, graceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
     this.id = id;
     this.#clusterId = clusterId;
     this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
-    this.#binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
-    this.#isBindingPending = this.hasBinding;
+    this.binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
+    this.#acknowledged = sent;
     this.#clock = clock;
     this.#events = events;
   }
@@ -86,15 +96,6 @@ export class KeptLease implements HeldLease {
     return this.#deadline.ttlMs;
   }
 
-  get hasBinding(): boolean {
-    return this.#binding !== undefined;
-  }
-
-  /** Whether a break of the current stream may start the grace period. */
-  get mayBeBound(): boolean {
-    return this.#binding?.mayBeBound === true;
-  }
-
   get isDisconnected(): boolean {
     return this.#deadline.disconnectedAt !== undefined;
   }
@@ -108,32 +109,26 @@ export class KeptLease implements HeldLease {
     return this.state === 'atRisk' ? -Infinity : this.#deadline.renewAt;
   }
 
-  get hasPendingRenewal(): boolean {
-    return this.#unanswered.length > 0;
+  /** How long a renewal may take before the client also sends it to another member. */
+  get responseTimeoutMs(): number {
+    const usualMs = Math.min(RESPONSE_MS_MAX, this.ttlMs / 6);
+    return Math.min(2 * usualMs, Math.max(usualMs, SLOW_RESPONSE_FACTOR * this.#responseMs));
   }
 
-  /**
-   * Returns the time at which to fail over if the oldest pending renewal still has no response, or Infinity if none is
-   * pending. `timeoutFactor` multiplies the response timeout, but the extension is capped so that there is still time
-   * to try another member before the lease is lost. In a grace period, a member that has sent nothing (`isSilent`) gets
-   * only half of that period. Any other member is probably waiting for an election, which a failover would not speed up.
-   */
-  responseDueAt(timeoutFactor: number, isSilent: boolean): number {
-    const oldest = this.#unanswered[0];
-    if (oldest === undefined) return Infinity;
-    const waitMs = responseTimeoutMs(this.ttlMs);
-    if (this.isDisconnected && isSilent) return oldest.now + Math.min(waitMs, (this.#binding?.graceMs ?? Infinity) / 2);
-    const latest = this.#deadline.lostAt - waitMs;
-    return Math.max(oldest.now + waitMs, Math.min(oldest.now + timeoutFactor * waitMs, latest));
+  /** The longest delay between two new streams that leaves this lease several tries. Infinity unless it is overdue. */
+  get retryMsMax(): number {
+    if (this.isDisconnected) return Math.min(this.ttlMs / 12, (this.binding?.graceMs ?? Infinity) / 3);
+    // Timers of Node.js can fire a millisecond early.
+    return this.#clock.now() + 2 >= this.#deadline.renewAt + this.responseTimeoutMs ? this.ttlMs / 12 : Infinity;
   }
 
+  /** Starts the timers after a grant or a renewal. */
   schedule(renew: () => void): void {
     const now = this.#clock.now();
     this.#renewTimer?.cancel();
     this.#lossTimer?.cancel();
     this.#riskTimer?.cancel();
-    const renewAt = this.#isBindingPending ? now : this.#deadline.renewAt;
-    this.#renewTimer = this.#clock.setTimer(renew, Math.max(0, renewAt - now));
+    this.#renewTimer = this.#clock.setTimer(renew, Math.max(0, this.#deadline.renewAt - now));
     this.#awaitLoss();
     const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
     this.#riskTimer = this.#clock.setTimer(() => this.#events.onRisk(this.remainingMs), Math.max(0, riskAt - now));
@@ -152,15 +147,18 @@ export class KeptLease implements HeldLease {
     }, leftMs);
   }
 
-  /** Returns the request for a renewal that is sent now. */
-  nextRenewal(): Uint8Array {
-    this.#unanswered.push(momentOf(this.#clock));
-    return keepAliveMessage(this.id, this.#binding?.next());
+  /** Starts a renewal, and returns a function that gives it for each stream. A bound lease is bound to `current`. */
+  nextRenewal(current: readonly object[]): (stream: object) => Renewal {
+    this.#renewTimer?.cancel();
+    const sent = momentOf(this.#clock);
+    const bindingOn = this.binding?.next(current);
+    return (stream) => ({ lease: this, sent, binding: bindingOn?.(stream) });
   }
 
-  /** Starts the grace period, because the stream to which the lease was bound has broken. */
-  disconnected(): void {
-    if (this.#isOver) return;
+  /** Starts the grace period if `stream` was the last intact stream to which the lease may be bound. */
+  streamBroke(stream: object): void {
+    this.binding?.broke(stream);
+    if (this.#isOver || this.isDisconnected || this.binding?.isBroken !== true) return;
     const at = momentOf(this.#clock);
     this.#deadline.disconnectedAt = at;
     this.#lossTimer?.cancel();
@@ -168,19 +166,9 @@ export class KeptLease implements HeldLease {
     this.#events.onDisconnected?.(at);
   }
 
-  /** Forgets the pending renewals, because their stream has ended. */
-  streamLost(): void {
-    this.#unanswered = [];
-    this.#binding?.streamLost();
-  }
-
-  /**
-   * Handles a renewal response. The lease's deadline is counted from the send time of the oldest unanswered renewal.
-   * That is safe: if the response belongs to a later renewal, the deadline is only too early.
-   */
-  answered({ ttlMs, clusterId, epoch }: Omit<Renewed, 'id'>): void {
-    const sent = this.#unanswered.shift();
-    if (sent === undefined || this.#isOver) return;
+  /** Handles the response to a renewal. Of the responses on several streams, the first extends the deadline. */
+  answered(stream: object, { sent, binding }: Renewal, { ttlMs, clusterId, epoch }: Renewed): void {
+    if (this.#isOver) return;
     // A different cluster ID means a restored or different cluster. The lease may exist there, but without the locks
     // and keys attached to it after the backup, so treat it as lost.
     const isElsewhere = this.#clusterId !== '' && clusterId !== '' && clusterId !== this.#clusterId;
@@ -189,11 +177,17 @@ export class KeptLease implements HeldLease {
     this.#deadline.renewed(sent, ttlMs);
     // A response after the end of the grace period must not be reported as a renewal.
     if (this.isDisconnected && this.state === 'lost') return;
-    this.#deadline.disconnectedAt = undefined;
-    const binding = this.#binding?.answered(epoch);
-    this.#isBindingPending = binding === 'pending';
-    this.#events.onRenewed(marginMs, sent);
-    if (binding !== undefined && binding !== 'pending') this.#events.onBinding?.(binding === 'bound');
+    const state = binding && this.binding?.answered(stream, binding.sequence, epoch);
+    // Only a renewal that is newer than those on the broken streams ends the grace period.
+    if (this.binding?.isBroken === true) return;
+    if (this.isDisconnected || (sent !== this.#acknowledged && sent.now >= this.#acknowledged.now)) {
+      this.#deadline.disconnectedAt = undefined;
+      this.isRenewing = false;
+      this.#acknowledged = sent;
+      this.#responseMs = this.#clock.now() - sent.now;
+      this.#events.onRenewed(marginMs, sent);
+    }
+    if (state !== undefined && state !== 'pending') this.#events.onBinding?.(state === 'bound');
   }
 
   lose(): void {

@@ -1,22 +1,16 @@
 /**
- * Keeps leases alive. Each lease has its own renewal schedule, and all share one dedicated keepalive stream. If a
- * member does not respond, the keeper fails over well before a lease can expire.
+ * Keeps leases alive. Each lease has its own renewal schedule, and all share one dedicated keepalive stream. During a
+ * failover, renewals go to the old and the new members, and the first response counts.
  */
-import { ReconnectBackoff } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
-import type { CallStatus, Stream } from '../../transport/transport.js';
-import { readKeepAliveResponse, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
-import { classifyStatus } from '../call-faults.js';
-import { FormerStreams } from './former-streams.js';
 import { type GrantedLease, type HeldLease, KeptLease, type LeaseEvents } from './kept-lease.js';
 import type { StreamOptions } from './member-stream.js';
+import type { RenewalStream } from './renewal-stream.js';
+import { RenewalStreams } from './renewal-streams.js';
 
-const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
-/** The response timeout doubles after each consecutive failure, up to this factor, in case all members are slow. */
-const TIMEOUT_FACTOR_MAX = 4;
 /** How often to compare the wall clock with the monotonic clock, to detect that the machine was suspended. */
 const CHECK_INTERVAL_MS = 1_000;
 /** The delay before a renewal that `mayRenew` postponed is tried again. */
@@ -48,25 +42,43 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   readonly #options: LeaseKeeperOptions;
   readonly #clock: Clock;
   readonly #leases = new Map<LeaseId, KeptLease>();
-  #stream: Stream | undefined;
-  readonly #former = new FormerStreams<KeptLease>();
+  /** The leases with `releaseOnDisconnect`. */
+  readonly #bound = new Set<KeptLease>();
+  readonly #streams: RenewalStreams;
+  /**
+   * The streams that the client has left, with the leases that may still be bound to them. They stay open until these
+   * leases are renewed elsewhere, because the client must notice a break.
+   */
+  readonly #former = new Map<RenewalStream, Set<KeptLease>>();
   #nextLoginAt = -Infinity;
-  #member = '';
-  /** The connection's count of received bytes when the stream was opened. */
-  #bytesAtOpen: number | undefined;
-  /** The leases whose renewals have no response on the current stream. The member responds in this order. */
-  #pending: KeptLease[] = [];
-  readonly #backoff: ReconnectBackoff;
-  #openTimer: Timer | undefined;
-  #responseTimer: Timer | undefined;
-  /** When `#responseTimer` fires, or Infinity if it is not running. */
-  #responseDueAt = Infinity;
   #clockCheckTimer: Timer | undefined;
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
-    this.#backoff = new ReconnectBackoff(options.random);
     this.#clock = options.clock;
+    this.#streams = new RenewalStreams(options, {
+      onOpened: (stream) => this.#onOpened(stream),
+      onResponse: (stream, renewal, response) => {
+        const { lease } = renewal;
+        lease.answered(stream, renewal, response);
+        if (!this.#bound.has(lease)) return;
+        this.#leaveFormer(lease);
+        this.#rebind(lease);
+        if (lease.binding?.allowsPair === true) this.#streams.setSpare(true);
+      },
+      onRebind: () => this.#bound.forEach((lease) => this.#renew(lease)),
+      onChange: () => this.#bound.forEach((lease) => this.#rebind(lease)),
+      onBroken: (stream) => this.#bound.forEach((lease) => lease.streamBroke(stream)),
+      onClosed: (stream) => {
+        const leases = [...this.#bound].filter(({ binding }) => binding?.dependsOn(stream));
+        if (leases.length === 0) stream.link.cancel();
+        else this.#former.set(stream, new Set(leases));
+      },
+      delayMsMax: (hasLinks) => {
+        if (!hasLinks && [...this.#bound].some((lease) => lease.isDisconnected)) return GRACE_RETRY_MS;
+        return this.leases.reduce((least, lease) => Math.min(least, lease.retryMsMax), Infinity);
+      },
+    });
   }
 
   get leases(): readonly KeptLease[] {
@@ -77,8 +89,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     const ownEvents: LeaseEvents = {
       ...events,
       onRenewed: (marginMs, sent) => {
-        this.#former.unbind(lease);
-        this.#schedule(lease);
+        lease.schedule(() => this.#renew(lease));
         events.onRenewed(marginMs, sent);
       },
       onLost: () => {
@@ -88,7 +99,9 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     };
     const lease: KeptLease = new KeptLease(granted, this.#clock, ownEvents);
     this.#leases.set(lease.id, lease);
-    this.#schedule(lease);
+    if (lease.binding !== undefined) this.#bound.add(lease);
+    lease.schedule(() => this.#renew(lease));
+    this.#rebind(lease);
     this.#clockCheckTimer ??= this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
     return lease;
   }
@@ -103,35 +116,57 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#becomeIdle();
   }
 
-  #schedule(lease: KeptLease): void {
-    lease.schedule(() => this.#renew(lease));
-  }
-
   #forget(lease: KeptLease): void {
     this.#leases.delete(lease.id);
-    this.#former.unbind(lease);
+    this.#bound.delete(lease);
+    this.#leaveFormer(lease);
     if (this.#leases.size === 0) this.#becomeIdle();
   }
 
-  #renew(lease: KeptLease): void {
+  /** Cancels the former streams that were open only for `lease`, once it has ended or no longer depends on them. */
+  #leaveFormer(lease: KeptLease): void {
+    for (const [stream, leases] of this.#former) {
+      if (lease.isOver || lease.binding?.dependsOn(stream) !== true) leases.delete(lease);
+      if (leases.size > 0) continue;
+      this.#former.delete(stream);
+      stream.link.cancel();
+    }
+  }
+
+  /** Renews a lease at once if it should be bound to other streams or under another epoch. */
+  #rebind(lease: KeptLease): void {
+    if (lease.binding?.isOutdated(this.#streams.current) === true) lease.renewLater(() => this.#renew(lease), 0);
+  }
+
+  #onOpened(stream: RenewalStream): void {
+    const now = this.#clock.now();
+    const isMain = this.#streams.main.includes(stream);
+    for (const lease of this.#leases.values()) {
+      if (lease.binding !== undefined) this.#renew(lease);
+      else if (isMain && lease.isRenewing) this.#renew(lease, [stream]);
+      else if (isMain && lease.dueAt <= now) this.#renew(lease);
+    }
+  }
+
+  #renew(lease: KeptLease, only?: readonly RenewalStream[]): void {
     if (lease.isOver) return;
     if (this.#options.mayRenew?.(lease) === false) return lease.renewLater(() => this.#renew(lease), RETRY_MS);
-    if (this.#stream === undefined) {
-      // Opening the keepalive stream renews all leases that are due, including this one.
-      this.#openSoon(0);
-      return;
-    }
-    this.#pending.push(lease);
-    this.#stream.send(lease.nextRenewal());
-    this.#awaitResponse(lease.responseDueAt(this.#timeoutFactor, true));
+    const isBound = lease.binding !== undefined;
+    const streams = only ?? (isBound ? this.#streams.all : this.#streams.main);
+    lease.isRenewing = true;
+    // A new stream renews all leases that are due, including this one.
+    if (streams.length === 0) return this.#streams.start();
+    const renewalOn = lease.nextRenewal(isBound ? this.#streams.current : []);
+    for (const stream of streams) stream.send(renewalOn(stream));
   }
 
   verify(lease: KeptLease): void {
-    if (!lease.hasPendingRenewal) this.#renew(lease);
+    if (!lease.isRenewing) this.#renew(lease);
   }
 
   #checkClocks(): void {
     for (const lease of this.leases) if (lease.state === 'atRisk') this.verify(lease);
+    if (![...this.#bound].some(({ binding }) => binding?.allowsPair)) this.#streams.setSpare(false);
     this.#refreshToken();
     if (this.#leases.size > 0)
       this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
@@ -142,7 +177,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     const { tokens, logger } = this.#options;
     const now = this.#clock.now();
     if (now < this.#nextLoginAt || tokens.metadata()['token'] === undefined) return;
-    if (!this.leases.some((lease) => lease.hasBinding)) return;
+    if (this.#bound.size === 0) return;
     this.#nextLoginAt = now + LOGIN_INTERVAL_MS;
     tokens.refresh().catch((error: QuorateError) => {
       logger?.warn(`login failed, so a reconnect may exceed the grace of releaseOnDisconnect: ${error.message}`);
@@ -150,133 +185,9 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     });
   }
 
-  #openSoon(pauseMs: number): void {
-    this.#openTimer ??= this.#clock.setTimer(() => {
-      this.#openTimer = undefined;
-      this.#open();
-    }, pauseMs);
-  }
-
-  #open(): void {
-    if (this.#leases.size === 0 || this.#stream !== undefined) return;
-    const { rotation, connectionTo, tokens, identity } = this.#options;
-    this.#member = rotation.current;
-    const metadata = { ...tokens.metadata(), ...identity };
-    const stream: Stream = connectionTo(this.#member).stream(METHOD, metadata, {
-      onMessage: (bytes) => {
-        if (this.#stream === stream) this.#onResponse(bytes);
-      },
-      onEnd: (status) => this.#onEnd(stream, status),
-    });
-    this.#stream = stream;
-    this.#bytesAtOpen = connectionTo(this.#member).bytesReceived;
-    const now = this.#clock.now();
-    for (const lease of this.#leases.values()) {
-      if (lease.dueAt <= now || lease.hasBinding) this.#renew(lease);
-    }
-  }
-
-  #onResponse(bytes: Uint8Array): void {
-    let response: Renewed;
-    try {
-      response = readKeepAliveResponse(bytes);
-    } catch {
-      return this.#lost();
-    }
-    if (response.id === REBIND_ID) {
-      for (const lease of this.leases) if (lease.hasBinding) this.#renew(lease);
-      return;
-    }
-    this.#backoff.reset();
-    this.#pending.shift();
-    this.#leases.get(response.id)?.answered(response);
-  }
-
-  #onEnd(stream: Stream, status: CallStatus): void {
-    const isCurrent = stream === this.#stream;
-    const bound = isCurrent ? this.#boundLeases : this.#former.ended(stream);
-    // A member that ends the stream itself sends its error code, and reports no disconnect to the leader.
-    if (status.quorateCode === undefined) for (const lease of bound) lease.disconnected();
-    if (!isCurrent) return;
-    this.#stream = undefined;
-    const { code } = classifyStatus(status);
-    const [refused] = this.#pending;
-    if (code === 'PERMISSION_DENIED' && refused !== undefined) return this.#goOnWithout(refused);
-    if (code !== 'INVALID_AUTH_TOKEN') return this.#lost();
-    this.#leave();
-    const pauseMs = this.#nextPause();
-    this.#options.tokens.refresh().then(
-      () => this.#openSoon(pauseMs),
-      () => this.#lost(),
-    );
-  }
-
-  /** Marks one lease as lost and reopens the stream, which the member ended because it denied that lease's renewal. */
-  #goOnWithout(refused: KeptLease): void {
-    this.#leave();
-    refused.lose();
-    if (this.#leases.size > 0) this.#openSoon(0);
-  }
-
-  get #boundLeases(): readonly KeptLease[] {
-    return this.leases.filter((lease) => lease.mayBeBound);
-  }
-
-  get #timeoutFactor(): number {
-    return Math.min(TIMEOUT_FACTOR_MAX, 2 ** this.#backoff.failures);
-  }
-
-  /** Makes the timer for overdue renewal responses fire at `dueAt`, unless it fires sooner. All leases share it. */
-  #awaitResponse(dueAt: number): void {
-    if (dueAt >= this.#responseDueAt) return;
-    this.#responseTimer?.cancel();
-    this.#responseDueAt = dueAt;
-    this.#responseTimer = this.#clock.setTimer(
-      () => this.#checkResponseTimeouts(),
-      Math.max(0, dueAt - this.#clock.now()),
-    );
-  }
-
-  #checkResponseTimeouts(): void {
-    const timeoutFactor = this.#timeoutFactor;
-    const isSilent = this.#options.connectionTo(this.#member).bytesReceived === this.#bytesAtOpen;
-    const soonest = this.leases.reduce(
-      (least, lease) => Math.min(least, lease.responseDueAt(timeoutFactor, isSilent)),
-      Infinity,
-    );
-    this.#responseDueAt = Infinity;
-    if (soonest <= this.#clock.now()) this.#lost();
-    else this.#awaitResponse(soonest);
-  }
-
-  #lost(): void {
-    this.#options.rotation.failed(this.#member);
-    this.#leave();
-    this.#openSoon(this.#nextPause());
-  }
-
-  #nextPause(): number {
-    const pauseMs = this.#backoff.failed();
-    return this.leases.some((lease) => lease.isDisconnected) ? Math.min(pauseMs, GRACE_RETRY_MS) : pauseMs;
-  }
-
-  /** Closes the stream and resets the backoff when no lease is left. */
   #becomeIdle(): void {
-    this.#backoff.reset();
     this.#clockCheckTimer?.cancel();
     this.#clockCheckTimer = undefined;
-    this.#leave();
-  }
-
-  #leave(): void {
-    this.#responseTimer?.cancel();
-    this.#responseDueAt = Infinity;
-    this.#openTimer?.cancel();
-    this.#openTimer = undefined;
-    const stream = this.#stream;
-    this.#stream = undefined;
-    this.#pending = [];
-    if (stream !== undefined) this.#former.add(stream, this.#boundLeases);
-    for (const lease of this.#leases.values()) lease.streamLost();
+    this.#streams.stop();
   }
 }

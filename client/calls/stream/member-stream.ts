@@ -1,18 +1,17 @@
 /**
- * A long-lived gRPC stream that fails over to the next member when it breaks, until it is ended or fails permanently.
- * Its owner sends the initial requests and decodes the messages through MemberStreamHooks.
+ * A watch or observe stream that follows a serving member until it is ended or fails permanently. Its owner sends the
+ * initial requests and decodes the messages through MemberStreamHooks.
  */
-import { ReconnectBackoff } from '../../core/backoff.js';
 import type { Revision } from '../../core/ids.js';
 import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { StreamRotation } from '../../core/stream-rotation.js';
-import type { Timer } from '../../lib/clock.js';
-import type { Metadata, CallStatus, Stream } from '../../transport/transport.js';
+import type { Metadata } from '../../transport/transport.js';
 import { classifyStatus } from '../call-faults.js';
-import { TrafficMonitor } from '../traffic-monitor.js';
-import type { CallerOptions } from '../caller.js';
+import type { ClientState } from '../caller.js';
+import { Failover, type FailoverOptions, type LinkOwner } from '../failover/failover.js';
+import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
 
-export interface StreamOptions extends Pick<CallerOptions, 'connectionTo' | 'tokens' | 'clock' | 'random'> {
+export interface StreamOptions extends FailoverOptions {
   readonly rotation: StreamRotation;
   /** The metadata that names the client. */
   readonly identity?: Metadata;
@@ -26,7 +25,9 @@ export interface MemberStreamOptions extends StreamOptions {
 export interface MemberStreamHooks {
   /** Called each time a gRPC stream opens, so that the initial requests can be sent on it. */
   readonly onOpened: () => void;
+  /** A MalformedMessage that this hook throws causes a failover. */
   readonly onMessage: (bytes: Uint8Array) => void;
+  readonly expectsReply: () => boolean;
   /** Called before reopening if the cluster's history was replaced, as by a restore. `revision` is its new revision. */
   readonly onHistory: (revision: Revision) => void;
   /** Called whenever the gRPC stream to the current member is closed, for any reason. */
@@ -36,31 +37,53 @@ export interface MemberStreamHooks {
 }
 
 export class MemberStream {
-  readonly #method: string;
   readonly #options: MemberStreamOptions;
   readonly #hooks: MemberStreamHooks;
-  #stream: Stream | undefined;
+  readonly #failover: Failover<LinkOwner>;
   #member = '';
-  readonly #backoff: ReconnectBackoff;
-  #timer: Timer | undefined;
+  /** True until the first link has responded, has failed or has caused a search. */
+  #isStarting = true;
   #isOver = false;
 
   constructor(method: string, options: MemberStreamOptions, hooks: MemberStreamHooks) {
-    this.#method = method;
     this.#options = options;
-    this.#backoff = new ReconnectBackoff(options.random);
     this.#hooks = hooks;
+    const failover: Failover<LinkOwner> = new Failover(options, {
+      method,
+      // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
+      metadata: { ...options.identity, hasleader: 'true' },
+      create: (link) => ({
+        link,
+        onMessage: (bytes) => link === failover.current?.link && hooks.onMessage(bytes),
+        // Only the current link carries requests. A candidate waits for a heartbeat.
+        expectsReply: () => link !== failover.current?.link || hooks.expectsReply(),
+      }),
+      onOpened: ({ link }) => link.markReady(),
+      onSwitch: ({ link }, left) => {
+        hooks.onLeft?.();
+        if (left !== undefined) options.onReconnect(left.member, left.reason);
+        this.#member = link.member;
+        hooks.onOpened();
+      },
+      onChange: () => {
+        this.#isStarting &&= failover.all.length === 1 && failover.current?.link.state === 'opening';
+      },
+      onEnd: (_, end, wasCurrent) => wasCurrent && this.#onEnd(end),
+      onLoginFailed: (error) =>
+        isUnavailable(error) ? options.onReconnect(this.#member, error.message) : this.close(error),
+    });
+    this.#failover = failover;
   }
 
   get member(): string {
     return this.#member;
   }
-  /** A new monitor for data from the current member, on this stream or any other stream of the connection. */
-  get traffic(): TrafficMonitor {
-    return new TrafficMonitor(this.#options.connectionTo(this.#member));
+  /** Any state but `connected` means that the stream may be missing updates. */
+  get state(): ClientState {
+    return this.#isStarting ? 'connected' : this.#failover.state;
   }
   get isOpen(): boolean {
-    return this.#stream !== undefined;
+    return this.#failover.current !== undefined;
   }
   get isOver(): boolean {
     return this.#isOver;
@@ -71,55 +94,21 @@ export class MemberStream {
     this.#leave();
     if (this.#isOver) return;
     if (!this.#options.openStreams.add(this)) return this.close();
-    if (this.#options.openStreams.isHeld) return;
-    const { rotation, connectionTo, tokens } = this.#options;
-    this.#member = rotation.current;
-    // With `hasleader`, a member that has no leader fails the stream instead of silently sending no updates.
-    const metadata = { ...tokens.metadata(), ...this.#options.identity, hasleader: 'true' };
-    const stream = connectionTo(this.#member).stream(this.#method, metadata, {
-      onMessage: (bytes) => {
-        if (this.#stream === stream) this.#hooks.onMessage(bytes);
-      },
-      onEnd: (status) => {
-        if (this.#stream === stream) this.#onEnd(status);
-      },
-    });
-    this.#stream = stream;
-    this.#hooks.onOpened();
+    if (!this.#options.openStreams.isHeld) this.#failover.start();
   }
 
   send(bytes: Uint8Array): void {
-    this.#stream?.send(bytes);
+    this.#failover.current?.link.send(bytes);
   }
 
   /** Marks the stream as healthy, so that the next failure reconnects immediately. */
   resetBackoff(): void {
-    this.#backoff.reset();
-  }
-
-  /** Closes the failed stream and reconnects to the next member, with backoff after repeated failures. */
-  lost(reason: string): void {
-    this.#leave();
-    if (this.#isOver) return;
-    const { rotation, clock, onReconnect } = this.#options;
-    rotation.failed(this.#member);
-    onReconnect(this.#member, reason);
-    const pauseMs = this.#backoff.failed();
-    this.#timer = clock.setTimer(() => this.open(), pauseMs);
+    this.#failover.resetBackoff();
   }
 
   /** Reopens the stream with a new auth token, after the member rejected the current one. */
   refresh(): void {
-    this.#leave();
-    const isFirst = this.#backoff.failures === 0;
-    this.#backoff.failed(true);
-    this.#options.tokens.refresh().then(
-      () => (isFirst ? this.open() : this.lost('the member rejected a new auth token')),
-      (error: QuorateError) => {
-        if (isUnavailable(error)) this.lost(error.message);
-        else if (!this.#isOver) this.close(error);
-      },
-    );
+    this.#failover.current?.link.fail({ kind: 'left', reason: 'invalid auth token', code: 'INVALID_AUTH_TOKEN' });
   }
 
   /** Ends the stream permanently. Idempotent. */
@@ -140,22 +129,21 @@ export class MemberStream {
     this.#hooks.onOver(error);
   }
 
-  #onEnd(status: CallStatus): void {
-    this.#stream = undefined;
-    const { code, detail, retryable } = classifyStatus(status);
-    if (code === 'INVALID_AUTH_TOKEN') return this.refresh();
-    // etcd has many error texts for shutdown and leader loss, so only errors that are known to be permanent are final.
-    const isFinal = !retryable && code !== 'UNRECOGNIZED' && status.name !== 'OK';
-    if (isFinal) return this.close(new QuorateError(code, { detail, member: this.#member, outcome: 'notApplied' }));
-    this.lost(`${status.name}: ${status.text}`);
+  #onEnd(end: LinkEnd): void {
+    this.#hooks.onLeft?.();
+    if (codeOfEnd(end) === 'INVALID_AUTH_TOKEN') return;
+    if (end.kind === 'status') {
+      const { code, detail, retryable } = classifyStatus(end.status);
+      // etcd has many error texts for shutdown and leader loss, so only errors that are known to be permanent are final.
+      const isFinal = !retryable && code !== 'UNRECOGNIZED' && end.status.name !== 'OK';
+      if (isFinal) return this.close(new QuorateError(code, { detail, member: this.#member, outcome: 'notApplied' }));
+    }
+    this.#options.onReconnect(this.#member, describeEnd(end));
   }
 
   #leave(): void {
-    this.#timer?.cancel();
-    const stream = this.#stream;
-    this.#stream = undefined;
+    this.#failover.stop();
     this.#hooks.onLeft?.();
-    stream?.cancel();
   }
 }
 
@@ -168,6 +156,12 @@ export class OpenStreams {
   /** Whether streams wait for the client's first connection, which has the login and the checks of the cluster. */
   get isHeld(): boolean {
     return this.#isHeld;
+  }
+
+  /** The state of a stream that may be missing updates, or `connected` if there is none. */
+  get state(): ClientState {
+    for (const { state } of this.#streams) if (state !== 'connected') return state;
+    return 'connected';
   }
 
   hold(): void {

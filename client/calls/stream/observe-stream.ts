@@ -3,7 +3,6 @@
  * skips intermediate states. States that are older than one already received are ignored.
  */
 import type { QuorateError } from '../../core/quorate-error.js';
-import { MalformedMessage } from '../../wire/byte-reader.js';
 import { type Observed, observeMessage, readObserved } from '../../wire/observe-wire.js';
 import type { History } from '../history.js';
 import { MemberStream, type MemberStreamOptions } from './member-stream.js';
@@ -19,6 +18,7 @@ export class ObserveStream {
   readonly #stream: MemberStream;
   /** The cluster's count of lock changes in the latest state received, to detect older states. -1 before the first. */
   #change = -1;
+  #hasResponse = false;
   #latest: Observed | undefined;
   #wake: (() => void) | undefined;
   #error: QuorateError | undefined;
@@ -26,7 +26,12 @@ export class ObserveStream {
   constructor(name: Buffer, options: ObserveOptions) {
     this.#history = options.history;
     this.#stream = new MemberStream(METHOD, options, {
-      onOpened: () => this.#stream.send(observeMessage(name, Math.max(0, this.#change))),
+      onOpened: () => {
+        this.#hasResponse = false;
+        // The member responds at once, which shows that it is alive.
+        this.#stream.send(observeMessage(name));
+      },
+      expectsReply: () => !this.#hasResponse,
       onMessage: (bytes) => this.#onMessage(bytes),
       onHistory: () => {
         this.#change = -1;
@@ -60,17 +65,13 @@ export class ObserveStream {
   }
 
   #onMessage(bytes: Uint8Array): void {
-    try {
-      const observed = readObserved(bytes);
-      this.#stream.resetBackoff();
-      if (observed.change <= this.#change) return;
-      this.#change = observed.change;
-      this.#history.saw(observed.revision);
-      this.#latest = observed;
-      this.#wake?.();
-    } catch (error) {
-      if (!(error instanceof MalformedMessage)) throw error;
-      this.#stream.lost(error.message);
-    }
+    const observed = readObserved(bytes);
+    this.#hasResponse = true;
+    this.#stream.resetBackoff();
+    if (observed.change <= this.#change) return;
+    this.#change = observed.change;
+    this.#history.saw(observed.revision);
+    this.#latest = observed;
+    this.#wake?.();
   }
 }

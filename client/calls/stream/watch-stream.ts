@@ -22,19 +22,10 @@ import {
 } from '../../wire/watch-wire.js';
 import { faultOfText } from '../call-faults.js';
 import type { History } from '../history.js';
-import type { TrafficMonitor } from '../traffic-monitor.js';
 import { MemberStream, type MemberStreamOptions } from './member-stream.js';
 import { WatchFeed } from './watch-feed.js';
 
 const METHOD = '/etcdserverpb.Watch/Watch';
-/** The client fails over if a create request is pending and the member sends no data at all for this long. */
-const SILENCE_MS = 3_000;
-/**
- * The longest wait for the response to a watch create request while other data keeps arriving. Large events can delay
- * the response, but the wait needs a limit: behind a proxy, the data may come from another member.
- */
-const RESPONSE_MS_MAX = 120_000;
-const CHECK_INTERVAL_MS = 1_000;
 /** How long the stream stays open without watches. Servers close connections that reset streams too often. */
 const IDLE_MS = 1_000;
 /** The retry count for `backoffMs` after a member temporarily rejects a watch. It selects the maximum backoff. */
@@ -60,8 +51,6 @@ export class WatchStream {
   #stream: MemberStream | undefined;
   /** The watches that have lost their stream or were rejected temporarily, and have not been created again. */
   readonly #interrupted = new WeakSet<WatchFeed>();
-  #lastMessageAt = 0;
-  #silence: Timer | undefined;
   #idle: Timer | undefined;
 
   constructor(options: WatchStreamOptions) {
@@ -77,7 +66,7 @@ export class WatchStream {
       },
       onEnd: () => this.#forget(feed),
       isChanging: () => this.#options.history.isChanging,
-      isInterrupted: () => this.#interrupted.has(feed),
+      isInterrupted: () => this.#interrupted.has(feed) || (this.#stream?.state ?? 'connected') !== 'connected',
     });
     this.#idle?.cancel();
     this.#feeds.set(feed, undefined);
@@ -100,6 +89,7 @@ export class WatchStream {
           for (const feed of this.#feeds.keys()) this.#requestWatch(feed);
         },
         onMessage: (bytes) => this.#onMessage(bytes),
+        expectsReply: () => this.#pending.length > 0,
         onHistory: (revision) => {
           for (const feed of this.#feeds.keys()) feed.resetHistory(revision);
         },
@@ -125,8 +115,6 @@ export class WatchStream {
   }
 
   #onLeft(): void {
-    this.#silence?.cancel();
-    this.#silence = undefined;
     for (const timer of this.#refused.values()) timer.cancel();
     this.#refused.clear();
     this.#pending = new Queue();
@@ -142,28 +130,6 @@ export class WatchStream {
     if (this.#stream?.isOpen !== true || feed.isFull) return;
     this.#stream.send(watchCreateMessage(this.#options.namespace, feed.wanted));
     this.#pending.push(feed);
-    if (this.#silence !== undefined) return;
-    this.#lastMessageAt = this.#options.clock.now();
-    this.#awaitResponse(this.#stream.traffic, this.#lastMessageAt);
-  }
-
-  /** Fails over if the member stays silent while a create request is pending. `cameAt` is when data last arrived. */
-  #awaitResponse(traffic: TrafficMonitor, cameAt: number): void {
-    const { clock } = this.#options;
-    const leftMs = Math.max(this.#lastMessageAt, cameAt) + SILENCE_MS - clock.now();
-    this.#silence = clock.setTimer(
-      () => {
-        this.#silence = undefined;
-        if (this.#pending.length === 0) return;
-        const now = clock.now();
-        const lastAt = traffic.hasNewData() ? now : cameAt;
-        const isSilent = now - Math.max(this.#lastMessageAt, lastAt) >= SILENCE_MS;
-        if (isSilent || now - this.#lastMessageAt >= RESPONSE_MS_MAX)
-          this.#stream?.lost('the member stopped responding');
-        else this.#awaitResponse(traffic, lastAt);
-      },
-      Math.min(CHECK_INTERVAL_MS, leftMs),
-    );
   }
 
   /** Cancels the server-side watcher of `feed`. The feed keeps its buffered events and the revision to resume from. */
@@ -216,14 +182,7 @@ export class WatchStream {
   // Incoming responses.
 
   #onMessage(bytes: Uint8Array): void {
-    let response: DecodedWatchResponse;
-    try {
-      response = readWatchResponse(bytes, this.#options.namespace?.length ?? 0);
-    } catch (error) {
-      if (!(error instanceof MalformedMessage)) throw error;
-      return this.#stream?.lost(error.message);
-    }
-    this.#lastMessageAt = this.#options.clock.now();
+    const response = readWatchResponse(bytes, this.#options.namespace?.length ?? 0);
     if (response.created) return this.#onCreated(response);
     if (response.watchId === ALL_WATCHERS) return this.#byId.forEach((one) => one.progressed(response.revision));
     // Responses for a canceled watcher may still arrive, and are ignored.
@@ -251,7 +210,7 @@ export class WatchStream {
 
   #onCreated(response: DecodedWatchResponse): void {
     const feed = this.#pending.shift();
-    if (feed === undefined) return this.#stream?.lost('unexpected watch creation response');
+    if (feed === undefined) throw new MalformedMessage('unexpected watch creation response');
     this.#stream?.resetBackoff();
     const { history } = this.#options;
     if (response.clusterId !== undefined) history.observeClusterId(response.clusterId);

@@ -712,7 +712,7 @@ describe("failover of the SDK's session stream", () => {
     expect(setup.events).toContainEqual({
       kind: 'reconnecting',
       member: 'a:1',
-      reason: 'malformed frame: the Failure message is missing',
+      reason: 'malformed message: the Failure message is missing',
     });
     expect(setup.events.at(-1)).toMatchObject({ kind: 'connected' });
   });

@@ -77,12 +77,12 @@ describe("LeaseKeeper (the SDK's keepalive loop)", () => {
     expect(setup.members.streams.length).toBe(0);
     await setup.clock.advance(1);
     expect(setup.requested()).toEqual([1n]);
-    await setup.clock.advance(1_000);
+    await setup.clock.advance(900);
     setup.answer(1n);
-    expect(lease.remainingMs).toBe(8_910 - 1_000);
-    await setup.clock.advance(2_000);
+    expect(lease.remainingMs).toBe(8_910 - 900);
+    await setup.clock.advance(2_100);
     expect(setup.requested()).toEqual([1n, 1n]);
-    expect(setup.events).toEqual(['4000 1 renewed, 4910 left']);
+    expect(setup.events).toEqual(['3900 1 renewed, 5010 left']);
   });
 
   it('renews all leases over one stream', async () => {
@@ -93,18 +93,23 @@ describe("LeaseKeeper (the SDK's keepalive loop)", () => {
     expect(setup.requested()).toEqual([1n, 2n, 3n]);
   });
 
-  it('resends a keepalive to another member after a response timeout', async () => {
+  it.each([
+    { winner: 0, sentAt: 6_000 },
+    { winner: 1, sentAt: 7_500 },
+  ])('repeats an overdue keepalive on a second stream, and keeps stream $winner if it responds first', async (row) => {
     const setup = new Setup();
-    setup.keep();
+    const lease = setup.keep();
     await setup.clock.advance(3_000);
-    const [first] = setup.members.streams;
-    await setup.clock.advance(1_500);
-    expect(first?.isOver).toBe(true);
-    expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
-    expect(setup.requested()).toEqual([1n]);
     setup.answer(1n);
-    // Responses on an abandoned stream are ignored.
-    expect(setup.events).toEqual(['4500 1 renewed, 4410 left']);
+    await setup.clock.advance(4_600);
+    const { streams } = setup.members;
+    expect(streams.map(({ member, isOver }) => [member, isOver])).toEqual([
+      ['a:1', false],
+      ['b:1', false],
+    ]);
+    setup.answer(1n, 9n, streams[row.winner]);
+    expect(lease.remainingMs).toBe(row.sentAt + 8_910 - 7_600);
+    expect(streams.filter(({ isOver }) => !isOver)).toEqual([streams[row.winner]]);
   });
 
   it('fails over to another member when the stream breaks', async () => {
@@ -204,11 +209,11 @@ describe("LeaseKeeper (the SDK's keepalive loop)", () => {
     const setup = new Setup();
     const lease = setup.keep(1n, 60_000);
     await setup.clock.advance(20_000);
-    await setup.clock.advance(1_000);
+    await setup.clock.advance(900);
     setup.keeper.verify(lease);
     expect(setup.requested()).toEqual([1n]);
     setup.answer(1n, 60n);
-    expect(lease.remainingMs).toBe(59_400 - 1_000);
+    expect(lease.remainingMs).toBe(59_400 - 900);
   });
 
   it('sends one keepalive at once to verify a lease after a system suspend', async () => {
@@ -322,8 +327,13 @@ describe('a releaseOnDisconnect lease (revoked a grace period after its stream b
       const bound = setup.members.last;
       await setup.clock.advance(4_600);
       expect(bound.isOver).toBe(false);
-      if (event === 'renewal') setup.answer(1n);
-      else if (event === 'release') setup.keeper.release(lease);
+      // The first renewal on the new stream was also sent on the old one, and has bound the lease to it again.
+      if (event === 'renewal') {
+        setup.answer(1n);
+        await setup.clock.advance(1);
+        expect(bound.isOver).toBe(false);
+        setup.answer(1n);
+      } else if (event === 'release') setup.keeper.release(lease);
       else setup.keeper.close();
       await setup.clock.advance(1);
       expect([bound.isOver, lease.isDisconnected]).toEqual([true, false]);

@@ -53,15 +53,15 @@ describe('ObserveStream (follows the holders of a lock or election)', () => {
     expect(await setup.next()).toBe('6: ');
   });
 
-  it('resumes on another member from the last state version that it received', async () => {
+  it('requests the current state from the next member, so that its response shows that it is alive', async () => {
     const setup = new Setup();
     setup.deliver(7, 1);
     setup.members.last.end();
     await setup.clock.advance(10);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
-    expect(setup.seen).toBe(7);
+    expect(setup.seen).toBe(0);
     setup.members.last.deliver(Uint8Array.of(0xff));
-    await setup.clock.advance(2_000);
+    await setup.clock.advance(100);
     expect(setup.members.streams).toHaveLength(3);
   });
 
@@ -69,7 +69,7 @@ describe('ObserveStream (follows the holders of a lock or election)', () => {
     const setup = new Setup();
     const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
     setup.members.last.end(end);
-    await setup.clock.settle();
+    await setup.clock.advance(1);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'a:1']);
     // No member is reachable for a token refresh.
     setup.refresh = () => Promise.reject(new QuorateError('UNAVAILABLE'));

@@ -114,7 +114,7 @@ describe('the watch stream', () => {
   it('delivers the creation revision and events of a watch, and closes once no watch remains', async () => {
     const setup = new Setup();
     expect(setup.requested).toBe('+0');
-    expect(setup.members.last.metadata).toEqual({ hasleader: 'true' });
+    expect(setup.members.last.metadata).toEqual({ hasleader: 'true', 'quorate-heartbeats': 'true' });
     setup.created(7);
     setup.events(8, 8, 9);
     expect(await setup.next()).toBe('began 7');
@@ -138,7 +138,7 @@ describe('the watch stream', () => {
     setup.created(8);
     setup.events(8, 9);
     expect([await setup.next(), await setup.next(), await setup.next()]).toEqual(['began 7', 'k8', 'k9']);
-    expect(setup.reconnects).toEqual(['a:1 UNAVAILABLE: Connection dropped']);
+    expect(setup.reconnects).toEqual(['a:1 Connection dropped']);
   });
 
   it('resumes after the revision at which the watch was created if it breaks before the first event', async () => {
@@ -209,14 +209,14 @@ describe('the watch stream', () => {
   it('fails over if a member does not respond or sends a malformed message', async () => {
     const setup = new Setup();
     await setup.clock.advance(3_000);
-    expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
-    setup.created(7);
-    setup.members.last.deliver(Uint8Array.of(0xff));
+    const [first, second] = setup.members.streams;
+    expect([first?.isOver, second?.member, second?.sent.length]).toEqual([true, 'b:1', 1]);
+    second?.deliver(Uint8Array.of(0xff));
     await setup.clock.advance(10);
-    expect(setup.members.streams.length).toBe(3);
+    expect([second?.isOver, setup.requested]).toEqual([true, '+0']);
   });
 
-  it('extends its response timeout while bytes keep arriving, up to a limit', async () => {
+  it('extends its response timeout while bytes keep arriving', async () => {
     const setup = new Setup();
     setup.created(7);
     setup.open();
@@ -232,10 +232,8 @@ describe('the watch stream', () => {
     expect(setup.reconnects).toEqual([]);
     setup.open();
     await receive(5);
-    await setup.clock.advance(3_000);
+    await setup.clock.advance(4_000);
     expect(setup.reconnects).toEqual(['a:1 the member stopped responding']);
-    await receive(200);
-    expect(setup.reconnects).toEqual(['a:1 the member stopped responding', 'b:1 the member stopped responding']);
   });
 
   it('rejects on a non-retryable error', async () => {
@@ -252,7 +250,7 @@ describe('the watch stream', () => {
     const setup = new Setup();
     const end = { name: 'UNAUTHENTICATED', text: 'etcdserver: invalid auth token', wasSent: true } as const;
     setup.members.last.end(end);
-    await setup.clock.settle();
+    await setup.clock.advance(1);
     expect(setup.members.streams.length).toBe(2);
     setup.refresh = () => Promise.reject(new QuorateError('AUTHENTICATION_FAILED'));
     setup.members.last.end(end);
@@ -275,7 +273,7 @@ describe('the watch stream', () => {
     setup.open();
     const cancelReason = 'rpc error: code = Unauthenticated desc = etcdserver: invalid auth token';
     setup.deliver({ created: true, canceled: true, watchId: -1n, cancelReason });
-    await setup.clock.settle();
+    await setup.clock.advance(1);
     expect(setup.members.streams.length).toBe(2);
     expect(setup.requested).toBe('+8 +0');
   });

@@ -1,0 +1,25 @@
+import type { ErrorCode } from '../../core/error-code.js';
+import type { Refusal } from '../../core/session-ledger.js';
+import type { CallStatus } from '../../transport/transport.js';
+import { classifyStatus, codeOfFailure } from '../call-faults.js';
+
+/** Why a Link has failed. */
+export type LinkEnd =
+  | { readonly kind: 'status'; readonly status: CallStatus }
+  /** The member has ended a session stream with a Goodbye frame. */
+  | { readonly kind: 'goodbye'; readonly refusal: Refusal }
+  /** The client has closed the stream, for example after a timeout or a malformed message. */
+  | { readonly kind: 'left'; readonly reason: string; readonly code?: ErrorCode };
+
+/** Describes why a link failed, for logs and error messages. */
+export function describeEnd(end: LinkEnd): string {
+  if (end.kind === 'left') return end.reason;
+  if (end.kind === 'goodbye') return `${end.refusal.code}: ${end.refusal.message}`;
+  const { name, text } = end.status;
+  return name === 'UNAVAILABLE' ? text : `${name}: ${text}`;
+}
+
+export function codeOfEnd(end: LinkEnd): ErrorCode {
+  if (end.kind === 'left') return end.code ?? 'UNAVAILABLE';
+  return (end.kind === 'status' ? classifyStatus(end.status) : codeOfFailure(end.refusal)).code;
+}

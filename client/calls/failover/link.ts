@@ -1,0 +1,225 @@
+/**
+ * One gRPC stream to one member, with the SDK's liveness rule: a member is serving while its heartbeats report that and
+ * its messages arrive on time. etcd and older members send no heartbeats, so their silence counts only while a response
+ * is pending.
+ */
+import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '#common/heartbeats.js';
+import type { Clock } from '../../lib/clock.js';
+import type { MemberConnection } from '../../transport/connections.js';
+import type { CallStatus, Metadata, Stream } from '../../transport/transport.js';
+import { MalformedMessage } from '../../wire/byte-reader.js';
+import { type Heartbeat, readHeartbeat } from '../../wire/heartbeat-wire.js';
+import type { LinkEnd } from './link-end.js';
+import { PatientTimer } from './patient-timer.js';
+
+/**
+ * Once a message is due, a link is checked every `checkMs`. The other fields count consecutive checks without data.
+ * Node.js reads its sockets between two checks, so a stall of this process cannot make a member look silent.
+ */
+const WITH_HEARTBEATS = { checkMs: 150, probeAt: Infinity, silentAt: 3, failAt: 20 } as const;
+const WITHOUT_HEARTBEATS = { checkMs: 1_000, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
+/** The default time for the member's first message, including the connection's handshakes. */
+export const OPEN_TIMEOUT_MS = 3_000;
+/** Up to this many bytes count as control frames, such as pings, and not as a part of a large message. */
+const CONTROL_BYTES_MAX = 1_024;
+/** The slowest upload for which the deadline after a request allows: 50 kB/s. */
+const UPLOAD_BYTES_PER_MS = 50;
+
+/**
+ * - `opening`: the member has sent nothing yet.
+ * - `silent`: a message is late.
+ * - `overdue`: the deadline of `Link.expectBy` has passed.
+ * - The other states are those that the member reports.
+ */
+export type LinkState = Heartbeat['state'] | 'opening' | 'silent' | 'overdue';
+
+/** Handles the protocol of one link. */
+export interface LinkReader {
+  /** Receives every message except heartbeats. A MalformedMessage that it throws fails the link. */
+  onMessage(bytes: Uint8Array): void;
+  /** Returns whether the client is waiting for a response. */
+  expectsReply(): boolean;
+  /** Called when a member without heartbeats has been silent for 2 s, so that the reader can send a probe. */
+  onSilence?(): void;
+  /** Called when the link closes or fails. A reader that has this method must call `Link.cancel`, now or later. */
+  onClosed?(): void;
+  /** Called when the gRPC stream ends, even after the link has closed, but not after `Link.cancel`. */
+  onStatus?(status: CallStatus): void;
+}
+
+export interface LinkOptions {
+  readonly member: string;
+  readonly connection: MemberConnection;
+  readonly method: string;
+  readonly metadata: Metadata;
+  readonly clock: Clock;
+  readonly openTimeoutMs?: number;
+  /** Called when `state` or `isReady` has changed. */
+  readonly onChange: () => void;
+  /** Called once if the link fails. Not called after `close`. */
+  readonly onEnd: (end: LinkEnd) => void;
+}
+
+export class Link {
+  /** Must be set before control returns to the event loop. */
+  reader: LinkReader | undefined;
+  readonly member: string;
+  readonly connection: MemberConnection;
+  readonly #options: LinkOptions;
+  readonly #stream: Stream;
+  readonly #checkTimer: PatientTimer;
+  readonly #overdueTimer: PatientTimer;
+  #heartbeat: Heartbeat | undefined;
+  #hasResponded = false;
+  #hasSentSinceMessage = false;
+  #silentChecks = 0;
+  /** The connection's bytes outside complete messages at the last check. Undefined if a message has arrived since. */
+  #partialBytes: number | undefined;
+  #isOverdue = false;
+  #isReady = false;
+  #isClosed = false;
+  #isCanceled = false;
+
+  constructor(options: LinkOptions) {
+    const { member, connection, method, clock, openTimeoutMs = OPEN_TIMEOUT_MS } = options;
+    this.#options = options;
+    this.member = member;
+    this.connection = connection;
+    this.#checkTimer = new PatientTimer(clock, () => this.#check(openTimeoutMs));
+    this.#overdueTimer = new PatientTimer(clock, () => this.#setOverdue(true));
+    this.#checkTimer.set(clock.now() + openTimeoutMs);
+    const metadata = { ...options.metadata, [HEARTBEATS_HEADER]: 'true' };
+    this.#stream = connection.stream(method, metadata, {
+      onMessage: (bytes) => this.#onMessage(bytes),
+      onEnd: (status) => {
+        if (!this.#isCanceled) this.reader?.onStatus?.(status);
+        this.fail({ kind: 'status', status });
+      },
+    });
+    this.#isReceiving();
+  }
+
+  get state(): LinkState {
+    if (!this.#hasResponded) return 'opening';
+    if (this.#silentChecks >= this.#rule.silentAt) return 'silent';
+    const reported = this.#heartbeat?.state ?? 'serving';
+    return this.#isOverdue && reported === 'serving' ? 'overdue' : reported;
+  }
+
+  /** The member's latest heartbeat, or undefined if it has sent none. */
+  get heartbeat(): Heartbeat | undefined {
+    return this.#heartbeat;
+  }
+
+  /** Whether the reader has completed its handshake, so that this link can replace another. */
+  get isReady(): boolean {
+    return this.#isReady;
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  markReady(): void {
+    if (this.#isReady || this.#isClosed) return;
+    this.#isReady = true;
+    this.#options.onChange();
+  }
+
+  /** Makes the link `overdue` at the monotonic time `at`. It replaces an earlier deadline, and Infinity removes it. */
+  expectBy(at: number): void {
+    if (this.#isClosed) return;
+    this.#overdueTimer.set(at);
+    if (this.#isOverdue && at > this.#options.clock.now()) this.#setOverdue(false);
+  }
+
+  /** Sends a message, and calls `done` when the stream can take the next one, unless the link has closed. */
+  send(bytes: Uint8Array, done?: () => void): void {
+    if (this.#heartbeat !== undefined && !this.#hasSentSinceMessage && !this.#isClosed) {
+      this.#hasSentSinceMessage = true;
+      const dueAt = this.#options.clock.now() + HEARTBEAT_MS + bytes.length / UPLOAD_BYTES_PER_MS;
+      this.#checkTimer.set(Math.min(this.#checkTimer.dueAt, dueAt + WITH_HEARTBEATS.checkMs));
+    }
+    this.#stream.send(bytes, done && (() => this.#isClosed || done()));
+  }
+
+  /** Closes the link and reports `end`, unless it is closed already. */
+  fail(end: LinkEnd): void {
+    if (this.#isClosed) return;
+    this.close();
+    this.#options.onEnd(end);
+  }
+
+  /** Stops the checks and the delivery of messages. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#checkTimer.stop();
+    this.#overdueTimer.stop();
+    if (this.reader?.onClosed === undefined) this.cancel();
+    else this.reader.onClosed();
+  }
+
+  /** Ends the gRPC stream of a closed link. Idempotent. */
+  cancel(): void {
+    this.#isCanceled = true;
+    this.#stream.cancel();
+  }
+
+  get #rule(): typeof WITH_HEARTBEATS | typeof WITHOUT_HEARTBEATS {
+    return this.#heartbeat === undefined ? WITHOUT_HEARTBEATS : WITH_HEARTBEATS;
+  }
+
+  #onMessage(bytes: Uint8Array): void {
+    if (this.#isClosed) return;
+    const before = this.state;
+    try {
+      const heartbeat = readHeartbeat(bytes);
+      this.#heartbeat = heartbeat ?? this.#heartbeat;
+      this.#hasResponded = true;
+      this.#hasSentSinceMessage = false;
+      this.#silentChecks = 0;
+      this.#partialBytes = undefined;
+      this.#checkTimer.set(this.#options.clock.now() + (this.#heartbeat?.intervalMs ?? 0) + this.#rule.checkMs);
+      if (heartbeat === undefined) this.reader?.onMessage(bytes);
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error;
+      this.fail({ kind: 'left', reason: `malformed message: ${error.message}` });
+    }
+    this.#reportChange(before);
+  }
+
+  #check(openTimeoutMs: number): void {
+    const before = this.state;
+    const { checkMs, probeAt, failAt } = this.#rule;
+    const isWaiting = this.#heartbeat !== undefined || this.reader?.expectsReply() === true;
+    const isSilent = !this.#isReceiving() && isWaiting;
+    this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0;
+    if (isSilent && !this.#hasResponded)
+      return this.fail({ kind: 'left', reason: `no answer within ${openTimeoutMs} ms` });
+    if (this.#silentChecks >= failAt) return this.fail({ kind: 'left', reason: 'the member stopped responding' });
+    this.#checkTimer.set(this.#options.clock.now() + checkMs);
+    if (this.#silentChecks === probeAt) this.reader?.onSilence?.();
+    this.#reportChange(before);
+  }
+
+  /**
+   * Returns whether a part of a large message has arrived since the last call, as on a slow network. Complete messages
+   * of other streams do not count: behind an HTTP/2 proxy, they may come from another member.
+   */
+  #isReceiving(): boolean {
+    const { bytesReceived = 0, pooled } = this.connection;
+    const before = this.#partialBytes ?? Infinity;
+    this.#partialBytes = bytesReceived - (pooled?.deliveredBytes ?? 0);
+    return this.#partialBytes - before > CONTROL_BYTES_MAX;
+  }
+
+  #setOverdue(isOverdue: boolean): void {
+    this.#isOverdue = isOverdue;
+    this.#options.onChange();
+  }
+
+  #reportChange(before: LinkState): void {
+    if (this.state !== before && !this.#isClosed) this.#options.onChange();
+  }
+}

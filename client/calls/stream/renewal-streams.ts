@@ -1,0 +1,116 @@
+/**
+ * The keepalive streams of a client: the main stream, its candidates during a failover, and a spare stream to a second
+ * member. Leases with `releaseOnDisconnect` are bound to the main and the spare stream, so that the crash of one member
+ * starts no grace period.
+ */
+import { Failover } from '../failover/failover.js';
+import { codeOfEnd } from '../failover/link-end.js';
+import type { StreamOptions } from './member-stream.js';
+import { type RenewalHooks, RenewalStream } from './renewal-stream.js';
+
+const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
+/** After this many spare streams in a row have reached the main stream's member, there is one try per SPARE_RETRY_MS. */
+const SPARE_TRIES = 6;
+const SPARE_RETRY_MS = 30_000;
+
+export interface RenewalStreamsHooks extends Omit<RenewalHooks, 'isCandidate'> {
+  onOpened(stream: RenewalStream): void;
+  /** Called when `current` may have changed. */
+  onChange(): void;
+  /** See `FailoverHooks.delayMsMax`. */
+  delayMsMax(hasLinks: boolean): number;
+}
+
+export class RenewalStreams {
+  readonly #options: StreamOptions;
+  readonly #main: Failover<RenewalStream>;
+  readonly #spare: Failover<RenewalStream>;
+  #spareTries = 0;
+  #nextSpareAt = -Infinity;
+
+  constructor(options: StreamOptions, hooks: RenewalStreamsHooks) {
+    this.#options = options;
+    this.#main = this.#createFailover(options, hooks);
+    this.#spare = this.#createFailover({ ...options, rotation: options.rotation.fork() }, hooks);
+  }
+
+  /** The main stream and its candidates. */
+  get main(): readonly RenewalStream[] {
+    return this.#main.all;
+  }
+
+  get all(): readonly RenewalStream[] {
+    return [...this.#main.all, ...this.#spare.all];
+  }
+
+  /** The streams to which leases are bound. */
+  get current(): readonly RenewalStream[] {
+    return [this.#main.current, this.#spare.current].filter((stream) => stream !== undefined);
+  }
+
+  start(): void {
+    this.#main.start();
+  }
+
+  /** Opens or closes the spare stream. Idempotent. */
+  setSpare(isWanted: boolean): void {
+    if (!isWanted) this.#spare.stop();
+    else if (this.#options.clock.now() >= this.#nextSpareAt) this.#spare.start();
+  }
+
+  stop(): void {
+    for (const failover of [this.#main, this.#spare]) {
+      failover.stop();
+      failover.resetBackoff();
+    }
+  }
+
+  #createFailover(options: StreamOptions, hooks: RenewalStreamsHooks): Failover<RenewalStream> {
+    const streamHooks: RenewalHooks = {
+      ...hooks,
+      isCandidate: (stream) => stream !== failover.current,
+      onResponse(stream, renewal, response) {
+        failover.resetBackoff();
+        hooks.onResponse(stream, renewal, response);
+      },
+    };
+    const failover: Failover<RenewalStream> = new Failover(options, {
+      method: METHOD,
+      metadata: options.identity,
+      create: (link) => new RenewalStream(link, streamHooks),
+      onOpened(stream) {
+        hooks.onOpened(stream);
+        // A stream with renewals is ready only after a response, so that it does not displace a renewal in flight.
+        if (stream.oldestPending === undefined) stream.link.markReady();
+      },
+      onEnd({ oldestPending }, end) {
+        // The member ends the stream when it denies the renewal of one lease. The other leases continue.
+        if (codeOfEnd(end) !== 'PERMISSION_DENIED' || oldestPending === undefined) return;
+        failover.resetBackoff();
+        oldestPending.lose();
+      },
+      onChange: () => {
+        this.#separateSpare();
+        hooks.onChange();
+      },
+      delayMsMax: (hasLinks) => hooks.delayMsMax(hasLinks),
+    });
+    return failover;
+  }
+
+  /** Replaces a spare stream that is not known to reach another member than the main stream. */
+  #separateSpare(): void {
+    const main = this.#main.current?.link;
+    const spare = this.#spare.current?.link;
+    if (main?.state !== 'serving' || spare?.state !== 'serving') return;
+    if (spare.heartbeat !== undefined && spare.heartbeat.memberId !== main.heartbeat?.memberId) {
+      this.#spareTries = 0;
+      return;
+    }
+    this.#spareTries += 1;
+    spare.fail({ kind: 'left', reason: 'the spare stream needs another member' });
+    if (this.#spareTries < SPARE_TRIES) return;
+    this.#nextSpareAt = this.#options.clock.now() + SPARE_RETRY_MS;
+    this.#spare.stop();
+  }
+}

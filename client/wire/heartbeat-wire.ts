@@ -1,0 +1,22 @@
+/** Decodes the heartbeats that a member sends between the responses of a stream. */
+import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
+import { decoded } from './generated-message.js';
+
+export interface Heartbeat {
+  readonly memberId: bigint;
+  readonly state: 'serving' | 'leaderless' | 'lagging';
+  /** The longest time between two messages on the stream. */
+  readonly intervalMs: number;
+}
+
+/** The two bytes of the tag of `HeartbeatFrame.heartbeat`. */
+const TAG = [0x82, 0x7d] as const;
+
+/** Returns the heartbeat in a message, or undefined for any other message. Throws MalformedMessage. */
+export function readHeartbeat(bytes: Uint8Array): Heartbeat | undefined {
+  if (bytes[0] !== TAG[0] || bytes[1] !== TAG[1]) return undefined;
+  const { heartbeat } = decoded(HeartbeatFrame, bytes);
+  if (heartbeat === undefined) return undefined;
+  if (heartbeat.state === ServingState.SERVING) return { ...heartbeat, state: 'serving' };
+  return { ...heartbeat, state: heartbeat.state === ServingState.LEADERLESS ? 'leaderless' : 'lagging' };
+}

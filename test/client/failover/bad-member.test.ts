@@ -1,0 +1,135 @@
+/** Tests what an application sees while one member fails without closing its connections. */
+import { describe, expect, it } from 'vitest';
+import type { ConnectOptions } from '../../../client/index.js';
+import { seededRandom } from '../../../server/lib/random.js';
+import { never } from '../fixture.js';
+import { SdkCluster } from '../sdk-cluster.js';
+import { BALANCER, Gateway, type Route, ROUTES } from './gateway.js';
+
+const ROOT = { user: 'root', password: 'secret' };
+
+/** Starts a client whose streams all begin on one member. It holds a lock, watches a key and observes an election. */
+async function start(route: Route, role: string, { hasHeartbeats = true, hasAuth = false } = {}) {
+  const cluster = new SdkCluster(3);
+  await cluster.startAll();
+  const { nodes, clock } = cluster;
+  const { id } = (role === 'leader' ? nodes.leader() : nodes.followers()[0])?.node ?? expect.unreachable();
+  const bad = `m${id}:1`;
+  const healthy = cluster.addresses.filter((address) => address !== bad);
+  if (hasAuth) {
+    const setup = await cluster.connect();
+    await cluster.run(setup.admin.users.add(ROOT.user, ROOT.password));
+    await cluster.run(setup.admin.users.grantRole(ROOT.user, 'root'));
+    await cluster.run(setup.admin.auth.enable());
+    await cluster.run(setup.close());
+  }
+  const login: ConnectOptions = hasAuth ? { auth: ROOT } : {};
+  const gateway = Object.assign(new Gateway(cluster, route, bad), { hasHeartbeats });
+  const jitter = seededRandom(1);
+  const random = { below: (bound: number) => (bound === 3 ? 0 : jitter.below(bound)) };
+  const endpoints = route === 'list' ? [bad, ...healthy] : [BALANCER];
+  const client = await cluster.connect({ ...login, transport: gateway, random }, endpoints);
+  const other = await cluster.connect({ ...login, transport: cluster.quiet }, healthy);
+  const lock = await cluster.run(client.mutex('held').acquire());
+  const contended = await cluster.run(other.mutex('contended').acquire());
+  const waiting = client.mutex('contended').acquire();
+  waiting.catch(() => undefined);
+  const watched = (async () => {
+    for await (const batch of client.watch('key')) if (batch.kind === 'events') return;
+  })();
+  const observed = (async () => {
+    for await (const leader of client.election('election').observe()) if (leader !== null) return;
+  })();
+  await clock.advance(hasAuth ? 301_000 : 6_000);
+  // The balancer keeps the bad member, and even prefers it.
+  gateway.rotate([bad, bad, ...healthy]);
+  const faults = {
+    frozen: () => {
+      gateway.silent.add(bad);
+      nodes.pause(id);
+    },
+    'cut from its peers': () => nodes.isolate(id),
+    'stuck on its disk': () => Object.assign(nodes.probe(id), { beforeSync: never }),
+  };
+  /** Returns how much longer the client takes for all its work than a client of the healthy members. */
+  async function extraMs(): Promise<number> {
+    const finished = (work: readonly Promise<unknown>[]) => Promise.all(work).then(() => clock.now());
+    const reads = [0, 1, 2].map(() => client.kv.get('key', { consistency: 'serializable' }));
+    const elected = new Promise((resolve) => void other.election('election').lead((term) => (resolve(term), never())));
+    const [recoveredAt, doneAt] = await cluster.run(
+      Promise.all([
+        finished([other.kv.put('key', 'value'), contended.release(), elected]),
+        finished([client.kv.put('own', 'value'), watched, observed, waiting, ...reads]),
+      ]),
+    );
+    return doneAt - recoveredAt;
+  }
+  return { cluster, nodes, clock, gateway, client, lock, faults, extraMs, bad };
+}
+
+describe.each(ROUTES)('a client that connects through a %s', (route) => {
+  const limitMs = route === 'list' ? 1_000 : 2_000;
+
+  describe.each(['leader', 'follower'])('to a %s', (role) => {
+    it.each(['frozen', 'cut from its peers', 'stuck on its disk'] as const)(
+      'continues and keeps its lock when the member is %s',
+      async (fault) => {
+        const { clock, gateway, client, lock, faults, extraMs } = await start(route, role);
+        faults[fault]();
+        expect(await extraMs()).toBeLessThan(limitMs);
+        await clock.advance(15_000);
+        expect([lock.state, client.state]).toEqual(['held', 'connected']);
+        expect(gateway.openConnections).toBeLessThanOrEqual(route === 'list' ? 6 : 4);
+      },
+    );
+
+    it('logs in at a healthy member if its token has expired', async () => {
+      const { clock, lock, faults, extraMs } = await start(route, role, { hasAuth: true });
+      faults.frozen();
+      expect(await extraMs()).toBeLessThan(2 * limitMs);
+      await clock.advance(15_000);
+      expect(lock.state).toBe('held');
+    });
+
+    it('keeps its lock and writes again when a member without heartbeats is cut off', async () => {
+      const { cluster, clock, client, lock, faults } = await start(route, role, { hasHeartbeats: false });
+      faults['cut from its peers']();
+      await clock.advance(15_000);
+      await cluster.run(client.kv.put('own', 'value'), 100);
+      expect([lock.state, client.state]).toEqual(['held', 'connected']);
+    });
+  });
+
+  it('backs off without a quorum, and continues within a second of its return', async () => {
+    const { cluster, nodes, clock, gateway, client } = await start(route, 'follower');
+    gateway.rotate(cluster.addresses);
+    for (const id of nodes.ids) nodes.isolate(id);
+    await clock.advance(20_000);
+    const before = gateway.dials;
+    await clock.advance(60_000);
+    expect(client.state).toBe('leaderless');
+    expect(gateway.dials - before).toBeLessThan(45);
+    nodes.heal();
+    await nodes.untilLeader();
+    await nodes.until(() => client.state === 'connected', 1_200);
+  });
+
+  it('opens no connection while the cluster is healthy', async () => {
+    const { clock, gateway } = await start(route, 'follower');
+    const before = gateway.dials;
+    await clock.advance(60_000);
+    expect(gateway.dials).toBe(before);
+  });
+});
+
+describe('client.state', () => {
+  it('shows a stale watch although the session is on a healthy member', async () => {
+    const { cluster, clock, gateway, client, faults, bad } = await start('HTTP/2 balancer', 'follower');
+    const healthy = cluster.addresses.find((address) => address !== bad) as string;
+    gateway.pick = (method) => (method.endsWith('/Watch') ? bad : healthy);
+    faults.frozen();
+    await cluster.run(client.kv.put('own', 'value'));
+    await clock.advance(300);
+    expect(client.state).toBe('reconnecting');
+  });
+});
