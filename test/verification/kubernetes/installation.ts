@@ -5,6 +5,7 @@ import { appendFileSync, copyFileSync, cpSync, mkdirSync, writeFileSync } from '
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import type { ConnectOptions } from '../../../client/index.js';
 import { Authority } from '../../harness/certificates.js';
 import { guideBlock } from './guide.js';
 import { Workload } from './workload.js';
@@ -103,7 +104,8 @@ export class Installation {
     };
   }
 
-  async startWorkload(serverName?: string): Promise<void> {
+  /** Returns the arguments of `connect` for a client of the Service. */
+  async connectArguments(serverName?: string): Promise<readonly [string, ConnectOptions]> {
     const env = await this.clientEnvironment();
     const { QUORATE_CACERT: caFile, QUORATE_CERT: certFile = '', QUORATE_KEY: keyFile = '' } = env;
     const password = env['QUORATE_PASSWORD'];
@@ -111,7 +113,11 @@ export class Installation {
       ...(caFile !== undefined && { tls: { caFile, certFile, keyFile, ...(serverName && { serverName }) } }),
       ...(password !== undefined && { auth: { user: 'root', password } }),
     };
-    this.workload = await Workload.start(env['QUORATE_ENDPOINTS'] ?? '', options, this.#log);
+    return [env['QUORATE_ENDPOINTS'] ?? '', options];
+  }
+
+  async startWorkload(serverName?: string): Promise<void> {
+    this.workload = await Workload.start(...(await this.connectArguments(serverName)), this.#log);
   }
 
   /** Returns the ID of each voter by name, as `quorate-0` reports them. */

@@ -1,5 +1,6 @@
 /** The plain manifests, and the procedures that need no Helm. */
 import assert from 'node:assert/strict';
+import { freezeLeader } from './freeze.js';
 import { guideBlock } from './guide.js';
 import type { Installation } from './installation.js';
 import { backUpAndRestore, type Scenario } from './scenario.js';
@@ -8,6 +9,7 @@ export const kustomize: Scenario = {
   tls: [false, true],
   steps: [
     { name: 'install', run: install },
+    { name: 'frozen pod', run: freezeLeader },
     { name: 'restore a local file', isOutage: true, run: restore },
     { name: 'recover from a single volume', isOutage: true, run: recover },
   ],
