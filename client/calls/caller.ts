@@ -1,7 +1,7 @@
 import type { MemberRotation } from '../core/member-rotation.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import type { MemberConnection } from '../transport/connections.js';
+import type { MemberConnection } from '../transport/transport.js';
 import type { CallOptions } from './call-options.js';
 import type { History } from './history.js';
 import type { Request } from '../wire/request.js';

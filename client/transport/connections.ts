@@ -3,7 +3,16 @@
  * continue, but later calls get a new one, which may reach another member behind the same address.
  */
 import type { Clock } from '../lib/clock.js';
-import type { Connection, Metadata, Stream, StreamHandler, Transport, UnaryDone, UnaryOptions } from './transport.js';
+import type {
+  Connection,
+  Metadata,
+  PooledConnection,
+  Stream,
+  StreamHandler,
+  Transport,
+  UnaryDone,
+  UnaryOptions,
+} from './transport.js';
 
 /** A unary call that ends with one of these statuses after STALLED_CALL_MS or more retires its connection. */
 const STALLED_STATUSES: ReadonlySet<string> = new Set(['DEADLINE_EXCEEDED', 'UNAVAILABLE', 'CANCELLED']);
@@ -12,16 +21,11 @@ const STALLED_CALL_MS = 900;
 const FRAMING_BYTES = 128;
 const FRAMING_SHARE = 0.01;
 
-/** A Connection that may belong to a pool, directly or through a wrapper. */
-export interface MemberConnection extends Connection {
-  readonly pooled?: PooledConnection | undefined;
-}
-
 interface Pool {
   readonly clock: Clock;
-  readonly current: Map<string, PooledConnection>;
+  readonly current: Map<string, PoolEntry>;
   /** The current connections, and the retired ones that still have calls. */
-  readonly open: Set<PooledConnection>;
+  readonly open: Set<PoolEntry>;
 }
 
 export class Connections {
@@ -37,7 +41,7 @@ export class Connections {
   to(address: string): PooledConnection {
     let connection = this.#pool.current.get(address);
     if (connection === undefined) {
-      connection = new PooledConnection(this.#pool, address, this.#transport.connect(address));
+      connection = new PoolEntry(this.#pool, address, this.#transport.connect(address));
       this.#pool.current.set(address, connection);
       this.#pool.open.add(connection);
       // A retry can still arrive after `close`. Give it a closed connection, so that it fails.
@@ -52,7 +56,7 @@ export class Connections {
   }
 }
 
-export class PooledConnection implements MemberConnection {
+class PoolEntry implements PooledConnection {
   readonly pooled: PooledConnection = this;
   readonly #pool: Pool;
   readonly #address: string;
@@ -70,7 +74,6 @@ export class PooledConnection implements MemberConnection {
     return this.#inner.bytesReceived ?? 0;
   }
 
-  /** The part of `bytesReceived` that complete messages account for, at most. */
   get deliveredBytes(): number {
     return this.#deliveredBytes;
   }
@@ -101,7 +104,6 @@ export class PooledConnection implements MemberConnection {
     });
   }
 
-  /** Gives later calls a new connection, and closes this one after its last call. Idempotent. */
   retire(): void {
     // A new connection would only queue another DNS lookup behind the slow one.
     if (!this.#isCurrent || this.#inner.isResolving === true) return;
@@ -109,7 +111,6 @@ export class PooledConnection implements MemberConnection {
     this.#closeIfUnused();
   }
 
-  /** Makes this connection the current one of its address, because it leads to a member that is serving. */
   prefer(): void {
     const { current, open } = this.#pool;
     if (!open.has(this)) return;

@@ -91,6 +91,20 @@ export interface Connection {
   close(): void;
 }
 
+/** A Connection that may belong to the client's pool, directly or through a wrapper. Transports do not implement it. */
+export interface MemberConnection extends Connection {
+  readonly pooled?: PooledConnection | undefined;
+}
+
+export interface PooledConnection extends MemberConnection {
+  /** The part of `bytesReceived` that complete messages account for, at most. */
+  readonly deliveredBytes: number;
+  /** Gives later calls a new connection, and closes this one after its last call. Idempotent. */
+  retire(): void;
+  /** Makes this connection the current one of its address, because it leads to a member that is serving. */
+  prefer(): void;
+}
+
 /** Creates connections to members. Implement it to replace gRPC, for example in tests. */
 export interface Transport {
   /** True if the transport can reach only one cluster, as in a simulation. The client then does not probe endpoints. */

@@ -5,8 +5,7 @@
  */
 import { HEARTBEAT_MS, HEARTBEATS_HEADER } from '#common/heartbeats.js';
 import type { Clock } from '../../lib/clock.js';
-import type { MemberConnection } from '../../transport/connections.js';
-import type { CallStatus, Metadata, Stream } from '../../transport/transport.js';
+import type { CallStatus, MemberConnection, Metadata, Stream } from '../../transport/transport.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import { type Heartbeat, readHeartbeat } from '../../wire/heartbeat-wire.js';
 import type { LinkEnd } from './link-end.js';

@@ -1,8 +1,9 @@
 /** A Connection that delivers only responses of the cluster that a ClusterGuard allows. */
-import type { MemberConnection, PooledConnection } from '../../transport/connections.js';
 import type {
   CallStatus,
+  MemberConnection,
   Metadata,
+  PooledConnection,
   Stream,
   StreamHandler,
   UnaryDone,
