@@ -38,7 +38,10 @@ export function tickElection(core: Core): void {
   core.electionElapsed += 1;
   if (tickEarlyElection(core)) campaign(core);
   if (core.electionElapsed < core.electionTimeout) return;
-  if (core.mayLead) campaign(core);
+  // A member whose disk hangs cannot send vote requests. Its campaigns would only raise its term, and its rejections
+  // would then abort the pre-votes of the healthy members, round after round.
+  if (core.role === 'candidate' && !core.votes.has(core.id)) core.electionElapsed = 0;
+  else if (core.mayLead && core.log.stableIndex === core.log.lastIndex) campaign(core);
   // A member that may not campaign still forgets a silent leader. It may receive a vote request, for example as a
   // learner that does not yet know of its promotion, and must not refuse the vote to protect a dead leader.
   else core.becomeFollower(core.term, NO_NODE);
