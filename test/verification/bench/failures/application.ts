@@ -1,6 +1,7 @@
 /** The SDK clients of one route. Each has default options, and only one task, so that no other traffic helps it. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '@quorate/client';
+import { settleTimeoutMs, until } from '../../../harness/cluster.js';
 import { KEEPALIVE_MS } from '../../../harness/held-locks.js';
 import { importSdk } from '../clients.js';
 import { GROUP_SIZE, Observation, PROBE_KEY, type Progress } from './observation.js';
@@ -101,19 +102,18 @@ export class Application {
   }
 
   /** Resolves at the first event. A missed or repeated event counts as a failed call. */
-  #watch(client: Client, progress: Progress): Promise<void> {
-    return new Promise((resolve) => {
-      void this.observation.repeat(PAUSE_MS, async () => {
-        let last: number | undefined;
-        for await (const batch of client.watch(PROBE_KEY)) {
-          for (const { kv } of batch.kind === 'events' ? batch.events.filter((event) => 'kv' in event) : []) {
-            if (last !== undefined && kv.version !== last + 1) throw new Error(`version ${kv.version} follows ${last}`);
-            last = kv.version;
-            progress.record();
-            resolve();
-          }
+  async #watch(client: Client, progress: Progress): Promise<void> {
+    let last: number | undefined;
+    void this.observation.repeat(PAUSE_MS, async () => {
+      last = undefined;
+      for await (const batch of client.watch(PROBE_KEY)) {
+        for (const { kv } of batch.kind === 'events' ? batch.events.filter((event) => 'kv' in event) : []) {
+          if (last !== undefined && kv.version !== last + 1) throw new Error(`version ${kv.version} follows ${last}`);
+          last = kv.version;
+          progress.record();
         }
-      });
+      }
     });
+    await until('the first event of a watch', settleTimeoutMs, async () => last);
   }
 }
