@@ -1,4 +1,4 @@
-/** The SDK clients of one route. Each has default options, and only one task, so that no other traffic helps it. */
+/** The SDK clients of one route, with default options. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '@quorate/client';
 import { settleTimeoutMs, until } from '../../../harness/cluster.js';
@@ -56,19 +56,22 @@ export class Application {
     const { observation } = this;
     const starts = this.#contended.flatMap((shared, index) => {
       const key = `${this.name}/${isPinned ? 'pinned' : 'unpinned'}/${index}`;
+      // A pinned client has only one task, so that no other traffic helps it to detect the fault.
+      const sole = isPinned ? undefined : this.#connect();
+      const connect = (): Promise<Client> => sole ?? this.#connect();
       return [
         // The fault hits the pinned holders at different points of their keepalive interval.
-        this.#hold(key, isPinned ? (KEEPALIVE_MS * index) / GROUP_SIZE : 0),
-        this.#connect().then((client) => this.#write(client, key, observation.track('writes', isPinned))),
-        this.#connect().then((client) => this.#contend(client, shared)),
-        this.#connect().then((client) => this.#watch(client, observation.track('watches', isPinned))),
+        this.#hold(connect(), key, isPinned ? (KEEPALIVE_MS * index) / GROUP_SIZE : 0),
+        connect().then((client) => this.#write(client, key, observation.track('writes', isPinned))),
+        connect().then((client) => this.#contend(client, shared)),
+        connect().then((client) => this.#watch(client, observation.track('watches', isPinned))),
       ];
     });
     await Promise.all(starts);
   }
 
-  async #hold(name: string, afterMs: number): Promise<void> {
-    const [client] = await Promise.all([this.#connect(), delay(afterMs)]);
+  async #hold(connecting: Promise<Client>, name: string, afterMs: number): Promise<void> {
+    const [client] = await Promise.all([connecting, delay(afterMs)]);
     const lock = await client.mutex(name).acquire();
     this.observation.locks.push(() => lock.state === 'lost');
   }

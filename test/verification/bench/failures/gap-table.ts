@@ -34,7 +34,7 @@ const seconds = (ms: number): string => (ms / 1_000).toFixed(1);
 
 export const HEADER = `Longest gap in seconds: the median of the clients that started on the failing member / the worst of all clients.
 >: no recovery until the end. (): the SDK sends these calls to the leader, so they avoid a failing follower.
-stall: the longest event loop delay of the benchmark itself.
+stall: the longest event loop delay of the clients' process. Above 0.3, measure one --route at a time.
 
 ${padded(['failure', 'system', 'route', 'cluster', ...ACTIVITIES, 'lost locks', 'failed calls', 'stall'])}`;
 

@@ -1,19 +1,22 @@
 /** The `failures` benchmark: what an application observes while one member of three fails. See ../README.md. */
+import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterMember } from '../../../harness/cluster.js';
+import { monotonicMs } from '../../../harness/monotonic.js';
+import { RemoteProcess } from '../../../harness/remote-process.js';
 import type { Schedule } from '../compare.js';
 import { invalidResult } from '../lineup.js';
 import { Application } from './application.js';
 import { startEtcdClients } from './etcd-application.js';
 import { type Fault, inject } from './faults.js';
 import { HEADER, lineOf, type Row, type Sample, verdictOf } from './gap-table.js';
-import { type Activity, GROUP_SIZE, type Observation, PROBE_KEY, Progress } from './observation.js';
+import { type Activity, type Gap, GROUP_SIZE, type Observation } from './observation.js';
+import type { ProbeRequest } from './probe.js';
 import { openRoute } from './routes.js';
 import type { Role, Route, RouteName, Selection } from './selection.js';
 import { addressOf, Testbed } from './testbed.js';
 
-const PROBE_INTERVAL_MS = 50;
 /** The fault comes after a random part of this time, so that it has no fixed phase to heartbeats and renewals. */
 const JITTER_MS = 1_000;
 /** How often a round is set up, if an election disturbs it before the fault. */
@@ -65,7 +68,7 @@ async function measure(
 ): Promise<readonly Sample[] | undefined> {
   const { term } = await testbed.cluster.untilLeadership();
   const victim = await testbed.memberWith(role);
-  const probe = startProbe(testbed, victim);
+  const probe = await startProbe(testbed, victim);
   const routes = new Map<RouteName, Route>();
   for (const name of names) routes.set(name, await openRoute(name, testbed));
   const observations = await startClients(testbed, routes, victim);
@@ -74,15 +77,16 @@ async function measure(
 
   const stalls = monitorEventLoopDelay();
   stalls.enable();
-  const from = performance.now();
+  const from = monotonicMs();
   await inject(fault, victim, testbed);
   await delay(seconds * 1_000);
-  const to = performance.now();
+  const to = monotonicMs();
   stalls.disable();
+  const cluster = await probe.call<Gap>({ kind: 'gap', from, to });
   return observations.map(({ progress, locks, failures }) => {
     const gapsOf = (activity: Activity) => progress[activity].map((each) => each.longestGap(from, to));
     return {
-      cluster: probe.longestGap(from, to),
+      cluster,
       gaps: { writes: gapsOf('writes'), handovers: gapsOf('handovers'), watches: gapsOf('watches') },
       areLocksLost: locks.map((isLost) => isLost()),
       failures: [...failures],
@@ -91,22 +95,12 @@ async function measure(
   });
 }
 
-/** Writes to the healthy members in turn, without waiting for responses. Its gap is the cluster's own recovery. */
-function startProbe(testbed: Testbed, victim: ClusterMember): Progress {
-  const progress = new Progress(false);
-  const healthy = testbed.cluster.members.filter((member) => member !== victim);
-  const timer = setInterval(() => {
-    healthy
-      .reverse()[0]
-      ?.client.put(PROBE_KEY, 'value')
-      .then(
-        () => progress.record(),
-        // Writes fail during an election, which shows as the gap.
-        () => undefined,
-      );
-  }, PROBE_INTERVAL_MS);
-  testbed.defer(() => clearInterval(timer));
-  return progress;
+async function startProbe(testbed: Testbed, victim: ClusterMember): Promise<RemoteProcess<ProbeRequest>> {
+  const probe = new RemoteProcess<ProbeRequest>(join(import.meta.dirname, 'probe.ts'));
+  testbed.defer(() => probe.end('SIGKILL'));
+  const endpoints = testbed.cluster.members.filter((member) => member !== victim).map(({ spec }) => spec.endpoint);
+  await probe.call({ kind: 'start', endpoints, login: testbed.security.auth });
+  return probe;
 }
 
 async function startClients(

@@ -8,6 +8,9 @@ export type IdleRequest =
   | { readonly kind: 'add'; readonly checkout: string; readonly endpoints: readonly string[]; readonly name: string }
   | { readonly kind: 'countLost' };
 
+// tsx enables source maps, which would make the clients' errors more expensive than in an application.
+process.setSourceMapsEnabled(false);
+
 let holders: Holder[] = [];
 
 serve<IdleRequest>(async (request) => {

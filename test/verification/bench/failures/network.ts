@@ -15,6 +15,8 @@ export async function enterNamespaces(): Promise<void> {
   }
   // PID 1 of a namespace receives only the signals that it has handlers for.
   process.once('SIGINT', () => process.exit(130));
+  // tsx enables source maps, which would make the clients' errors more expensive than in an application.
+  process.setSourceMapsEnabled(false);
   await nft(
     'add table bridge faults',
     'add chain bridge faults cuts',

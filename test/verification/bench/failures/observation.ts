@@ -1,5 +1,6 @@
 /** Records the progress of clients, and computes their gaps. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { monotonicMs } from '../../../harness/monotonic.js';
 import { longestSilence } from '../../drills/silence.js';
 
 export const ACTIVITIES = ['writes', 'handovers', 'watches'] as const;
@@ -25,7 +26,7 @@ export class Progress {
 
   constructor(readonly isPinned: boolean) {}
 
-  record(time = performance.now()): void {
+  record(time = monotonicMs()): void {
     this.#times.push(time);
   }
 

@@ -22,7 +22,7 @@ export class Testbed {
   /** Consecutive clusters get different addresses, so that no ARP entry or connection of the last one applies. */
   static #subnet = 0;
   /** The TLS and login options that clients need. */
-  security: Pick<ConnectOptions, 'tls' | 'auth'> = {};
+  security: Pick<ConnectOptions, 'tls'> & { readonly auth?: typeof ROOT } = {};
   readonly #cleanups: (() => unknown)[] = [];
 
   private constructor(
