@@ -6,6 +6,7 @@ import { encodeName, type View } from './request.js';
 
 const EVENT_TONES: Readonly<Record<string, Tone>> = {
   'leader-lost': 'warning',
+  'leader-slow': 'warning',
   'election-failed': 'warning',
   'peer-lost': 'warning',
   'snapshot-failed': 'warning',

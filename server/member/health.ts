@@ -39,7 +39,7 @@ const REPLACING = 'the state is being replaced';
 
 type Node = Pick<
   RaftNode,
-  'core' | 'freshness' | 'id' | 'isServing' | 'leader' | 'machine' | 'read' | 'requestTimeoutMs'
+  'core' | 'freshness' | 'health' | 'id' | 'isServing' | 'leader' | 'machine' | 'read' | 'requestTimeoutMs'
 >;
 
 /** A startup task that must complete before the member serves clients. */
@@ -119,15 +119,18 @@ export class MemberHealth implements Health {
 
   /** Reports if this member is behind on applying committed entries. A lost quorum is reported by `#quorumProblem`. */
   #lagProblem(): string | undefined {
-    const { freshness, isServing } = this.#node;
+    const { freshness, health, isServing } = this.#node;
     const { freshAt, confirmedAt } = freshness;
     // The member has caught up once its first linearizable read has completed.
     if (freshAt === -Infinity || !isServing) return 'this member does not have all committed data yet';
     const now = this.#clock.now();
-    if (now - freshAt <= FRESH_MS || now - confirmedAt > FRESH_MS) return undefined;
     const diskMs = this.#diskCallMs();
     const why = diskMs < DISK_SLOW_MS ? '' : `: its disk has not responded for ${durationText(diskMs)}`;
-    return `this member has not applied what was committed in the last ${durationText(now - freshAt)}${why}`;
+    if (now - freshAt > FRESH_MS && now - confirmedAt <= FRESH_MS) {
+      return `this member has not applied what was committed in the last ${durationText(now - freshAt)}${why}`;
+    }
+    const isLagging = !health.isReady && health.serving.state === 'lagging';
+    return isLagging ? `this member lags behind the other members${why}` : undefined;
   }
 
   #quorumProblem(): string | undefined {

@@ -57,7 +57,6 @@ export class KvMember implements Member, WatchSource {
   readonly recipes: RecipeIndex;
   readonly keyspace: KeyspaceMember;
   readonly #node: RaftNode;
-  readonly #clock: Clock;
   /** Builds responses. The session API shares it, so that the memory limits apply to all range reads together. */
   readonly replies: Replies;
   readonly #ranges: RangeReader;
@@ -74,7 +73,6 @@ export class KvMember implements Member, WatchSource {
     { watchLimits = {}, heap = new HeapAccount(), removed = new Promise(() => undefined) }: KvMemberOptions = {},
   ) {
     this.#node = node;
-    this.#clock = clock;
     this.#ranges = new RangeReader(node, store, clock, heap);
     this.#hotPrefixes = new HotPrefixes(clock);
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
@@ -181,23 +179,23 @@ export class KvMember implements Member, WatchSource {
   }
 
   get servingState(): ServingState {
-    return this.#node.serving.state;
+    return this.#node.health.serving.state;
   }
 
   onServingChange(listener: (state: ServingState) => void): void {
-    this.#node.serving.onChange(listener);
+    this.#node.health.serving.onChange(listener);
   }
 
   get isReady(): boolean {
-    return this.#node.isReady;
+    return this.#node.health.isReady;
   }
 
   get expectsLeader(): boolean {
-    return this.isReady || (this.#node.isServing && this.#clock.now() < this.#node.leaderExpectedUntil);
+    return this.#node.health.expectsLeader;
   }
 
   onReadyChange(listener: (isReady: boolean) => void): void {
-    this.#node.onReadyChange(listener);
+    this.#node.health.onReadyChange(listener);
   }
 
   header(revision: number): Header {

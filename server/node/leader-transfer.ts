@@ -5,6 +5,7 @@ import type { NodeDeps } from './node-deps.js';
 
 export interface HandOverSteps {
   readonly transfer: (to: NodeId) => void;
+  readonly wasSlow: (peer: NodeId) => boolean;
   /** Resolves when `holds` returns true or after `timeoutMs`. */
   readonly until: (holds: () => boolean, timeoutMs: number) => Promise<void>;
 }
@@ -13,22 +14,22 @@ export interface HandOverSteps {
 export async function handOver(
   raft: Raft,
   { options, logger }: Pick<NodeDeps, 'options' | 'logger'>,
-  { transfer, until }: HandOverSteps,
+  { transfer, wasSlow, until }: HandOverSteps,
 ): Promise<void> {
   if (raft.role !== 'leader' || raft.conf.voters.length === 1) return;
   // Only an active peer can be the successor, but each CheckQuorum marks all peers inactive. So wait for the next
   // heartbeat responses if necessary.
-  await until(() => successorOf(raft) !== undefined, 2 * options.heartbeatMs);
-  const to = successorOf(raft);
+  await until(() => successorOf(raft, wasSlow) !== undefined, 2 * options.heartbeatMs);
+  const to = successorOf(raft, wasSlow);
   if (to === undefined) return;
   logger.info('transferring leadership', { to });
   transfer(to);
   await until(() => raft.role !== 'leader' && raft.leader !== 0n, options.electionMs);
 }
 
-/** Returns the recently active voter with the highest match index. */
-function successorOf(raft: Raft): NodeId | undefined {
+/** Returns the recently active voter with the highest match index. Slow voters come last. */
+function successorOf(raft: Raft, wasSlow: HandOverSteps['wasSlow']): NodeId | undefined {
   const { peers, conf, id } = raft.status();
   const others = peers.filter((peer) => peer.id !== id && conf.voters.includes(peer.id) && peer.recentActive);
-  return others.sort((a, b) => b.match - a.match)[0]?.id;
+  return others.sort((a, b) => Number(wasSlow(a.id)) - Number(wasSlow(b.id)) || b.match - a.match)[0]?.id;
 }

@@ -6,8 +6,8 @@ import type { SaveQueue } from './persist/save-queue.js';
 import type { PeerMessage } from './ports.js';
 
 export interface Ticked {
-  /** Called with the number of elapsed ticks. It may call `Ticker.stop`. */
-  due(ticks: number, now: number): void;
+  /** Called with the number of elapsed ticks, and with how late their timer fired. It may call `Ticker.stop`. */
+  due(ticks: number, now: number, lateMs: number): void;
   /** Returns in how many ticks the node next needs one, unless it gets input. 0 means that the node is busy. */
   idleTicks(now: number): number;
 }
@@ -24,6 +24,7 @@ export class Ticker {
   readonly #node: Ticked;
   #timer: Timer | undefined;
   #lastTickAt = 0;
+  #timerDueAt = 0;
   #ticksSinceInput = 0;
   /** The ticks that pass before the one for which the timer is set. */
   #sleptTicks = 0;
@@ -67,6 +68,7 @@ export class Ticker {
 
   #arm(ticks: number): void {
     this.#sleptTicks = ticks - 1;
+    this.#timerDueAt = this.#clock.now() + ticks * this.#tickMs;
     this.#timer = this.#clock.setTimer(() => {
       this.#ticksSinceInput += ticks;
       this.#fire();
@@ -80,7 +82,7 @@ export class Ticker {
     this.#sleptTicks = 0;
     if (due > dueMax) this.#lastTickAt = now;
     else this.#lastTickAt += due * this.#tickMs;
-    this.#node.due(Math.min(due, dueMax), now);
+    this.#node.due(Math.min(due, dueMax), now, Math.max(0, now - this.#timerDueAt));
     if (this.#timer === undefined) return;
     this.#arm(this.#ticksSinceInput < LIMITS.ticksBeforeSleep ? 1 : Math.max(1, this.#node.idleTicks(now)));
   }

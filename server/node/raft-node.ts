@@ -21,7 +21,7 @@ import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
 import { diskFailure, type Fatal, loopFailure } from './fatal.js';
-import { Serving } from './health/serving.js';
+import { NodeHealth } from './health/node-health.js';
 import { idleTicksOf } from './idle-ticks.js';
 import { handOver } from './leader-transfer.js';
 import { Housekeeping } from './persist/housekeeping.js';
@@ -42,7 +42,7 @@ import { HashCheck } from './apply/hash-check.js';
 import { StateListeners } from './apply/state-listeners.js';
 import { ClusterTime } from './propose/cluster-time.js';
 import { Snapshots } from './persist/snapshots.js';
-import { Scheduler, Ticker } from './loop-timing.js';
+import { Scheduler, type Ticked, Ticker } from './loop-timing.js';
 import type { ReadWaiter } from './read/revision-waits.js';
 import { type Leadership, StatusNotifier } from './status-notifier.js';
 
@@ -68,13 +68,11 @@ export class RaftNode implements PeerReceiver {
   readonly #scheduler: Scheduler;
   readonly #commitNotifier: CommitNotifier;
   readonly #statusNotifier: StatusNotifier;
-  readonly #serving: Serving;
+  readonly health: NodeHealth;
   readonly #conditions: Conditions;
   readonly #housekeeping: Housekeeping;
   readonly #hashCheck: HashCheck;
   #isReloading = false;
-  /** One election timeout after the last exit of a leader's process, in monotonic milliseconds. */
-  leaderExpectedUntil = -Infinity;
   /** Set once `stop` is called. From then on the node accepts no new requests. */
   #stopping: Promise<void> | undefined;
   #isStopped = false;
@@ -133,14 +131,14 @@ export class RaftNode implements PeerReceiver {
     const schedule = (): void => this.#scheduler.schedule();
     this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: deps.clock, schedule });
     this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
-    this.#serving = new Serving(this.#raft, options);
+    this.health = new NodeHealth({ ...deps, raft: this.#raft, saveQueue: this.#saveQueue }, () => this.isServing);
     this.#conditions = new Conditions(deps.clock);
     const snapshots = new Snapshots(store, transport, logger, failed);
     this.#snapshots = snapshots;
     this.#housekeeping = new Housekeeping({ ...deps, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
     const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
     this.#hashCheck = new HashCheck({ ...deps, ...compared });
-    const due = (ticks: number, now: number): void => this.#guard(() => this.#tick(ticks, now));
+    const due: Ticked['due'] = (ticks, now, lateMs) => this.#guard(() => this.#tick(ticks, now, lateMs));
     this.#ticker = new Ticker(deps.clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
   }
 
@@ -160,13 +158,6 @@ export class RaftNode implements PeerReceiver {
   /** False after the node has stopped, and while it rebuilds its state from an installed snapshot. */
   get isServing(): boolean {
     return !this.#isReloading && !this.#isStopped;
-  }
-  /** Whether this member is serving and knows a leader. */
-  get isReady(): boolean {
-    return this.#raft.leader !== 0n && this.isServing;
-  }
-  get serving(): Pick<Serving, 'state' | 'onChange'> {
-    return this.#serving;
   }
   get requestTimeoutMs(): number {
     return requestTimeoutMs(this.#deps.options);
@@ -191,9 +182,6 @@ export class RaftNode implements PeerReceiver {
   /** Subscribes to watch events. `reloaded` is called when a snapshot replaces the state and so skips events. */
   onEvents(applied: (events: readonly Event[]) => void, reloaded: () => void = () => undefined): void {
     this.#listeners.push({ applied, reloaded });
-  }
-  onReadyChange(listener: (isReady: boolean) => void): void {
-    this.#statusNotifier.onReadyChange(listener);
   }
   /** Calls `listener` when the leader, the term or the member list changes. Returns a function that unsubscribes. */
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
@@ -297,6 +285,7 @@ export class RaftNode implements PeerReceiver {
     if (this.#isStopped) return;
     await handOver(this.#raft, this.#deps, {
       transfer: (to) => this.transferLeadership(to),
+      wasSlow: (peer) => this.health.slowMembers.wasSlow(peer),
       until: (holds, timeoutMs) => this.#until(holds, timeoutMs),
     });
   }
@@ -338,17 +327,13 @@ export class RaftNode implements PeerReceiver {
       // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
       // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
-      if (message.kind === 'raft') this.#step(message.message);
+      if (message.kind === 'raft') this.#raft.step(message.message);
       else if (message.kind === 'forward') this.#router.take(from, message);
       else if (message.kind === 'forwardResult') this.#router.takeResult(message);
       else this.#leases.receive(from, message);
+      if (message.kind === 'raft') this.health.received(message.message);
       this.#scheduler.schedule(true);
     });
-  }
-
-  #step(message: Message): void {
-    this.#raft.step(message);
-    this.#serving.received(message);
   }
 
   async receiveSnapshot(incoming: IncomingSnapshot): Promise<LogIndex> {
@@ -379,7 +364,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   exited(peer: NodeId): void {
-    if (peer === this.leader) this.leaderExpectedUntil = this.#deps.clock.now() + this.#deps.options.electionMs;
+    this.health.exited(peer);
     this.#callCore(() => this.#raft.reportExited(peer), undefined);
   }
 
@@ -410,8 +395,8 @@ export class RaftNode implements PeerReceiver {
     // Defer the leader's disk write until its appends are sent, because replication takes longer than that write.
     if (hasAppended) clock.defer(() => this.#guard(() => this.#saveQueue.flush(clock.now())));
     else this.#saveQueue.flush(clock.now());
-    this.#serving.update(this.isServing);
-    this.#statusNotifier.update(this.isReady, this.machine.members());
+    this.health.update();
+    this.#statusNotifier.update(this.machine.members());
   }
 
   get #canApply(): boolean {
@@ -446,6 +431,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   #saved(batch: SavedBatch): void {
+    this.health.slowMembers.saved(batch.mustSync);
     if (batch.saveId > 0) this.#raft.saved(batch.saveId);
     for (const message of batch.afterSave) {
       // Drop messages from an earlier term: they may acknowledge entries that were overwritten before being saved.
@@ -460,19 +446,12 @@ export class RaftNode implements PeerReceiver {
   #send(message: Message): void {
     const { to } = message;
     if (message.type !== 'installSnapshot')
-      this.#deps.transport.send(to, { kind: 'raft', message: this.#annotate(message) });
+      this.#deps.transport.send(to, { kind: 'raft', message: this.health.outgoing(message) });
     else if (!this.#snapshots.isSending(to)) {
       const sent = this.#snapshots.send(to, message.term, message.meta.index);
       void sent.then((index) => this.#callCore(() => this.#raft.reportSnapshot(to, index), undefined));
       void sent.then((index) => index !== undefined && this.#hashCheck.snapshotInstalled(to));
     }
-  }
-
-  #annotate(message: Message): Message {
-    if (message.type === 'readIndexRequest') this.#serving.readSent();
-    if (message.type !== 'heartbeat') return message;
-    const view = { applied: this.#raft.appliedIndex, isCutOff: this.#serving.isCutOff(message.to), hasSlowDisk: false };
-    return { ...message, view };
   }
 
   /** Rebuilds the in-memory state from the snapshot just installed on disk. Nothing is applied or read until then. */
@@ -496,10 +475,9 @@ export class RaftNode implements PeerReceiver {
     );
   }
 
-  #tick(ticks: number, now: number): void {
+  #tick(ticks: number, now: number, lateMs: number): void {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
-    this.#housekeeping.checkDisk(now);
-    this.#serving.tick(ticks, this.isServing);
+    this.health.tick(ticks, now, lateMs);
     this.#proposals.expire(now);
     this.#router.tick(now);
     this.#admission?.tick(now);
@@ -570,7 +548,6 @@ export class RaftNode implements PeerReceiver {
     this.#reads.failAll(new QuorateError('STOPPED'));
     this.#leases.failAll(new QuorateError('STOPPED'));
     this.#conditions.settle();
-    this.#serving.stop();
-    this.#statusNotifier.notifyReady(this.isReady);
+    this.health.stop();
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Reports the node's status at the end of each loop iteration: logs leader changes, and notifies listeners of changes
- * in readiness and leadership. If enabled, it also checks the Raft core's invariants.
+ * in leadership. If enabled, it also checks the Raft core's invariants.
  */
 import type { Logger } from '../lib/logger.js';
 import { checkState, checkStep } from '../raft/invariants.js';
@@ -23,21 +23,15 @@ export class StatusNotifier {
   readonly #raft: Raft;
   readonly #logger: Logger;
   readonly #checksInvariants: boolean;
-  readonly #listeners: ((isReady: boolean) => void)[] = [];
   #checked: RaftStatus | undefined;
   readonly #leadershipListeners = new Set<(leadership: Leadership) => void>();
   #lastLeader: NodeId = 0n;
   #notified: Leadership | undefined;
-  #wasReady = false;
 
   constructor(raft: Raft, logger: Logger, checksInvariants: boolean) {
     this.#raft = raft;
     this.#logger = logger;
     this.#checksInvariants = checksInvariants;
-  }
-
-  onReadyChange(listener: (isReady: boolean) => void): void {
-    this.#listeners.push(listener);
   }
 
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
@@ -51,13 +45,12 @@ export class StatusNotifier {
   }
 
   /** Reports what has changed. `members` is compared by identity, so a changed list must be a new array. */
-  update(isReady: boolean, members: readonly MemberInfo[]): void {
+  update(members: readonly MemberInfo[]): void {
     if (this.#checksInvariants) {
       const now = checkState(this.#raft);
       if (this.#checked !== undefined) checkStep(this.#checked, now);
       this.#checked = now;
     }
-    this.notifyReady(isReady);
     const { leader, term, role } = this.#raft;
     this.#notifyLeadership({ leader, term, members });
     if (leader === this.#lastLeader) return;
@@ -70,11 +63,5 @@ export class StatusNotifier {
     if (leader === leadership.leader && term === leadership.term && members === leadership.members) return;
     this.#notified = leadership;
     for (const listener of [...this.#leadershipListeners]) listener(leadership);
-  }
-
-  notifyReady(isReady: boolean): void {
-    if (isReady === this.#wasReady) return;
-    this.#wasReady = isReady;
-    for (const listener of this.#listeners) listener(isReady);
   }
 }

@@ -106,6 +106,15 @@ export interface LeaderView {
 export interface HeartbeatResponse extends Envelope {
   readonly type: 'heartbeatResponse';
   readonly readToken: number;
+  readonly delays?: Delays;
+}
+
+/** A follower's own delays, with which the leader finds slow members. The core ignores them. */
+export interface Delays {
+  /** About the longest recent disk sync or event loop stall. */
+  readonly peakMs: number;
+  /** The mean duration of a sync while the disk stays slow, otherwise 0. */
+  readonly slowSyncMs: number;
 }
 
 /**
@@ -119,6 +128,8 @@ export interface InstallSnapshot extends Envelope {
 
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow';
+  /** The leader transfers its leadership because it is slow. The core ignores this. */
+  readonly isSlow?: true;
 }
 
 export interface ReadIndexRequest extends Envelope {

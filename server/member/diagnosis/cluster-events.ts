@@ -15,6 +15,7 @@ export type EventKind =
   | 'member-started'
   | 'leader-known'
   | 'leader-lost'
+  | 'leader-slow'
   | 'election-begun'
   | 'election-failed'
   | 'member-changed'

@@ -4,6 +4,7 @@ import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import type { CommandOrigin } from '../../node/apply/state-listeners.js';
+import type { SlowLeader } from '../../node/health/slow-members.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
 import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
@@ -20,7 +21,7 @@ import { LostLocks } from './lost-locks.js';
 export interface EventRecorderDeps {
   readonly node: Pick<
     RaftNode,
-    'core' | 'id' | 'leader' | 'machine' | 'onEvents' | 'onLeadershipChange' | 'stateListeners'
+    'core' | 'health' | 'id' | 'leader' | 'machine' | 'onEvents' | 'onLeadershipChange' | 'stateListeners'
   >;
   readonly contacts: Contacts;
   readonly events: ClusterEvents;
@@ -42,6 +43,12 @@ const ALARMS: Readonly<Record<AlarmType, Readonly<Record<'raise' | 'clear', stri
     raise: 'has corrupt data: the cluster rejects changes',
     clear: 'is no longer marked as corrupt',
   },
+};
+
+const SLOW_CAUSES: Readonly<Record<SlowLeader['cause'], string>> = {
+  slowDisk: 'its disk syncs took',
+  hungDisk: 'its disk did not respond for',
+  eventLoop: 'its event loop was repeatedly blocked for',
 };
 
 const RECORDED_COMMANDS = [
@@ -92,6 +99,10 @@ export class EventRecorder extends PeriodicTask {
     this.#members = node.machine.members();
     this.#conf = node.core.conf;
     node.onLeadershipChange(({ members }) => this.#membersChanged(members));
+    node.health.slowMembers.onTransfer(({ cause, delayMs, to }) => {
+      const transfer = `${deps.nameOf(node.id)} started a leadership transfer to ${deps.nameOf(to)}`;
+      events.add('leader-slow', `${transfer}, because ${SLOW_CAUSES[cause]} ${durationText(delayMs)}`);
+    });
     node.onEvents(
       () => undefined,
       () => {

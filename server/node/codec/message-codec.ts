@@ -39,11 +39,11 @@ function bodyToWire(message: Exclude<Message, AppendRequest>): wire.RaftMessage[
       return { $case: 'heartbeat', value: { commit: BigInt(commit), readToken: BigInt(readToken), view } };
     }
     case 'heartbeatResponse':
-      return { $case: 'heartbeatResponse', value: { readToken: BigInt(message.readToken) } };
+      return { $case: 'heartbeatResponse', value: { readToken: BigInt(message.readToken), delays: message.delays } };
     case 'installSnapshot':
       return { $case: 'installSnapshot', value: { meta: snapshotMetaMessage(message.meta) } };
     case 'timeoutNow':
-      return { $case: 'timeoutNow', value: {} };
+      return { $case: 'timeoutNow', value: { isSlow: message.isSlow === true } };
     case 'readIndexRequest':
       return { $case: 'readIndexRequest', value: { token: BigInt(message.token) } };
     case 'readIndexResponse': {
@@ -104,12 +104,14 @@ export function messageFromWire({ from, to, term, message }: wire.RaftMessage): 
         ...added,
       };
     }
-    case 'heartbeatResponse':
-      return { type: 'heartbeatResponse', ...envelope, readToken: safeInteger(message.value.readToken) };
+    case 'heartbeatResponse': {
+      const { readToken, delays } = message.value;
+      return { type: 'heartbeatResponse', ...envelope, readToken: safeInteger(readToken), ...(delays && { delays }) };
+    }
     case 'installSnapshot':
       return { type: 'installSnapshot', ...envelope, meta: metaFromWire(message.value.meta) };
     case 'timeoutNow':
-      return { type: 'timeoutNow', ...envelope };
+      return { type: 'timeoutNow', ...envelope, ...(message.value.isSlow && { isSlow: true }) };
     case 'readIndexRequest':
       return { type: 'readIndexRequest', ...envelope, token: safeInteger(message.value.token) };
     case 'readIndexResponse': {

@@ -17,6 +17,8 @@ export type ServingState = 'serving' | 'leaderless' | 'lagging';
 
 /** Silence or lag is tolerated for this many election timeouts or heartbeat intervals, whichever is longer. */
 const TOLERATED = { elections: 0.6, heartbeats: 3 } as const;
+/** A member stays ready for this many election timeouts after it stops serving, which outlasts an election. */
+export const READY_ELECTIONS = 3;
 /** Beyond this many targets, the newest one is replaced. */
 const TARGETS_MAX = 256;
 
@@ -27,6 +29,7 @@ export class Serving {
   readonly #listeners: ((state: ServingState) => void)[] = [];
   #state: ServingState = 'leaderless';
   #time = 0;
+  #servedAt = -Infinity;
   /** The term of the last known leader, and when that leader became known. */
   #term: Term = 0;
   #termSince = 0;
@@ -50,6 +53,10 @@ export class Serving {
     return this.#state;
   }
 
+  get hasServedRecently(): boolean {
+    return this.#time - this.#servedAt < READY_ELECTIONS * this.#options.electionMs;
+  }
+
   onChange(listener: (state: ServingState) => void): void {
     this.#listeners.push(listener);
   }
@@ -68,10 +75,15 @@ export class Serving {
     this.#readSentAt = Math.min(this.#readSentAt, this.#time);
   }
 
+  /** Leader only: whether the member `id` has responded recently. */
+  responds(id: NodeId): boolean {
+    return id === this.#raft.id || this.#isRecent(this.#receivedAt.get(id) ?? this.#termSince);
+  }
+
   /** Leader only: whether `peer` or a quorum has stopped responding. */
   isCutOff(peer: NodeId): boolean {
     this.#checkTerm();
-    return !this.#responds(peer) || !this.#hasQuorum;
+    return !this.responds(peer) || !this.#hasQuorum;
   }
 
   tick(ticks: number, hasState: boolean): void {
@@ -111,12 +123,8 @@ export class Serving {
     return this.#time - time < this.#toleratedMs;
   }
 
-  #responds(id: NodeId): boolean {
-    return id === this.#raft.id || this.#isRecent(this.#receivedAt.get(id) ?? this.#termSince);
-  }
-
   get #hasQuorum(): boolean {
-    return isQuorum(this.#raft.conf.voters, (id) => this.#responds(id));
+    return isQuorum(this.#raft.conf.voters, (id) => this.responds(id));
   }
 
   /** A leader lags only if its disk is behind those of a majority, so the only member of a cluster never lags. */
@@ -146,6 +154,7 @@ export class Serving {
   }
 
   #set(state: ServingState): void {
+    if (state === 'serving') this.#servedAt = this.#time;
     if (state === this.#state) return;
     this.#state = state;
     for (const listener of this.#listeners) listener(state);

@@ -1,5 +1,4 @@
-/** Periodic node maintenance: trims the log, and makes a leader step down when its disk stalls. */
-import type { Logger } from '../../lib/logger.js';
+/** Periodic node maintenance: trims the log. */
 import type { Raft } from '../../raft/raft.js';
 import { isTrimDue, trimTarget, type TrimOptions } from './log-trim.js';
 import type { NodeOptions } from '../options.js';
@@ -11,30 +10,15 @@ export interface HousekeepingDeps {
   readonly saveQueue: SaveQueue;
   readonly snapshots: Pick<Snapshots, 'neededIndex'>;
   readonly options: NodeOptions;
-  readonly logger: Logger;
 }
 
 const NO_TAIL: TrimOptions = { snapshotCount: 0, snapshotCatchUpEntries: 0 };
 
 export class Housekeeping {
   readonly #deps: HousekeepingDeps;
-  #checkedAt = 0;
 
   constructor(deps: HousekeepingDeps) {
     this.#deps = deps;
-  }
-
-  /**
-   * Steps down if a disk write has stalled, since heartbeats would otherwise keep a leader that cannot persist entries.
-   * The stall is measured as of the previous check: after a process pause, the write's completion may just be queued.
-   */
-  checkDisk(now: number): void {
-    const { raft, saveQueue, options, logger } = this.#deps;
-    const waitingMs = this.#checkedAt - (saveQueue.writingSince ?? now);
-    this.#checkedAt = now;
-    if (waitingMs < options.electionMs + saveQueue.allowedMs || raft.role !== 'leader') return;
-    logger.warn('disk too slow to lead', { waitingMs: Math.round(waitingMs) });
-    raft.stepDown();
   }
 
   maybeTrim(): void {

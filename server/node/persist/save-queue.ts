@@ -13,7 +13,7 @@ import type { AppliedPoint, MemberStore, SaveBatch } from '../../storage/member-
 import type { EntryEnd } from '../../storage/state-hash.js';
 
 /** A batch that the store has written. */
-export type SavedBatch = Readonly<Pick<Pending, 'saveId' | 'afterSave' | 'snapshot'>>;
+export type SavedBatch = Readonly<Pick<Pending, 'saveId' | 'afterSave' | 'snapshot' | 'mustSync'>>;
 
 export interface SaveQueueEvents {
   saved(batch: SavedBatch): void;
@@ -268,7 +268,8 @@ export class SaveQueue {
     }
     if (pending.applied !== undefined) this.#written = pending.applied;
     if (pending.mustSync) this.#durable = this.#written;
-    this.#events.saved({ saveId: pending.saveId, afterSave: pending.afterSave, snapshot: pending.snapshot });
+    const { saveId, afterSave, snapshot, mustSync } = pending;
+    this.#events.saved({ saveId, afterSave, snapshot, mustSync });
   }
 }
 

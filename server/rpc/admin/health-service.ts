@@ -1,7 +1,7 @@
 /**
  * The gRPC service grpc.health.v1.Health. It follows the member's readiness, so that a client can leave a member that
- * has no leader or is shutting down before it sends a request. The grpc-health-check package is not used because it
- * parses a .proto file on every start, which would add a tenth to the startup time.
+ * has no leader, lags or is shutting down before it sends a request. The grpc-health-check package is not used because
+ * it parses a .proto file on every start, which would add a tenth to the startup time.
  */
 import { status as codes } from '@grpc/grpc-js';
 import {

@@ -186,8 +186,8 @@ describe('the cluster event log', () => {
     };
     void second.kv.put(put('k', 'v')).catch(() => undefined);
     await cluster.until(() => second.node.core.role !== 'leader');
-    expect(eventTexts(second, 'leader-lost').at(-1)).toMatch(
-      /^this member is no longer the leader: its disk has not responded for \d/,
+    expect(eventTexts(second, 'leader-slow').at(-1)).toMatch(
+      /^m\d started a leadership transfer to m\d, because its disk did not respond for \d/,
     );
   });
 

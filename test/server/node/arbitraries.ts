@@ -157,6 +157,20 @@ export const message: fc.Arbitrary<Message> = fc.oneof(
   fc.record({ ...envelope, type: type('heartbeatResponse'), readToken: safe }),
   fc.record({ ...envelope, type: type('installSnapshot'), meta }),
   fc.record({ ...envelope, type: type('timeoutNow') }),
+  fc.record({ ...envelope, type: type('timeoutNow'), isSlow: fc.constant(true as const) }),
+  fc.record({
+    ...envelope,
+    type: type('heartbeat'),
+    commit: safe,
+    readToken: safe,
+    view: fc.record({ applied: safe, isCutOff: fc.boolean(), hasSlowDisk: fc.boolean() }),
+  }),
+  fc.record({
+    ...envelope,
+    type: type('heartbeatResponse'),
+    readToken: safe,
+    delays: fc.record({ peakMs: safe, slowSyncMs: safe }),
+  }),
   fc.record({ ...envelope, type: type('readIndexRequest'), token: safe }),
   fc.record({ ...envelope, type: type('readIndexResponse'), token: safe, index: safe }),
 );

@@ -10,7 +10,7 @@ it("a lone survivor expects a new leader for one election timeout after the lead
   cluster.crash(id);
   cluster.reportExit(id);
   await cluster.clock.advance(900);
-  expect([survivor?.kv.isReady, survivor?.kv.expectsLeader]).toEqual([false, true]);
+  expect([survivor?.node.leader, survivor?.kv.expectsLeader]).toEqual([0n, true]);
   await cluster.clock.advance(200);
   expect(survivor?.kv.expectsLeader).toBe(false);
 });

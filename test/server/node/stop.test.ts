@@ -224,12 +224,14 @@ describe('a leader whose disk is stuck', () => {
     const held = createDeferred<void>();
     cluster.probe(1n).beforeSync = () => held.promise;
     const code = codeOf(leader.kv.put(put('k', 'v')));
+    await cluster.clock.advance(9000);
+    expect(leader.node.status().role).toBe('leader');
     await cluster.clock.advance(1200);
     expect(leader.node.status().role).not.toBe('leader');
     cluster.probe(1n).beforeSync = () => undefined;
     held.resolve();
     await cluster.untilLeader();
-    expect(await cluster.run(code)).toBeUndefined();
+    expect(await cluster.run(code)).toBe('OUTCOME_UNKNOWN');
     await cluster.run(leader.kv.put(put('k', 'w')));
   });
 });

@@ -192,7 +192,7 @@ async function startMember({
     ...options,
   });
   await node.start();
-  if (voters === 1) await new Promise<void>((resolve) => node.onReadyChange((isReady) => isReady && resolve()));
+  if (voters === 1) await new Promise<void>((resolve) => node.health.onReadyChange((isReady) => isReady && resolve()));
   return { kv, leases, node, server };
 }
 

@@ -194,6 +194,16 @@ export interface LeaderView {
 export interface HeartbeatResponse {
   /** The `read_token` of the heartbeat. */
   readToken: bigint;
+  /** Absent from 0.3.0 and older, and while the follower installs a snapshot. */
+  delays: Delays | undefined;
+}
+
+/** A follower's own delays, with which the leader finds slow members. Consensus does not depend on them. */
+export interface Delays {
+  /** About the longest recent disk sync or event loop stall, in milliseconds. */
+  peakMs: number;
+  /** The mean duration of a sync while the disk stays slow, otherwise 0. */
+  slowSyncMs: number;
 }
 
 /** Announces that the receiver needs a snapshot before log replication can continue. */
@@ -204,6 +214,8 @@ export interface InstallSnapshot {
 
 /** Tells the receiver to start an election now. */
 export interface TimeoutNow {
+  /** True if the leader transfers its leadership because it is much slower than a majority. */
+  isSlow: boolean;
 }
 
 /** Requests the index that a follower must apply before it can serve a linearizable read. */
@@ -1399,7 +1411,7 @@ export const LeaderView: MessageFns<LeaderView> = {
 };
 
 function createBaseHeartbeatResponse(): HeartbeatResponse {
-  return { readToken: 0n };
+  return { readToken: 0n, delays: undefined };
 }
 
 export const HeartbeatResponse: MessageFns<HeartbeatResponse> = {
@@ -1409,6 +1421,9 @@ export const HeartbeatResponse: MessageFns<HeartbeatResponse> = {
         throw new globalThis.Error("value provided for field message.readToken of type uint64 too large");
       }
       writer.uint32(8).uint64(message.readToken);
+    }
+    if (message.delays !== undefined) {
+      Delays.encode(message.delays, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1434,6 +1449,14 @@ export const HeartbeatResponse: MessageFns<HeartbeatResponse> = {
             message.readToken = reader.uint64() as bigint;
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.delays = Delays.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1452,6 +1475,76 @@ export const HeartbeatResponse: MessageFns<HeartbeatResponse> = {
   fromPartial(object: DeepPartial<HeartbeatResponse>): HeartbeatResponse {
     const message = createBaseHeartbeatResponse();
     message.readToken = (object.readToken !== undefined && object.readToken !== null) ? BigInt(object.readToken) : 0n;
+    message.delays = (object.delays !== undefined && object.delays !== null)
+      ? Delays.fromPartial(object.delays)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseDelays(): Delays {
+  return { peakMs: 0, slowSyncMs: 0 };
+}
+
+export const Delays: MessageFns<Delays> = {
+  encode(message: Delays, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.peakMs !== 0) {
+      writer.uint32(9).double(message.peakMs);
+    }
+    if (message.slowSyncMs !== 0) {
+      writer.uint32(17).double(message.slowSyncMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Delays {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDelays();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.peakMs = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.slowSyncMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Delays>): Delays {
+    return Delays.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Delays>): Delays {
+    const message = createBaseDelays();
+    message.peakMs = object.peakMs ?? 0;
+    message.slowSyncMs = object.slowSyncMs ?? 0;
     return message;
   },
 };
@@ -1514,11 +1607,14 @@ export const InstallSnapshot: MessageFns<InstallSnapshot> = {
 };
 
 function createBaseTimeoutNow(): TimeoutNow {
-  return {};
+  return { isSlow: false };
 }
 
 export const TimeoutNow: MessageFns<TimeoutNow> = {
-  encode(_: TimeoutNow, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: TimeoutNow, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isSlow !== false) {
+      writer.uint32(8).bool(message.isSlow);
+    }
     return writer;
   },
 
@@ -1535,6 +1631,14 @@ export const TimeoutNow: MessageFns<TimeoutNow> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isSlow = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1550,8 +1654,9 @@ export const TimeoutNow: MessageFns<TimeoutNow> = {
   create(base?: DeepPartial<TimeoutNow>): TimeoutNow {
     return TimeoutNow.fromPartial(base ?? {});
   },
-  fromPartial(_: DeepPartial<TimeoutNow>): TimeoutNow {
+  fromPartial(object: DeepPartial<TimeoutNow>): TimeoutNow {
     const message = createBaseTimeoutNow();
+    message.isSlow = object.isSlow ?? false;
     return message;
   },
 };

@@ -260,6 +260,7 @@ export interface ClusterEvent {
    *   member-started      this member's process started
    *   leader-known        a leader was elected
    *   leader-lost         the leader was lost
+   *   leader-slow         the leader started a leadership transfer, because its disk or event loop is slow
    *   election-begun      this member started an election
    *   election-failed     this member did not win the election
    *   member-changed      a member was added, removed, updated or promoted

@@ -62,7 +62,7 @@ describe('Raft message codec', () => {
     const heartbeat = { $case: 'heartbeat', value: { commit: huge, readToken: 0n, view: undefined } } as const;
     expect(() => messageFromWire({ from: 1n, to: 2n, term: 3n, message: heartbeat })).toThrow(RangeError);
     expect(() =>
-      messageFromWire({ from: 1n, to: 2n, term: huge, message: { $case: 'timeoutNow', value: {} } }),
+      messageFromWire({ from: 1n, to: 2n, term: huge, message: { $case: 'timeoutNow', value: { isSlow: false } } }),
     ).toThrow(RangeError);
   });
 

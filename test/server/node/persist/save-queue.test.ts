@@ -123,7 +123,7 @@ describe("SaveQueue (batches a member's disk writes)", () => {
     expect(saved).toEqual([]);
     expect(saveQueue.isIdle).toBe(false);
     await store.succeed();
-    expect(saved).toEqual([{ saveId: 1, afterSave: [ack(1, 1)], snapshot: undefined }]);
+    expect(saved).toEqual([{ saveId: 1, mustSync: true, afterSave: [ack(1, 1)], snapshot: undefined }]);
     saveQueue.flush(8);
     expect(store.last).toEqual({
       kind: 'save',
