@@ -22,6 +22,7 @@ import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/mo
 import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
 export type { ServingState };
+export { READY_ELECTIONS } from '../node/health/serving.js';
 export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';
 export { estimateEventBytes as eventSize } from '../watch/event-run.js';
 export { STALL_CHECK_MS, STALLED_MS_MAX } from '../watch/watch-limits.js';
@@ -137,7 +138,7 @@ export interface Member {
   /** Whether this member is useful to clients now. It leaves `serving` about 0.6 election timeouts after a fault. */
   readonly servingState: ServingState;
   onServingChange(listener: (state: ServingState) => void): void;
-  /** Whether this member is serving and knows a leader. The gRPC health service reports this. */
+  /** Whether this member was serving within the last three election timeouts. gRPC health reports this. */
   readonly isReady: boolean;
   /**
    * Whether to accept a call with `hasleader: true`. The clients of a crashed leader reconnect during the early

@@ -1,55 +1,73 @@
 /**
- * Ends the streams that were opened with `hasleader: true` once this member has had no leader for three election
- * timeouts, so that their clients fail over to another member. All streams share one timer.
+ * Ends streams once this member has not been serving for three election timeouts, so that their clients fail over to
+ * another member. Streams that open later end after at most the same time. All streams share one timer.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { Member } from '../../member/member.js';
+import { type Member, READY_ELECTIONS } from '../../member/member.js';
 
-/** The number of election timeouts without a leader after which streams are ended, as in etcd. */
-const ELECTIONS = 3;
+type Source = Pick<Member, 'expectsLeader' | 'servingState' | 'onServingChange'>;
+
+interface Subscription {
+  readonly requiresLeader: boolean;
+  readonly end: (error: QuorateError) => void;
+}
 
 const noop = (): void => undefined;
 
 export class LeaderLoss {
-  readonly #member: Pick<Member, 'expectsLeader'>;
-  readonly #listeners = new Set<() => void>();
+  readonly #member: Source;
+  readonly #clock: Clock;
+  readonly #electionMs: number;
+  readonly #subscriptions = new Set<Subscription>();
   #timer: Timer | undefined;
   #isStopped = false;
 
-  constructor(member: Pick<Member, 'expectsLeader' | 'onReadyChange'>, clock: Clock, electionMs: number) {
+  constructor(member: Source, clock: Clock, electionMs: number) {
     this.#member = member;
-    member.onReadyChange((isReady) => {
-      this.#timer?.cancel();
-      this.#timer =
-        isReady || this.#isStopped ? undefined : clock.setTimer(() => this.#notify(), ELECTIONS * electionMs);
-    });
+    this.#clock = clock;
+    this.#electionMs = electionMs;
+    member.onServingChange(() => this.#updateTimer());
   }
 
   /**
-   * Calls `lost` at most once when the leader is lost, or synchronously if no leader is expected. Does nothing unless
-   * `requiresLeader` is true. Returns a function that unsubscribes.
+   * Calls `end` at most once. A stream that `requiresLeader` ends on a leaderless or lagging member, and synchronously if
+   * no leader is expected. A stream that only `followsChanges` ends on a lagging member, but outlasts the loss of the
+   * leader, as in etcd. Returns a function that unsubscribes.
    */
-  subscribe(requiresLeader: boolean, lost: (error: QuorateError) => void): () => void {
-    if (!requiresLeader) return noop;
-    const notify = (): void => lost(new QuorateError('NO_LEADER'));
-    if (!this.#member.expectsLeader) {
-      notify();
+  subscribe(requiresLeader: boolean, end: (error: QuorateError) => void, followsChanges = false): () => void {
+    if (!requiresLeader && !followsChanges) return noop;
+    if (requiresLeader && !this.#member.expectsLeader) {
+      end(new QuorateError('NO_LEADER'));
       return noop;
     }
-    this.#listeners.add(notify);
-    return () => void this.#listeners.delete(notify);
+    const subscription = { requiresLeader, end };
+    this.#subscriptions.add(subscription);
+    this.#updateTimer();
+    return () => void this.#subscriptions.delete(subscription);
   }
 
   /** Cancels the timer at shutdown. */
   stop(): void {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    this.#updateTimer();
   }
 
-  #notify(): void {
-    const listeners = [...this.#listeners];
-    this.#listeners.clear();
-    for (const listener of listeners) listener();
+  #updateTimer(): void {
+    if (this.#isStopped || this.#member.servingState === 'serving') {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    } else this.#timer ??= this.#clock.setTimer(() => this.#endStreams(), READY_ELECTIONS * this.#electionMs);
+  }
+
+  #endStreams(): void {
+    this.#timer = undefined;
+    const isLagging = this.#member.servingState === 'lagging';
+    for (const subscription of [...this.#subscriptions]) {
+      if (!isLagging && !subscription.requiresLeader) continue;
+      this.#subscriptions.delete(subscription);
+      // etcd's Go client cancels a watch after "no leader", but resumes it after any other UNAVAILABLE error.
+      subscription.end(isLagging ? new QuorateError('TIMEOUT', 'this member lags') : new QuorateError('NO_LEADER'));
+    }
   }
 }

@@ -65,12 +65,12 @@ export class ResponseWriter implements Pick<StreamReader, 'drained' | 'closed'> 
  */
 export function openStream(
   stream: MessageStream,
-  { guard, logger }: StreamDeps,
+  { guard, logger, followsChanges = false }: StreamDeps & { readonly followsChanges?: boolean },
   method: string,
   work: (writer: ResponseWriter, options: StreamOptions) => Promise<void>,
 ): ResponseWriter {
   const writer = new ResponseWriter(stream);
-  const unsubscribe = guard.subscribe(stream, (error) => writer.abort(error));
+  const unsubscribe = guard.subscribe(stream, (error) => writer.abort(error), { followsChanges });
   work(writer, { signal: writer.signal, caller: guard.callerOf(stream) })
     .then(
       () => stream.end(),

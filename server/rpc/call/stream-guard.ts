@@ -36,9 +36,10 @@ export class StreamGuard {
 
   /**
    * Calls `end` at most once, possibly synchronously, when the stream must end: the member is a learner, shuts down or
-   * lacks a required leader, or the user's login is no longer valid. Returns a function that unsubscribes.
+   * lacks a required leader, or the user's login is no longer valid. A stream that `followsChanges`, such as a watch,
+   * also ends on a lagging member. Returns a function that unsubscribes.
    */
-  subscribe(call: CallInfo, end: (error: QuorateError) => void): () => void {
+  subscribe(call: CallInfo, end: (error: QuorateError) => void, { followsChanges = false } = {}): () => void {
     const subscriptions: (() => void)[] = [];
     let isOver = false;
     const unsubscribeAll = (): void => {
@@ -52,7 +53,7 @@ export class StreamGuard {
     };
     if (this.#deps.member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
     if (!isOver) subscriptions.push(this.#deps.longCalls.subscribe(endOnce));
-    if (!isOver) subscriptions.push(this.#deps.leaderLoss.subscribe(call.requiresLeader, endOnce));
+    if (!isOver) subscriptions.push(this.#deps.leaderLoss.subscribe(call.requiresLeader, endOnce, followsChanges));
     if (!isOver) subscriptions.push(this.#subscribeToUser(call, endOnce));
     return unsubscribeAll;
   }

@@ -118,7 +118,7 @@ function serveObserve(deps: CoordinationDeps): void {
   deps.streams.serve(CoordinationDefinition, method, (stream) => {
     const request = createDeferred<Buffer>();
     let hasRequest = false;
-    const writer = openStream(stream, deps, method.name, async (responses, options) => {
+    const writer = openStream(stream, { ...deps, followsChanges: true }, method.name, async (responses, options) => {
       const { signal } = options;
       signal.throwIfAborted();
       signal.addEventListener('abort', () => request.reject(signal.reason), { once: true });

@@ -88,7 +88,7 @@ function leadershipFrom(leaderKey: LeaderKey | undefined): Leadership {
 function serveObserve(election: Election, deps: ElectionDeps): void {
   const { observe } = ElectionDefinition.methods;
   const serve = withRequest((stream, request) =>
-    openStream(stream, deps, observe.name, async (writer, options) => {
+    openStream(stream, { ...deps, followsChanges: true }, observe.name, async (writer, options) => {
       const { name } = decodeMessage(LeaderRequest, request);
       for await (const { revision, kv } of election.observe(byteStringFrom(name), options)) {
         const response = { header: headerToWire(deps.header(revision)), kv: keyValueToWire(kv) };

@@ -40,7 +40,7 @@ export function serveWatches({ streams, guard, fragmentBytes, watchCalls, ...dep
       },
     });
     watchCalls?.add(call);
-    unsubscribe = guard.subscribe(stream, (error) => call.end(error));
+    unsubscribe = guard.subscribe(stream, (error) => call.end(error), { followsChanges: true });
     return call;
   });
 }

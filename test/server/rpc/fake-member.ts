@@ -94,6 +94,7 @@ export class FakeMember implements Member, Admin {
 
   setReady(isReady: boolean): void {
     this.isReady = isReady;
+    this.setServing(isReady ? 'serving' : 'leaderless');
     for (const listener of this.#listeners) listener(isReady);
   }
 

@@ -250,14 +250,21 @@ describe('a watch stream with hasleader=true', () => {
   });
 
   it('stays open for three election timeouts after the leader is lost, and then fails', async () => {
-    const listeners: ((isReady: boolean) => void)[] = [];
-    const setReady = (isReady: boolean): void => listeners.forEach((listener) => listener(isReady));
+    const listeners: (() => void)[] = [];
+    let isServing = true;
+    const setReady = (isReady: boolean): void => {
+      isServing = isReady;
+      for (const listener of listeners) listener();
+    };
     const member = await serveMember();
     const server = await serveMember({
       member: Object.create(member.kv, {
         isLearner: { value: false },
         isReady: { value: true },
-        onReadyChange: { value: (listener: (isReady: boolean) => void) => listeners.push(listener) },
+        expectsLeader: { value: true },
+        onReadyChange: { value: () => undefined },
+        servingState: { get: () => (isServing ? 'serving' : 'leaderless') },
+        onServingChange: { value: (listener: () => void) => listeners.push(listener) },
       }) as Member,
       watches: member.kv,
     });
