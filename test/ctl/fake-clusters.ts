@@ -193,6 +193,17 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
       ],
     },
   }),
+  'a leader that was too slow': three({
+    b: {
+      events: [
+        {
+          agoMs: 5 * MINUTE_MS,
+          kind: 'leader-slow',
+          text: 'b started a leadership transfer to a, because its disk syncs took 600 ms',
+        },
+      ],
+    },
+  }),
   'leaders that come and go': three({
     b: {
       events: [50, 40, 30].map((minutes) => ({

@@ -24,6 +24,7 @@ export function loadFindings({ members, collectedAt }: ClusterView): readonly Fi
     ...members.map(busyProcess),
     ...peers.map((peer) => slowLink(peer, leader)),
     ...peers.map((peer) => lagging(peer, leader)),
+    ...members.map((member) => slowLeader(member, collectedAt)),
     elections(members, collectedAt),
     ...members.map(watchersBehind),
   ].filter((finding) => finding !== undefined);
@@ -53,7 +54,7 @@ function slowDisk({ name, report }: MemberView): Finding | undefined {
     headline: `the disk of ${shortName(name)} is slow`,
     subjects: memberSubjects(name),
     what: `the disk of ${name} ${isShortOfCpu ? 'looks slow, because its process is short of CPU' : 'is slow'}: sync latency in the last minute: ${timesText(report.syncs)}`,
-    effect: 'every write waits for the disks of a quorum; a leader steps down if a sync takes a second',
+    effect: 'every write waits for the disks of a quorum; a leader with a much slower disk transfers leadership',
     advice: isShortOfCpu
       ? `give the member more CPU. If that does not help, give it ${disk}`
       : `give the member ${disk}`,
@@ -99,6 +100,20 @@ function lagging(peer: PeerReport, leader: MemberView | undefined): Finding | un
     what: `${name} is ${how}`,
     effect: 'fault tolerance is reduced until the member has caught up',
     advice: 'wait. If the member does not catch up, check its disk and its link to the leader',
+  };
+}
+
+function slowLeader({ name, events }: MemberView, collectedAt: number): Finding | undefined {
+  const last = events.findLast(({ kind }) => kind === 'leader-slow');
+  if (last === undefined || last.wallTimeMs <= collectedAt - HOUR_MS) return undefined;
+  return {
+    level: 'hint',
+    code: 'slow-leader',
+    headline: `${shortName(name)} was too slow to lead`,
+    subjects: memberSubjects(name),
+    what: `in the last hour, ${last.text}`,
+    effect: 'writes were slow until the transfer, and will be slow again if the quorum needs this member',
+    advice: 'check the disk and the CPU of this member',
   };
 }
 
