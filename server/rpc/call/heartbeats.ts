@@ -24,7 +24,7 @@ const WIRE_STATES = {
 } as const;
 
 export interface HeartbeatsDeps {
-  readonly member: Pick<Member, 'servingState' | 'onServingChange' | 'expectsLeader' | 'onReadyChange'>;
+  readonly member: Pick<Member, 'servingState' | 'onServingChange' | 'expectsLeader'>;
   readonly memberId: bigint;
   readonly clock: Clock;
 }
@@ -55,9 +55,9 @@ export class Heartbeats {
     member.onServingChange(() => {
       for (const subscriber of this.#subscribers) subscriber.isOutdated = true;
       this.#send(this.#subscribers);
+      // A service must not start inside the node's loop, which reports this change.
+      if (this.#waiting.size > 0) clock.defer(() => this.#startWaiting());
     });
-    // A service must not start inside the node's loop, which reports this change.
-    member.onReadyChange((isReady) => isReady && this.#waiting.size > 0 && clock.defer(() => this.#startWaiting()));
   }
 
   /** Serves `stream` with `serve`, and adds heartbeats if its client requests them. `stream` must be a plain object. */
@@ -140,7 +140,7 @@ export class Heartbeats {
   }
 
   #startWaiting(): void {
-    for (const start of this.#waiting) start();
+    if (this.#isStopped || this.#deps.member.expectsLeader) for (const start of this.#waiting) start();
   }
 
   #scheduleTick(): void {
@@ -150,6 +150,8 @@ export class Heartbeats {
       this.#timer = undefined;
       if (this.#subscribers.size === 0) return;
       this.#scheduleTick();
+      // A short election does not change the serving state.
+      this.#startWaiting();
       const horizon = this.#tickedAt + HEARTBEAT_MS / 2;
       this.#send([...this.#subscribers].filter(({ dueAt }) => dueAt <= horizon));
     }, HEARTBEAT_MS);

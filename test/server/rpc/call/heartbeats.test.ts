@@ -13,7 +13,6 @@ function start() {
     servingState: 'serving' as ServingState,
     expectsLeader: true,
     onServingChange: (listener: (state: ServingState) => void) => listeners.push(() => listener(member.servingState)),
-    onReadyChange: (listener: (isReady: boolean) => void) => listeners.push(() => listener(member.expectsLeader)),
   };
   const heartbeats = new Heartbeats({ member, memberId: 1n, clock });
   const become = (servingState: ServingState) => {
@@ -31,7 +30,7 @@ function start() {
     const stream = { credentials, requiresLeader: true, write, pause: ignore, resume: ignore, end: ignore };
     return { sent, reader: heartbeats.serve(stream, serve), log: () => sent.map(({ at, state }) => `${at} ${state}`) };
   };
-  return { clock, heartbeats, become, open };
+  return { clock, member, heartbeats, become, open };
 }
 
 describe('Heartbeats', () => {
@@ -86,16 +85,18 @@ describe('Heartbeats', () => {
 
   it.each([
     ['an election', [1_000]],
+    ['an election that changes no state', [1_250]],
     ['a shutdown', [1_000]],
     ['a timeout', [3_000]],
     ['a close', []],
   ])('holds a stream that requires a leader until %s', async (event, expected) => {
-    const { clock, heartbeats, become, open } = start();
+    const { clock, member, heartbeats, become, open } = start();
     const servedAt: number[] = [];
     become('leaderless');
     const { reader } = open({ serve: () => (servedAt.push(clock.now()), IGNORING_READER) });
     await clock.advance(1_000);
     if (event === 'an election') become('serving');
+    if (event === 'an election that changes no state') member.expectsLeader = true;
     if (event === 'a shutdown') heartbeats.stop();
     if (event === 'a close') reader.closed();
     await clock.advance(5_000);
