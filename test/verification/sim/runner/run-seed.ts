@@ -3,6 +3,8 @@
  * on every machine. A violation is returned in the result, not thrown.
  */
 import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
+import { FailoverDrill } from '../failover/drill.js';
+import { isFailoverSeed } from '../plan/draw-failover.js';
 import { isFullStoreSeed } from '../plan/draw-full-store.js';
 import { drawPlan } from '../plan/draw-plan.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
@@ -33,8 +35,7 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
   if (plan.cronClients > 0) await loadParser();
   const world = new World(plan, options);
-  const usual = plan.recipeClients === undefined ? makeWorkload : makeRecipeWorkload;
-  const workload = (options.makeWorkload ?? usual)(plan, {
+  const workload = (options.makeWorkload ?? workloadFor(world))(plan, {
     random: streamOf(plan.seed, 'workload'),
     clock: { now: () => world.time.nowMs, setTimer: (callback, ms) => world.time.after(ms, callback) },
     targets: () => world.targets,
@@ -78,12 +79,18 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   return resultOf(world, workload);
 }
 
+function workloadFor(world: World): MakeWorkload {
+  if (isFailoverSeed(world.plan.seed)) return (_, deps) => new FailoverDrill(world, deps);
+  return world.plan.recipeClients === undefined ? makeWorkload : makeRecipeWorkload;
+}
+
 async function simulate(world: World, workload: Workload): Promise<void> {
   const { plan } = world;
   const faults = new Faults(world);
   for (let spare = 1; spare <= plan.spares; spare += 1) world.addHost(BigInt(plan.voters + spare));
   for (const host of world.hosts.values()) world.start(host);
   if (hasRefusals(plan)) await new Refusals(world).start(workload);
+  if (workload instanceof FailoverDrill) await workload.run();
   faults.start();
   new UserChanges(world).start();
   if (isFullStoreSeed(plan.seed)) startLateWrites(world);

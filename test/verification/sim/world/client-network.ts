@@ -89,6 +89,11 @@ export class ClientNetwork implements SdkDeps {
     if (plan.cronClients > 0) this.#repeat('partitionSymmetric', EVERY_MS.away, () => this.#cutAll());
   }
 
+  /** The running clients, for a drill that injects its own faults. */
+  get all(): readonly Pick<Client, 'process' | 'slowMs'>[] {
+    return [...this.#clients];
+  }
+
   addressOf(id: NodeId): string {
     return addressOfMember(id);
   }
@@ -313,13 +318,18 @@ class Client implements Transport {
   }
 
   connect(address: string): Connection {
+    const own = new WeakSet<Stream>();
     return {
       unary: () => {
         throw new Error('simulated SDK clients do not support unary calls');
       },
-      stream: (method, metadata, handler) => this.#stream(address, method, metadata, handler),
+      stream: (method, metadata, handler) => {
+        const stream = this.#stream(address, method, metadata, handler);
+        own.add(stream);
+        return stream;
+      },
       close: () => {
-        for (const stream of [...this.streams]) if (this.addressOf(stream) === address) stream.cancel();
+        for (const stream of [...this.streams]) if (own.has(stream)) stream.cancel();
       },
     };
   }

@@ -19,6 +19,7 @@ export class DiskConditions {
   readonly #full = new Set<NodeId>();
   readonly #writeErrors = new Set<NodeId>();
   readonly #syncErrors = new Set<NodeId>();
+  readonly #syncDelays = new Map<NodeId, () => number>();
   isFaulty = true;
 
   constructor(plan: Plan, counts: FaultCounts) {
@@ -29,6 +30,11 @@ export class DiskConditions {
   setFull(id: NodeId, isFull: boolean): void {
     if (isFull) this.#full.add(id);
     else this.#full.delete(id);
+  }
+
+  /** Makes a disk slow or hung: each of its syncs takes `delayMs()` longer. */
+  delaySyncs(id: NodeId, delayMs: () => number): void {
+    this.#syncDelays.set(id, delayMs);
   }
 
   failNextWrite(id: NodeId): void {
@@ -42,6 +48,7 @@ export class DiskConditions {
   heal(): void {
     this.isFaulty = false;
     this.#full.clear();
+    this.#syncDelays.clear();
     this.#writeErrors.clear();
     this.#syncErrors.clear();
   }
@@ -50,7 +57,7 @@ export class DiskConditions {
     const random = streamOf(this.#plan.seed, `disk ${id}`);
     return {
       writeMs: () => this.#latency(random, BASE_MS.write),
-      syncMs: () => this.#latency(random, BASE_MS.sync),
+      syncMs: () => this.#latency(random, BASE_MS.sync) + (this.#syncDelays.get(id)?.() ?? 0),
       readMs: () => this.#readLatency(random),
       writeError: () => this.#writeError(id),
       syncError: () => this.#syncError(id),

@@ -1,0 +1,115 @@
+/**
+ * Checks what the applications observe during one failure and after its repair. Deadlines count from the cluster's own
+ * recovery, so that they can be tight although the length of an election is random.
+ */
+import type { NodeId } from '../../../../server/raft/types.js';
+import { describeFailure, type Failure } from '../plan/draw-failover.js';
+import type { World } from '../world/world.js';
+import type { Application } from './application.js';
+
+/** How long a write, an event or an observation may be missing while a healthy majority has a leader. */
+const GAP_MS_MAX = { list: 2_000, balancer: 2_500 } as const;
+/** The same limit after a failure of all members, during which the clients have backed off. */
+const GAP_AFTER_OUTAGE_MS_MAX = 9_000;
+/** How long an event or an observation may be missing while `client.state` is `connected`. */
+const STALE_MS_MAX = 2_000;
+/** How long a bad member may remain the leader. */
+const BAD_LEADER_MS_MAX = 10_000;
+/** Split votes can leave a healthy majority without a leader for longer than this, which may cost a lease. */
+const ELECTION_MS_MAX = 4_500;
+/** Limits for one client, which has up to five long-lived streams. */
+const DIALS_MAX = 100;
+const SETTLED_CONNECTIONS_MAX = 8;
+
+export class FailureChecks {
+  readonly #world: World;
+  readonly #failure: Failure;
+  readonly #bad: NodeId | undefined;
+  readonly #startMs: number;
+  readonly #electionsBefore: number;
+  readonly #clients: readonly { readonly app: Application; readonly dialsBefore: number; disconnectedAtMs: number }[];
+  /** The last time at which the clients could not be expected to make progress. */
+  #unavailableAtMs: number;
+  #ledAtMs: number;
+  #isLossExcused: boolean;
+  #isRepaired = false;
+
+  constructor(world: World, apps: readonly Application[], failure: Failure, bad: NodeId | undefined) {
+    this.#world = world;
+    this.#failure = failure;
+    this.#bad = bad;
+    this.#startMs = this.#unavailableAtMs = this.#ledAtMs = world.time.nowMs;
+    this.#electionsBefore = world.checks.elections;
+    this.#clients = apps.map((app) => ({ app, dialsBefore: app.balancer.dials, disconnectedAtMs: 0 }));
+    this.#isLossExcused = this.#isOutage;
+  }
+
+  /** Reports a lost lease or a failed call, unless the cluster had no leader for too long. */
+  failed(check: string, message: string): void {
+    if (!this.#isLossExcused) this.#report(check, message);
+  }
+
+  repaired(): void {
+    this.#isRepaired = true;
+  }
+
+  sample(): void {
+    this.#sampleCluster();
+    const { nowMs } = this.#world.time;
+    for (const client of this.#clients) {
+      const { app } = client;
+      if (!app.isConnected) client.disconnectedAtMs = nowMs;
+      const usualMs = GAP_MS_MAX[app.route === 'endpoint list' ? 'list' : 'balancer'];
+      const gapMsMax = this.#isOutage ? GAP_AFTER_OUTAGE_MS_MAX : usualMs;
+      for (const [kind, { sinceMs }] of Object.entries(app.backlogs)) {
+        if (nowMs - Math.max(sinceMs, this.#unavailableAtMs) > gapMsMax)
+          this.#report(kind, `the ${kind} of ${app.name} has stalled for ${gapMsMax} ms in a healthy cluster`);
+        const staleMs = nowMs - Math.max(sinceMs, client.disconnectedAtMs);
+        if (kind !== 'write' && this.#bad !== undefined && staleMs > STALE_MS_MAX)
+          this.#report('stale', `${app.name} is connected, but its ${kind} has been stale for ${STALE_MS_MAX} ms`);
+      }
+      if (this.#isOutage && !this.#isRepaired && nowMs - Math.max(this.#startMs, client.disconnectedAtMs) > 3_000)
+        this.#report('stale', `${app.name} is connected to a cluster that is down`);
+    }
+  }
+
+  /** Checks the totals, once the clients have had time to settle after the repair. */
+  finish(): void {
+    const { kind, role } = this.#failure;
+    const elections = this.#world.checks.elections - this.#electionsBefore;
+    if (!this.#isOutage && elections > (role === 'leader' ? 2 : 0))
+      this.#report('leader-circles', `the leader has changed ${elections} times`);
+    for (const { app, dialsBefore } of this.#clients) {
+      const dials = app.balancer.dials - dialsBefore;
+      const { openConnections } = app.balancer;
+      if (dials > DIALS_MAX) this.#report('dials', `${app.name} has opened ${dials} streams`);
+      if (kind === 'paused clients' && dials > 0) this.#report('blame', `${app.name} has suspected a healthy member`);
+      if (!app.isConnected) this.#report('settled', `${app.name} is not connected`);
+      if (openConnections > SETTLED_CONNECTIONS_MAX)
+        this.#report('settled', `${app.name} keeps ${openConnections} connections`);
+    }
+  }
+
+  get #isOutage(): boolean {
+    return this.#failure.kind === 'no quorum' || this.#failure.kind === 'all frozen';
+  }
+
+  #sampleCluster(): void {
+    const { leader, running, time } = this.#world;
+    const isLed =
+      leader !== undefined &&
+      running.every(({ running: { node } }) => node.id === this.#bad || node.core.leader === leader.host.id);
+    const isBadLeader = isLed && leader.host.id === this.#bad && !this.#isRepaired;
+    const isGeneral = this.#bad === undefined && !this.#isRepaired;
+    if (!isLed || isBadLeader || isGeneral) this.#unavailableAtMs = time.nowMs;
+    if (isLed) this.#ledAtMs = time.nowMs;
+    this.#isLossExcused ||= time.nowMs - this.#ledAtMs > ELECTION_MS_MAX;
+    if (isBadLeader && time.nowMs - this.#startMs > BAD_LEADER_MS_MAX)
+      this.#report('handover', `m${this.#bad} still leads`);
+  }
+
+  #report(check: string, message: string): void {
+    const afterMs = Math.round(this.#world.time.nowMs - this.#startMs);
+    this.#world.report(`failover-${check}`, `${describeFailure(this.#failure)}, after ${afterMs} ms: ${message}`);
+  }
+}

@@ -1,0 +1,88 @@
+/** Injects the failures of a failover drill. */
+import type { Random } from '../../../../server/lib/random.js';
+import type { NodeId } from '../../../../server/raft/types.js';
+import { between } from '../../../../testing/virtual/draws.js';
+import type { SimProcess } from '../../../../testing/virtual/process.js';
+import type { Failure } from '../plan/draw-failover.js';
+import type { Incarnation } from '../world/host.js';
+import type { World } from '../world/world.js';
+
+/** Longer than the default TTL, so that a client that waits for the repair loses its lease. */
+export const FAILURE_MS = 14_000;
+/** The latency of a slow sync, and the length of one stall of a slow event loop. Neither causes an election timeout. */
+const SLOW_MS = { from: 300, to: 500 } as const;
+/** The latency of a slow client network in each direction. A renewal is then often overdue. */
+const SLOW_NETWORK_MS = { from: 900, to: 1_300 } as const;
+const CLIENT_PAUSE_MS = { from: 700, to: 2_000 } as const;
+/** How long a stalling process runs between two stalls. */
+const RUN_MS = { member: 2, client: 300 } as const;
+
+/** Resolves when the failure has been repaired, after FAILURE_MS. A failure without a role ignores `bad`. */
+export async function injectFailure(world: World, { kind }: Failure, bad: Incarnation, random: Random): Promise<void> {
+  const { id } = bad.host;
+  const ids = [...world.hosts.keys()];
+  const slowMs = between(random, SLOW_MS.from, SLOW_MS.to);
+  switch (kind) {
+    case 'crash':
+      world.end(bad, undefined, 'is killed');
+      await world.sleep(FAILURE_MS);
+      return world.start(bad.host);
+    case 'freeze':
+      return stall(world, [bad], FAILURE_MS, 0);
+    case 'all frozen':
+      return stall(world, world.running, FAILURE_MS, 0);
+    case 'slow event loop':
+      return stall(world, [bad], slowMs, RUN_MS.member);
+    case 'paused clients':
+      return stall(world, world.clients.all, between(random, CLIENT_PAUSE_MS.from, CLIENT_PAUSE_MS.to), RUN_MS.client);
+    case 'cut':
+      return cut(world, (from, to) => from === id || to === id);
+    case 'inbound cut':
+      return cut(world, (_, to) => to === id);
+    case 'outbound cut':
+      return cut(world, (from) => from === id);
+    case 'no quorum':
+      return cut(world, () => true);
+    case 'hung disk':
+      return delaySyncs(world, [id], Infinity);
+    case 'slow disk':
+      return delaySyncs(world, [id], slowMs);
+    case 'all disks slow':
+      return delaySyncs(world, ids, slowMs);
+    case 'slow network':
+      for (const client of world.clients.all) client.slowMs = between(random, SLOW_NETWORK_MS.from, SLOW_NETWORK_MS.to);
+      await world.sleep(FAILURE_MS);
+      for (const client of world.clients.all) client.slowMs = 0;
+  }
+}
+
+async function stall(
+  world: World,
+  owners: readonly { process: SimProcess }[],
+  ms: number,
+  runMs: number,
+): Promise<void> {
+  for (let leftMs = FAILURE_MS; leftMs > 0; leftMs -= ms + runMs) {
+    for (const { process } of owners) process.pause();
+    await world.sleep(Math.min(ms, leftMs));
+    for (const { process } of owners) process.resume();
+    await world.sleep(runMs);
+  }
+}
+
+async function cut(world: World, isCut: (from: NodeId, to: NodeId) => boolean): Promise<void> {
+  const ids = [...world.hosts.keys()];
+  const links = ids.flatMap((from) => ids.filter((to) => isCut(from, to)).map((to) => [from, to] as const));
+  for (const link of links) {
+    world.network.cut(...link);
+    world.streams.linkCut(...link);
+  }
+  await world.sleep(FAILURE_MS);
+  for (const link of links) world.network.reconnect(...link);
+}
+
+function delaySyncs(world: World, ids: readonly NodeId[], ms: number): Promise<void> {
+  const endMs = world.time.nowMs + FAILURE_MS;
+  for (const id of ids) world.conditions.delaySyncs(id, () => Math.max(0, Math.min(ms, endMs - world.time.nowMs)));
+  return world.sleep(FAILURE_MS);
+}

@@ -1,0 +1,60 @@
+/** Turns the plans of a range of seeds into failover drills: one failure at a time, in a cluster with default timeouts. */
+import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+import type { Plan } from './plan-types.js';
+
+export const FAILOVER_SEEDS = { from: 4_290_000_000, to: 4_291_000_000 } as const;
+
+const MEMBER_FAILURES = [
+  'crash',
+  'freeze',
+  'cut',
+  'inbound cut',
+  'outbound cut',
+  'hung disk',
+  'slow disk',
+  'slow event loop',
+] as const;
+const GENERAL_FAILURES = ['no quorum', 'all frozen', 'all disks slow', 'slow network', 'paused clients'] as const;
+
+export interface Failure {
+  readonly kind: (typeof MEMBER_FAILURES | typeof GENERAL_FAILURES)[number];
+  /** The role of the bad member. Undefined if the failure affects all members or all clients alike. */
+  readonly role?: 'leader' | 'follower';
+}
+
+export const FAILURES: readonly Failure[] = [
+  ...MEMBER_FAILURES.flatMap((kind) => (['leader', 'follower'] as const).map((role) => ({ kind, role }))),
+  ...GENERAL_FAILURES.map((kind) => ({ kind })),
+];
+
+export function isFailoverSeed(seed: number): boolean {
+  return seed >= FAILOVER_SEEDS.from && seed < FAILOVER_SEEDS.to;
+}
+
+/** Returns the failures of a run, in order. Consecutive seeds begin with each failure in turn. */
+export function drawFailures(seed: number): readonly [Failure, Failure] {
+  const first = FAILURES[(seed - FAILOVER_SEEDS.from) % FAILURES.length] as Failure;
+  return [first, pick(streamOf(seed, 'failures'), FAILURES)];
+}
+
+export function describeFailure({ kind, role }: Failure): string {
+  return role === undefined ? kind : `${kind} of a ${role}`;
+}
+
+export function withFailover(plan: Plan): Plan {
+  if (!isFailoverSeed(plan.seed)) return plan;
+  return {
+    ...plan,
+    voters: plan.voters === 5 ? 5 : 3,
+    spares: 0,
+    recipeClients: 3,
+    faultyMs: 0,
+    faults: {},
+    heartbeatMs: 100,
+    electionMs: 1_000,
+    applyPageEntriesMax: 64,
+    appendBytesMax: 64 * 1024,
+    inflightMessagesMax: 64,
+    snapshotCatchUpEntries: 100,
+  };
+}
