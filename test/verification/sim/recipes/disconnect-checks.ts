@@ -8,7 +8,7 @@ import type { ProcessArgs } from './recipe-process.js';
 /** Bounds on the rate of any clock, against true time. */
 const RATE = { min: 0.88, max: 1.12 } as const;
 
-export interface CheckedLeaseArgs extends Pick<ProcessArgs, 'deps' | 'findings' | 'tally'> {
+export interface CheckedLeaseArgs extends Pick<ProcessArgs, 'deps' | 'findings' | 'tally' | 'process'> {
   readonly proxy: KeepaliveProxy;
   readonly lease: Lease;
   /** Infinity for a lease without `releaseOnDisconnect`. */
@@ -21,6 +21,10 @@ export class CheckedLease {
   readonly graceMs: number;
   readonly #args: CheckedLeaseArgs;
   readonly #id: bigint;
+  /** The latest end of the lease that the client has reported, on the client's clock. */
+  #promisedUntil = -Infinity;
+  /** A true time before the newest renewal that the client has accepted. It ignores the streams that it has left. */
+  #renewedAfterMs = -Infinity;
 
   constructor(args: CheckedLeaseArgs) {
     this.#args = args;
@@ -40,55 +44,62 @@ export class CheckedLease {
     );
   }
 
-  /** A client that saw its bound stream break must not rely on the lease after the grace period, unless it has renewed. */
+  /** A client that saw all streams of a binding break must not rely on the lease after the grace period, unless it has renewed. */
   checkHeld(): void {
-    const graceStartMs = this.#args.deps.clock.now() - this.graceMs / RATE.min;
-    const isOver = this.#recent.some(
-      ({ hasEpoch, stream }) => hasEpoch && (stream.brokeAtMs ?? Infinity) < graceStartMs,
-    );
-    if (isOver && this.lease.remainingMs > 0) this.report('held', 'counts as held after its grace period');
+    const { deps, process } = this.#args;
+    const { remainingMs, ttlMs } = this.lease;
+    if (remainingMs <= 0) return;
+    this.#promisedUntil = Math.max(this.#promisedUntil, process.clock.now() + remainingMs);
+    this.#renewedAfterMs = Math.max(this.#renewedAfterMs, deps.clock.now() - (ttlMs - remainingMs) / RATE.min);
+    if (bindingEndMs(this.#recent, 'brokeAtMs') + this.graceMs / RATE.min < deps.clock.now())
+      this.report('held', 'counts as held after its grace period');
   }
 
-  /** A client may give up a live lease before its TTL only after a stream broke. */
+  /** A client may give up a live lease before its TTL only after all streams of a binding broke. */
   checkLoss(): void {
-    const { deps, tally } = this.#args;
-    // The response that reveals the end of the grace period or of the TTL has not renewed the lease for the client.
-    const isAccepted = ({ isAcknowledged, isIgnored }: SeenRenewal): boolean => isAcknowledged && !isIgnored;
-    const recent = this.#since(-2, isAccepted);
-    const renewed = recent.filter(isAccepted).length < 2 ? [] : recent;
-    if (this.ending !== undefined || deps.clock.now() >= this.#ttlEndMs(renewed) - this.lease.ttlMs / 100) return;
-    if (this.graceMs < Infinity && recent.some(({ stream }) => stream.brokeAtMs !== undefined))
-      tally.add('leases given up after a disconnect');
-    else this.report('lost', 'was given up although no stream broke');
+    const { process, tally } = this.#args;
+    if (this.ending !== undefined || process.clock.now() + 1 >= this.#promisedUntil) return;
+    const recent = this.#renewals.filter(({ sentAtMs }) => sentAtMs >= this.#renewedAfterMs);
+    if (bindingEndMs(recent, 'brokeAtMs') < Infinity) tally.add('leases given up after a disconnect');
+    else this.report('lost', 'was given up although each binding had an intact stream');
   }
 
-  /** A lease may expire before its TTL only a whole grace period after a close that no acknowledged renewal followed. */
+  /** A lease may expire before its TTL only a whole grace period after all streams of a recent binding were closed. */
   checkExpiry(): void {
     const { ending } = this;
     const recent = this.#recent;
     if (ending?.cause !== 'expired' || ending.atMs >= this.#ttlEndMs(recent)) return;
-    const closedAtMs = Math.min(...recent.map(({ stream }) => stream.closedAtMs ?? Infinity));
+    const closedAtMs = bindingEndMs(recent, 'closedAtMs');
     if (ending.atMs >= closedAtMs + this.graceMs / RATE.max) this.#args.tally.add('leases expired by a disconnect');
-    else this.report('early', `expired at ${ending.atMs} ms, but its stream was closed at ${closedAtMs} ms`);
+    else this.report('early', `expired at ${ending.atMs} ms, but its streams were closed at ${closedAtMs} ms`);
   }
 
   report(check: string, message: string): void {
     this.#args.findings.add(`disconnect-${check}`, `lease ${this.#id} with a grace of ${this.graceMs} ms ${message}`);
   }
 
-  /** The last acknowledged renewal and all later ones. */
+  get #renewals(): readonly SeenRenewal[] {
+    return this.#args.proxy.renewals.filter(({ lease }) => lease === this.#id);
+  }
+
+  /** The last acknowledged renewal with its copies on other streams, and all later renewals. */
   get #recent(): readonly SeenRenewal[] {
-    return this.#since(-1, ({ isAcknowledged }) => isAcknowledged);
+    const all = this.#renewals;
+    const last = all.findLast(({ isAcknowledged }) => isAcknowledged);
+    if (last === undefined) return all;
+    return all.filter(({ sentAtMs, sequence = 0n }) => sentAtMs >= last.sentAtMs && sequence >= (last.sequence ?? 0n));
   }
 
-  /** Returns the renewals from the matching one at `position` on, or all if there is no such renewal. */
-  #since(position: number, matches: (renewal: SeenRenewal) => boolean): readonly SeenRenewal[] {
-    const all = this.#args.proxy.renewals.filter(({ lease }) => lease === this.#id);
-    const first = all.filter(matches).at(position);
-    return first === undefined ? all : all.slice(all.indexOf(first));
+  #ttlEndMs(recent: readonly SeenRenewal[]): number {
+    const renewedAtMs = recent.find(({ isAcknowledged }) => isAcknowledged)?.sentAtMs ?? this.#args.requestedAtMs;
+    return renewedAtMs + this.lease.ttlMs / RATE.max;
   }
+}
 
-  #ttlEndMs([first]: readonly SeenRenewal[]): number {
-    return (first?.isAcknowledged ? first.sentAtMs : this.#args.requestedAtMs) + this.lease.ttlMs / RATE.max;
-  }
+/** Returns the first time at which `event` had happened to all streams that one renewal has bound, or Infinity. */
+function bindingEndMs(renewals: readonly SeenRenewal[], event: 'brokeAtMs' | 'closedAtMs'): number {
+  const ends = new Map<bigint | undefined, number>();
+  for (const { sequence, hasEpoch, stream } of renewals)
+    if (hasEpoch) ends.set(sequence, Math.max(ends.get(sequence) ?? 0, stream[event] ?? Infinity));
+  return Math.min(...ends.values());
 }

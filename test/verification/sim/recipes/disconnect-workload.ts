@@ -1,6 +1,6 @@
 /**
  * The workload of `releaseOnDisconnect`. SDK processes hold leases with and without the option, while a proxy closes
- * their keepalive streams on one side or on both, and lets members learn of a close late.
+ * one or all of their keepalive streams on one side or on both, and lets members learn of a close late.
  */
 import { isQuorateError } from '../../../../client/index.js';
 import { between, chance, pick } from '../workload/draw.js';
@@ -85,22 +85,25 @@ class Holder implements Process {
   /** Ends the process. Unless `isKilled`, its machine fails, and nothing closes its connections. */
   async end(isKilled: boolean): Promise<void> {
     this.quiet();
-    if (isKilled) this.#proxy.closeMemberSide(0);
+    if (isKilled) for (const stream of this.#proxy.intact) this.#proxy.closeMemberSide(stream, 0);
     this.#args.process.end();
   }
 
-  /** Kills the process. If it renews through a healthy member, its leases must end after their grace periods. */
+  /** Kills the process. If it renews through healthy members, its leases must end after their grace periods. */
   async proveHandover(targets: readonly Target[]): Promise<void> {
     const { deps, tally } = this.#args;
-    const { current, renewals } = this.#proxy;
-    const isServed = targets.some(({ id }) => deps.sdk.addressOf(id) === current?.address);
-    const isAnswered = renewals.every(({ stream, isAcknowledged }) => stream !== current || isAcknowledged);
-    const isBound = isServed && isAnswered && current?.inner.isIntact === true && !current.isOld;
+    const { open, renewals } = this.#proxy;
+    const healthy = targets.map(({ id }) => deps.sdk.addressOf(id));
+    const isServed = [...open].every(
+      ({ address, inner, isOld }) => healthy.includes(address) && inner.isIntact && !isOld,
+    );
+    const isAnswered = renewals.every(({ stream, isAcknowledged }) => !open.has(stream) || isAcknowledged);
+    const isBound = open.size > 0 && isServed && isAnswered;
     await this.end(true);
     await sleep(deps.clock, HANDOVER_MS_MAX);
     for (const held of this.#held) {
       if (!isBound || held.graceMs === Infinity || held.mayBeUnbound) continue;
-      tally.add('handovers checked after a kill');
+      tally.add(`handovers checked after a kill${open.size > 1 ? ', with a spare stream' : ''}`);
       if (held.ending === undefined) held.report('late', `has outlived its process by ${HANDOVER_MS_MAX} ms`);
     }
   }
@@ -133,8 +136,12 @@ class Holder implements Process {
       await sleep(deps.clock, between(random, 0, pauseMsMax));
       if (this.#isQuiet) return;
       const fault = pick(random, ['one-sided closes', 'two-sided closes', 'late notices'] as const);
-      if (!this.#proxy.closeMemberSide(fault === 'late notices' ? between(random, 0, NOTICE_LATE_MS_MAX) : 0)) continue;
-      if (fault !== 'one-sided closes') this.#proxy.current?.inner.notifyIfBroken();
+      const { intact } = this.#proxy;
+      if (intact.length === 0) continue;
+      for (const stream of chance(random, 50) ? intact : [pick(random, intact)]) {
+        this.#proxy.closeMemberSide(stream, fault === 'late notices' ? between(random, 0, NOTICE_LATE_MS_MAX) : 0);
+        if (fault !== 'one-sided closes') stream.inner.notifyIfBroken();
+      }
       this.#proxy.isNextOld = chance(random, 25);
       deps.trace(`the proxy of ${process.name} injects one of its ${fault}`);
       tally.add(`keepalive ${fault}`);
