@@ -1,6 +1,7 @@
 /**
  * Serves the keepalive, observe and watch streams of SDK clients with the real services, including protobuf encoding.
  */
+import { HEARTBEATS_HEADER } from '../../../../common/heartbeats.js';
 import type { CallStatus, Metadata as ClientMetadata } from '../../../../client/transport/transport.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import type { GrantMember } from '../../../../server/member/grant-member.js';
@@ -8,6 +9,7 @@ import type { Random } from '../../../../server/lib/random.js';
 import type { KvMember } from '../../../../server/member/kv-member.js';
 import type { LeaseMember } from '../../../../server/member/lease-member.js';
 import { requiresLeader } from '../../../../server/rpc/call/credentials.js';
+import type { Heartbeats } from '../../../../server/rpc/call/heartbeats.js';
 import { localStatus } from '../../../../server/rpc/call/in-process.js';
 import type { MessageStream, ServeStream, StreamReader } from '../../../../server/rpc/call/message-stream.js';
 import { MethodRegistry, StreamCalls } from '../../../../server/rpc/call/registry.js';
@@ -44,6 +46,7 @@ export interface SdkStreamsDeps extends SdkStreamsOptions {
   readonly process: SimProcess;
   readonly limiter: RequestLimiter;
   readonly longCalls: LongCalls;
+  readonly heartbeats: Heartbeats | undefined;
 }
 
 export class SdkStreams {
@@ -55,7 +58,7 @@ export class SdkStreams {
     this.#leaderLoss = new LeaderLoss(member, clock, electionMs);
     const guard = new StreamGuard({ member, longCalls, leaderLoss: this.#leaderLoss, auth: memberAuth });
     const methods = this.#methods;
-    const streams = new StreamCalls(methods, memberCallDeps.stats);
+    const streams = new StreamCalls(methods, memberCallDeps.stats, undefined, deps.heartbeats);
     const logger = silentLogger;
     const calls = new UnaryCalls({ methods, limiter, longCalls, member, ...memberCallDeps, clock, logger });
     serveLeases(calls, watched(leases, renewing), { streams, limiter, guard, logger });
@@ -75,6 +78,10 @@ export class SdkStreams {
   stop(): void {
     this.#leaderLoss.stop();
   }
+}
+
+export function credentialsOf(metadata: ClientMetadata): MessageStream['credentials'] {
+  return { ...noCredentials, wantsHeartbeats: HEARTBEATS_HEADER in metadata };
 }
 
 function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): LeaseMember {
@@ -97,7 +104,7 @@ function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): 
 
 /** Connects a service's stream to the simulated network. */
 class SimulatedStream implements MessageStream, ServedStream {
-  readonly credentials = noCredentials;
+  readonly credentials: MessageStream['credentials'];
   readonly requiresLeader: boolean;
   readonly #outlet: StreamOutlet;
   readonly #reader: StreamReader;
@@ -107,6 +114,7 @@ class SimulatedStream implements MessageStream, ServedStream {
   #isDisconnected = false;
 
   constructor(serve: ServeStream, metadata: ClientMetadata, outlet: StreamOutlet) {
+    this.credentials = credentialsOf(metadata);
     this.requiresLeader = requiresLeader(metadata);
     this.#outlet = outlet;
     this.#reader = serve(this);

@@ -6,13 +6,15 @@ import type { KvMember } from '../../../../server/member/kv-member.js';
 import type { LeaseMember } from '../../../../server/member/lease-member.js';
 import type { SessionMember } from '../../../../server/member/session-member.js';
 import { MEMBER } from '../../../../server/state/model/caller.js';
+import { Heartbeats } from '../../../../server/rpc/call/heartbeats.js';
+import type { MessageStream, ServeStream } from '../../../../server/rpc/call/message-stream.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
 import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { CallStats } from '../../../../server/stats/call-stats.js';
 import { MemberSessions } from '../../../../server/rpc/session/session-service.js';
 import type { ServedStream, StreamMember, StreamOutlet } from '../../../../testing/virtual/client-stream.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';
+import { credentialsOf, SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';
 
 const EXCHANGE = '/quorate.v1.Session/Exchange';
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
@@ -29,6 +31,7 @@ export interface SessionEndpointDeps {
   readonly beforeResponse: () => void;
   /** Undefined if the clients of this run open only session streams. */
   readonly streams: SdkStreamsOptions | undefined;
+  readonly hasHeartbeats: boolean;
 }
 
 export class SessionEndpoint implements StreamMember {
@@ -37,6 +40,7 @@ export class SessionEndpoint implements StreamMember {
   readonly #limiter = new RequestLimiter();
   readonly #longCalls = new LongCalls();
   readonly #exchanges: MemberSessions;
+  readonly #heartbeats: Heartbeats | undefined;
   readonly #streams: SdkStreams | undefined;
 
   constructor(deps: SessionEndpointDeps) {
@@ -55,24 +59,23 @@ export class SessionEndpoint implements StreamMember {
       logger: silentLogger,
       stats: new CallStats(),
     });
+    this.#heartbeats = deps.hasHeartbeats ? new Heartbeats({ member, memberId: sessions.memberId, clock }) : undefined;
     const streamDeps = { member, leases, grants, process: clock, limiter: this.#limiter, longCalls: this.#longCalls };
-    this.#streams = deps.streams && new SdkStreams({ ...streamDeps, ...deps.streams });
+    this.#streams = deps.streams && new SdkStreams({ ...streamDeps, ...deps.streams, heartbeats: this.#heartbeats });
   }
 
   open(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
     if (method !== EXCHANGE) return this.#openOther(method, metadata, outlet);
-    const sink = {
+    const stream: MessageStream = {
+      credentials: credentialsOf(metadata),
+      requiresLeader: false,
       write: (frame: Buffer) => outlet.write(frame),
       pause: () => outlet.pause(),
       resume: () => outlet.resume(),
       end: () => outlet.end(OK),
     };
-    const exchange = this.#exchanges.open(sink, MEMBER);
-    return {
-      receive: (frame) => exchange.receive(frame),
-      drained: () => exchange.drained(),
-      gone: () => exchange.close(),
-    };
+    const reader = this.#heartbeats?.serve(stream, this.#serveSession) ?? this.#serveSession(stream);
+    return { receive: (frame) => reader.message(frame), drained: () => reader.drained(), gone: () => reader.closed() };
   }
 
   beforeSend(): boolean {
@@ -84,8 +87,19 @@ export class SessionEndpoint implements StreamMember {
   stop(): void {
     void this.#limiter.close();
     this.#longCalls.stop();
+    this.#heartbeats?.stop();
     this.#streams?.stop();
   }
+
+  readonly #serveSession: ServeStream = (stream) => {
+    const exchange = this.#exchanges.open(stream, MEMBER);
+    return {
+      message: (frame) => exchange.receive(frame),
+      halfClosed: () => exchange.halfClosed(),
+      drained: () => exchange.drained(),
+      closed: () => exchange.close(),
+    };
+  };
 
   #openOther(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
     const served = this.#streams?.open(method, metadata, outlet);

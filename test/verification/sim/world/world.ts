@@ -33,6 +33,7 @@ import { KvEndpoint } from './kv-endpoint.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { hasSnapshotReplay } from '../plan/draw-snapshot-replay.js';
 import { isFailoverSeed } from '../plan/draw-failover.js';
+import { sendsHeartbeats } from '../plan/draw-heartbeats.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
@@ -495,7 +496,8 @@ export class World {
     const { electionMs } = this.plan;
     const streams =
       leaseHolders(this.plan) === 0 ? undefined : { renewing, electionMs, random: random('client watches') };
-    const sessions = new SessionEndpoint({ ...deps, leases, grants, sessions: memberSessions, streams });
+    const hasHeartbeats = incarnation.features.known > 0 && sendsHeartbeats(this.plan.seed, id);
+    const sessions = new SessionEndpoint({ ...deps, leases, grants, sessions: memberSessions, streams, hasHeartbeats });
     void node.fatal.then((fatal) => this.#fatal(incarnation, fatal));
     this.checks.starting(id, node);
     await node.start();
