@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment, installNode } from '../../harness/node-release.js';
+import { FAILOVER_SEEDS, FAILURES } from './plan/draw-failover.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
@@ -32,6 +33,7 @@ const BUSY_SEEDS = [
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
+const FAILOVER_RUNS = FAILURES.map((_, offset) => FAILOVER_SEEDS.from + offset);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
@@ -103,7 +105,7 @@ async function runSeeds(): Promise<void> {
   // Node.js 24 needs a third less CPU time than Node.js 20.
   const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
   await runMany({
-    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS])].map(drawPlan),
+    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS, ...FAILOVER_RUNS])].map(drawPlan),
     workers: 1,
     program: {
       ...(await simulatorProgram()),
@@ -153,6 +155,11 @@ describe('the simulated cluster', () => {
       RECIPE_RUNS.some((seed) => (resultOf(seed).counts[`recipe ${action} ok`] ?? 0) > 1);
     expect(ACTIONS.filter((action) => !isDone(action))).toEqual([]);
     expect(WORK_COUNTERS.filter((name) => !RECIPE_RUNS.some((seed) => name in resultOf(seed).counts))).toEqual([]);
+  });
+
+  it('keeps the leases, writes and watches of applications going through each kind of failure', () => {
+    expect(failuresOf(FAILOVER_RUNS)).toBe('');
+    expect(FAILOVER_RUNS.filter((seed) => (resultOf(seed).counts['failover puts'] ?? 0) < 50)).toEqual([]);
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

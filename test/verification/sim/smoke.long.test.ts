@@ -1,5 +1,6 @@
 /** The simulator seeds of the gate. sim.long.test.ts has the full suite. */
 import { expect, it } from 'vitest';
+import { FAILOVER_SEEDS } from './plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
@@ -33,6 +34,7 @@ it('the simulated cluster passes all checks with many faults, with many clients,
   const seeds = [
     ...[13, 16, 24, 34, 37, 41, 809, 2_734].map((offset) => 2_000_000_000 + offset),
     ...[0, 5_000_000].map((offset) => RECIPE_SEEDS.from + offset),
+    ...[2, 11].map((offset) => FAILOVER_SEEDS.from + offset),
   ];
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);
 });

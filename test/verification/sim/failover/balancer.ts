@@ -20,13 +20,15 @@ export class Balancer implements Transport {
   readonly isSingleCluster = true;
   /** The number of streams that the client has opened. Every new connection carries at least one. */
   dials = 0;
-  openConnections = 0;
+  openStreams = 0;
   readonly #route: Route;
   readonly #process: SdkProcess;
   readonly #random: Random;
   /** The members chosen since the last failure began, by kind of traffic. */
   readonly #chosen = new Map<string, readonly string[]>();
   #bad: string | undefined;
+  /** Whether the bad member is chosen as often as the bound allows. */
+  #isUnlucky = false;
 
   constructor(route: Route, process: SdkProcess, random: Random) {
     this.#route = route;
@@ -40,28 +42,39 @@ export class Balancer implements Transport {
 
   setBadMember(address: string | undefined): void {
     this.#bad = address;
+    this.#isUnlucky = this.#random.below(2) === 0;
     this.#chosen.clear();
   }
 
   connect(address: string): Connection {
     const backends: Connection[] = [];
-    this.openConnections += 1;
     return {
       unary: () => {
         throw new Error('the simulated balancer does not support unary calls');
       },
       stream: (method, metadata, handler) => {
         this.dials += 1;
+        this.openStreams += 1;
         const reused = this.#route === 'HTTP/2 balancer' ? undefined : backends[0];
         const backend = reused ?? this.#process.transport.connect(this.#choose(address, method));
         if (reused === undefined) backends.push(backend);
-        return backend.stream(method, metadata, handler);
+        return backend.stream(method, metadata, {
+          onMessage: (bytes) => this.#deliver(() => handler.onMessage(bytes)),
+          onEnd: (status) => {
+            this.openStreams -= 1;
+            this.#deliver(() => handler.onEnd(status));
+          },
+        });
       },
       close: () => {
-        this.openConnections -= 1;
         for (const backend of backends) backend.close();
       },
     };
+  }
+
+  /** After a pause, Node.js runs the overdue timers before it reads its sockets. A short delay gives the same order. */
+  #deliver(callback: () => void): void {
+    this.#process.clock.setTimer(callback, 1);
   }
 
   #choose(address: string, method: string): string {
@@ -73,7 +86,8 @@ export class Balancer implements Transport {
     const chosen = this.#chosen.get(traffic) ?? [];
     const isAllowed = (member: string): boolean =>
       (member === this.#bad ? chosen : chosen.slice(-REPEATS_MAX)).filter((one) => one === member).length < REPEATS_MAX;
-    const member = pick(this.#random, this.#process.addresses.filter(isAllowed));
+    const allowed = this.#process.addresses.filter(isAllowed);
+    const member = allowed.find((one) => this.#isUnlucky && one === this.#bad) ?? pick(this.#random, allowed);
     this.#chosen.set(traffic, [...chosen, member]);
     return member;
   }

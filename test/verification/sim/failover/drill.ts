@@ -5,9 +5,10 @@ import { Tally } from '../workload/tally.js';
 import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.js';
 import type { World } from '../world/world.js';
 import { Application, type ApplicationEvents } from './application.js';
+import { ApplicationChecks } from './application-checks.js';
 import { ROUTES } from './balancer.js';
-import { FailureChecks } from './failure-checks.js';
 import { injectFailure } from './failures.js';
+import { MemberChecks } from './member-checks.js';
 
 const SAMPLE_MS = 50;
 /** The range covers a renewal interval, so that a failure can begin at any point of it. */
@@ -20,7 +21,7 @@ export class FailoverDrill implements Workload {
   readonly #deps: WorkloadDeps;
   readonly #apps: readonly Application[];
   readonly #tally = new Tally();
-  #checks: FailureChecks | undefined;
+  #checks: ApplicationChecks | undefined;
 
   constructor(world: World, deps: WorkloadDeps) {
     this.#world = world;
@@ -68,7 +69,12 @@ export class FailoverDrill implements Workload {
       world.running.filter((one) => (one === world.leader) === (failure.role === 'leader')),
     );
     const bad = failure.role && member.host.id;
-    const checks = new FailureChecks(world, this.#apps, failure, bad);
+    const startMs = world.time.nowMs;
+    const elapsedMs = (): number => Math.round(world.time.nowMs - startMs);
+    const report = (check: string, message: string): void =>
+      world.report(`failover-${check}`, `${describeFailure(failure)}, after ${elapsedMs()} ms: ${message}`);
+    const memberChecks = new MemberChecks(world, failure, failure.role && member, report);
+    const checks = new ApplicationChecks(world, this.#apps, failure, bad, report);
     this.#checks = checks;
     this.#tally.add(`failover: ${describeFailure(failure)}`);
     this.#deps.trace(`the failure begins: ${describeFailure(failure)}${bad === undefined ? '' : `, m${bad}`}`);
@@ -79,7 +85,11 @@ export class FailoverDrill implements Workload {
       checks.repaired();
       endMs = world.time.nowMs + SETTLE_MS;
     });
-    for (; world.time.nowMs < endMs; await world.sleep(SAMPLE_MS)) checks.sample();
+    for (; world.time.nowMs < endMs; await world.sleep(SAMPLE_MS)) {
+      checks.sample();
+      if (endMs === Infinity) memberChecks.sample(elapsedMs());
+    }
+    memberChecks.finish();
     checks.finish();
   }
 }

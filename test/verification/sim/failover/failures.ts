@@ -1,5 +1,6 @@
 /** Injects the failures of a failover drill. */
 import type { Random } from '../../../../server/lib/random.js';
+import type { Raft } from '../../../../server/raft/raft.js';
 import type { NodeId } from '../../../../server/raft/types.js';
 import { between } from '../../../../testing/virtual/draws.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
@@ -8,12 +9,14 @@ import type { Incarnation } from '../world/host.js';
 import type { World } from '../world/world.js';
 
 /** Longer than the default TTL, so that a client that waits for the repair loses its lease. */
-export const FAILURE_MS = 14_000;
+const FAILURE_MS = 14_000;
 /** The latency of a slow sync, and the length of one stall of a slow event loop. Neither causes an election timeout. */
 const SLOW_MS = { from: 300, to: 500 } as const;
 /** The latency of a slow client network in each direction. A renewal is then often overdue. */
 const SLOW_NETWORK_MS = { from: 900, to: 1_300 } as const;
 const CLIENT_PAUSE_MS = { from: 700, to: 2_000 } as const;
+/** By this time, a member with a hung disk has unsaved entries. */
+const ELECTION_AFTER_MS = 2_000;
 /** How long a stalling process runs between two stalls. */
 const RUN_MS = { member: 2, client: 300 } as const;
 
@@ -44,11 +47,22 @@ export async function injectFailure(world: World, { kind }: Failure, bad: Incarn
     case 'no quorum':
       return cut(world, () => true);
     case 'hung disk':
-      return delaySyncs(world, [id], Infinity);
+      return delaySyncs(world, [id], () => Infinity);
+    case 'election beside a hung disk':
+      world.time.after(ELECTION_AFTER_MS, () => (world.leader?.running.node.core as Raft | undefined)?.stepDown());
+      return delaySyncs(world, [id], () => Infinity);
     case 'slow disk':
-      return delaySyncs(world, [id], slowMs);
+      return delaySyncs(world, [id], () => slowMs);
     case 'all disks slow':
-      return delaySyncs(world, ids, slowMs);
+      return delaySyncs(world, ids, () => slowMs);
+    case 'overload':
+      // The load slows down whichever member leads.
+      return delaySyncs(world, ids, (one) => (one === world.leader?.host.id ? slowMs : 0));
+    case 'lost renewals':
+      world.network.losesRenewalsOf = id;
+      await world.sleep(FAILURE_MS);
+      world.network.losesRenewalsOf = undefined;
+      return;
     case 'slow network':
       for (const client of world.clients.all) client.slowMs = between(random, SLOW_NETWORK_MS.from, SLOW_NETWORK_MS.to);
       await world.sleep(FAILURE_MS);
@@ -81,8 +95,9 @@ async function cut(world: World, isCut: (from: NodeId, to: NodeId) => boolean): 
   for (const link of links) world.network.reconnect(...link);
 }
 
-function delaySyncs(world: World, ids: readonly NodeId[], ms: number): Promise<void> {
+function delaySyncs(world: World, ids: readonly NodeId[], msOf: (id: NodeId) => number): Promise<void> {
   const endMs = world.time.nowMs + FAILURE_MS;
-  for (const id of ids) world.conditions.delaySyncs(id, () => Math.max(0, Math.min(ms, endMs - world.time.nowMs)));
+  for (const id of ids)
+    world.conditions.delaySyncs(id, () => Math.max(0, Math.min(msOf(id), endMs - world.time.nowMs)));
   return world.sleep(FAILURE_MS);
 }

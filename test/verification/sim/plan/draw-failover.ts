@@ -14,10 +14,18 @@ const MEMBER_FAILURES = [
   'slow disk',
   'slow event loop',
 ] as const;
-const GENERAL_FAILURES = ['no quorum', 'all frozen', 'all disks slow', 'slow network', 'paused clients'] as const;
+const FOLLOWER_FAILURES = ['lost renewals', 'election beside a hung disk'] as const;
+const GENERAL_FAILURES = [
+  'no quorum',
+  'all frozen',
+  'all disks slow',
+  'overload',
+  'slow network',
+  'paused clients',
+] as const;
 
 export interface Failure {
-  readonly kind: (typeof MEMBER_FAILURES | typeof GENERAL_FAILURES)[number];
+  readonly kind: (typeof MEMBER_FAILURES | typeof GENERAL_FAILURES | typeof FOLLOWER_FAILURES)[number];
   /** The role of the bad member. Undefined if the failure affects all members or all clients alike. */
   readonly role?: 'leader' | 'follower';
 }
@@ -25,6 +33,7 @@ export interface Failure {
 export const FAILURES: readonly Failure[] = [
   ...MEMBER_FAILURES.flatMap((kind) => (['leader', 'follower'] as const).map((role) => ({ kind, role }))),
   ...GENERAL_FAILURES.map((kind) => ({ kind })),
+  ...FOLLOWER_FAILURES.map((kind) => ({ kind, role: 'follower' }) as const),
 ];
 
 export function isFailoverSeed(seed: number): boolean {
@@ -32,9 +41,14 @@ export function isFailoverSeed(seed: number): boolean {
 }
 
 /** Returns the failures of a run, in order. Consecutive seeds begin with each failure in turn. */
-export function drawFailures(seed: number): readonly [Failure, Failure] {
+export function drawFailures(seed: number): readonly [Failure, ...Failure[]] {
   const first = FAILURES[(seed - FAILOVER_SEEDS.from) % FAILURES.length] as Failure;
-  return [first, pick(streamOf(seed, 'failures'), FAILURES)];
+  // After an overload, the leader is on probation and would rightly not hand over.
+  return first.kind === 'overload' ? [first] : [first, pick(streamOf(seed, 'failures'), FAILURES)];
+}
+
+export function isOutage({ kind }: Failure): boolean {
+  return kind === 'no quorum' || kind === 'all frozen';
 }
 
 export function describeFailure({ kind, role }: Failure): string {

@@ -46,6 +46,8 @@ export class SimNetwork extends VirtualNetwork {
   readonly #old: Envelope[] = [];
   /** Messages are lost, duplicated, delayed and replayed only while this is true. */
   isFaulty = true;
+  /** A follower whose lease requests do not reach the leader, although its Raft messages do. */
+  losesRenewalsOf: NodeId | undefined;
 
   constructor(plan: Plan, deps: NetworkDeps) {
     const random = streamOf(plan.seed, 'network');
@@ -64,7 +66,7 @@ export class SimNetwork extends VirtualNetwork {
       return;
     }
     this.#traceMessage('->', from, to, message);
-    if (link.cuts > 0) return;
+    if (link.cuts > 0 || (message.kind === 'leaseQuestions' && from === this.losesRenewalsOf)) return;
     const envelope = { from, to, message };
     this.#post(envelope, link);
     if (!this.isFaulty) return;
