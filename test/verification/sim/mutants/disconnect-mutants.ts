@@ -14,9 +14,16 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/lease/disconnects.ts',
-        find: 'newest?.epoch !== epoch || sequence < newest.sequence',
-        replace: 'newest !== undefined && sequence < newest.sequence',
+        find: 'newest === undefined || !epoch.startsWith(newest.epoch) || sequence < newest.sequence) return;',
+        replace: 'newest !== undefined && sequence < newest.sequence) return;',
       },
+      {
+        file: 'node/lease/disconnects.ts',
+        find: 'const stream = epoch.slice(newest.epoch.length);\n    newest.closed ??= stream;',
+        replace:
+          "const stream = epoch.split(PAIR_MARK)[1] ?? '';\n    const record = this.#newest.get(id) as NewestRenewal;\n    record.closed ??= stream;",
+      },
+      { file: 'node/lease/disconnects.ts', find: '=== newest.closed', replace: '=== record.closed' },
     ],
   },
   {
@@ -25,8 +32,8 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/lease/disconnects.ts',
-        find: 'binding.sequence;\n      this.#cancelGrace(id);',
-        replace: 'binding.sequence;',
+        find: 'closed = undefined;\n      this.#cancelGrace(id);',
+        replace: 'closed = undefined;',
       },
     ],
   },
@@ -82,10 +89,43 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
     hazard: 'The restart of a member costs a live client its lease.',
     replacements: [
       {
-        file: 'client/calls/stream/lease-keeper.ts',
-        find: 'if (status.quorateCode === undefined) for',
-        replace: 'for',
+        file: 'client/calls/stream/renewal-stream.ts',
+        find: 'if (quorateCode === undefined)',
+        replace: 'if (quorateCode === undefined || true)',
       },
     ],
+  },
+  {
+    name: 'one notice ends a pair',
+    hazard: 'The close of one stream ends a lease whose spare stream is intact.',
+    replacements: [
+      {
+        file: 'node/lease/disconnects.ts',
+        find: "if (stream !== '' && stream === newest.closed) return;",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'notices never end a pair',
+    hazard: 'A killed client with a spare stream keeps its lease for the whole TTL.',
+    replacements: [{ file: 'node/lease/disconnects.ts', find: 'newest.closed ??=', replace: 'newest.closed =' }],
+  },
+  {
+    name: 'notice of a pair outlives its renewal',
+    hazard: 'The closes of two streams of different renewals end a lease.',
+    replacements: [{ file: 'node/lease/disconnects.ts', find: 'newest.closed = undefined;', replace: '' }],
+  },
+  {
+    name: 'client starts its grace at one break of a pair',
+    focus: disconnectsWith('partitionSymmetric'),
+    hazard: 'A client gives up a lease that its spare stream still protects.',
+    replacements: [{ file: 'client/core/lease-binding.ts', find: 'streams.every(', replace: 'streams.some(' }],
+  },
+  {
+    name: 'client tracks only its newest binding',
+    focus: disconnectsWith('partitionSymmetric'),
+    hazard: 'The client misses a grace period that an earlier renewal has started.',
+    replacements: [{ file: 'client/core/lease-binding.ts', find: '[...this.#bonds, bond]', replace: '[bond]' }],
   },
 ];

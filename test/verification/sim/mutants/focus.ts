@@ -1,4 +1,5 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
+import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
@@ -64,6 +65,15 @@ export const MIRRORS: Focus = {
 export function disconnectsWith(...faults: readonly FaultKind[]): Focus {
   const needs: Condition = (plan) => plan.voters <= 3 && faultsUpTo(3)(plan) && strong(...faults)(plan);
   return { from: DISCONNECT_SEEDS_FROM, isNarrow: true, needs };
+}
+
+/** Failover drills of three members that begin with this failure. */
+export function failoverWith(kind: Failure['kind'], role?: Failure['role']): Focus {
+  const needs: Condition = ({ seed, voters }) => {
+    const [first] = drawFailures(seed);
+    return voters === 3 && first.kind === kind && first.role === role;
+  };
+  return { from: FAILOVER_SEEDS.from, isNarrow: true, needs };
 }
 
 export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {

@@ -2,10 +2,12 @@
 import { CRON_MUTANTS } from './cron-mutants.js';
 import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
 import { DISCONNECT_MUTANTS } from './disconnect-mutants.js';
+import { FAILOVER_MUTANTS } from './failover-mutants.js';
 import * as FOCUS from './focus.js';
 import { FULL_STORE_MUTANTS } from './full-store-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
 import { HASH_MUTANTS } from './hash-mutants.js';
+import { HEALTH_MUTANTS } from './health-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';
 import { LEVEL_MUTANTS } from './level-mutants.js';
 import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
@@ -32,6 +34,8 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(STATE_MUTANTS, FOCUS.REPLICATION),
   ...focused(LEASE_MUTANTS, FOCUS.LEASES),
   ...focused(DISCONNECT_MUTANTS, FOCUS.disconnectsWith()),
+  ...FAILOVER_MUTANTS,
+  ...HEALTH_MUTANTS,
   ...focused(LEVEL_MUTANTS, FOCUS.RELEASES),
   ...focused(MEMBERSHIP_MUTANTS, FOCUS.DISK_LOSS),
   ...focused(WATCH_MUTANTS, FOCUS.WATCHES),

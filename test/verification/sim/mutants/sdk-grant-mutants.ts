@@ -67,9 +67,9 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: KEPT_LEASE,
-        find: '    this.#unanswered.push(momentOf(this.#clock));\n',
+        find: '    const sent = momentOf(this.#clock);\n',
         replace:
-          '    this.#unanswered.push(momentOf(this.#clock));\n    this.#deadline.renewed(momentOf(this.#clock), this.ttlMs);\n',
+          '    const sent = momentOf(this.#clock);\n    this.#deadline.renewed(momentOf(this.#clock), this.ttlMs);\n',
       },
     ],
   },
@@ -104,9 +104,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: KEEPER,
-        find: '    this.#options.rotation.failed(this.#member);\n',
-        replace:
-          '    this.#options.rotation.failed(this.#member);\n    for (const lease of this.leases) lease.lose();\n',
+        find: 'this.#bound.forEach((lease) => lease.streamBroke(stream))',
+        replace: 'this.leases.forEach((lease) => stream && lease.lose())',
       },
     ],
   },
@@ -271,13 +270,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/calls/stream/observe-stream.ts',
-        find: '      if (observed.change <= this.#change) return;\n',
+        find: '    if (observed.change <= this.#change) return;\n',
         replace: '',
-      },
-      {
-        file: 'client/calls/stream/observe-stream.ts',
-        find: 'observeMessage(name, Math.max(0, this.#change))',
-        replace: 'observeMessage(name, 0)',
       },
     ],
   },

@@ -1,0 +1,117 @@
+/** Mutants of the SDK's liveness rule and failover. */
+import { failoverWith } from './focus.js';
+import type { FocusedMutant } from './mutant.js';
+
+const FAILOVER = 'client/calls/failover/failover.ts';
+const LINK = 'client/calls/failover/link.ts';
+const PACE = 'client/core/search-pace.ts';
+const RENEWALS = 'client/calls/stream/renewal-streams.ts';
+
+export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
+  {
+    name: 'failover ignores silence',
+    focus: failoverWith('freeze', 'follower'),
+    hazard: 'A client waits for a frozen member until the stream times out.',
+    replacements: [{ file: LINK, find: 'silentAt: 3,', replace: 'silentAt: Infinity,' }],
+  },
+  {
+    name: 'failover ignores the serving state',
+    focus: failoverWith('cut', 'follower'),
+    hazard: 'A client stays with a member that sends heartbeats but has no leader.',
+    replacements: [{ file: LINK, find: "this.#heartbeat?.state ?? 'serving'", replace: "'serving'" }],
+  },
+  {
+    name: 'failover ignores an overdue renewal',
+    focus: failoverWith('lost renewals', 'follower'),
+    hazard: 'A lease expires while its member reports that it is serving.',
+    replacements: [{ file: LINK, find: 'this.#isOverdue = isOverdue;', replace: 'this.#isOverdue &&= isOverdue;' }],
+  },
+  {
+    name: 'failover reuses the connection',
+    focus: failoverWith('cut', 'follower'),
+    hazard: 'Behind one address, each new stream reaches the bad member again.',
+    replacements: [
+      { file: FAILOVER, find: 'for (const { link } of this.#all) link.connection.pooled?.retire();', replace: '' },
+    ],
+  },
+  {
+    name: 'failover waits for each dial',
+    focus: failoverWith('freeze', 'follower'),
+    hazard: 'A dial that reaches the bad member again costs a whole timeout.',
+    replacements: [{ file: PACE, find: 'factor === 1 ? stepMs :', replace: 'factor === 1 ? 3_000 :' }],
+  },
+  {
+    name: 'failover does not back off',
+    focus: failoverWith('no quorum'),
+    hazard: 'Clients flood a cluster that has lost its quorum with connections.',
+    replacements: [{ file: PACE, find: 'return factor === 1 ?', replace: 'return factor >= 1 ?' }],
+  },
+  {
+    name: 'failover closes the old stream first',
+    focus: failoverWith('slow network'),
+    hazard: 'A false suspicion discards the responses that are on their way.',
+    replacements: [
+      {
+        file: FAILOVER,
+        find: 'this.#pace.dialed(clock.now(), isOutage);',
+        replace: 'this.#pace.dialed(clock.now(), isOutage);\n    this.#remove(this.#current);',
+      },
+    ],
+  },
+  {
+    name: 'failover keeps its candidates',
+    focus: failoverWith('no quorum'),
+    hazard: 'Every search leaves connections open.',
+    replacements: [
+      { file: FAILOVER, find: 'if (owner !== current && owner !== this.#wanted)', replace: 'if (owner.link.isClosed)' },
+    ],
+  },
+  {
+    name: 'failover counts a pause of the client as silence',
+    focus: failoverWith('paused clients'),
+    hazard:
+      'A client whose event loop has stalled suspects a healthy member, if one late check also counts as silence.',
+    replacements: [
+      {
+        file: 'client/calls/failover/patient-timer.ts',
+        find: 'const STALL_MS = 100;',
+        replace: 'const STALL_MS = Infinity;',
+      },
+      {
+        file: LINK,
+        find: 'checkMs: 150, probeAt: Infinity, silentAt: 3',
+        replace: 'checkMs: 450, probeAt: Infinity, silentAt: 1',
+      },
+    ],
+  },
+  {
+    name: 'failover is hidden from client.state',
+    focus: failoverWith('hung disk', 'follower'),
+    hazard: 'A client reports that it is connected while its watch is stale.',
+    replacements: [{ file: 'client/connect.ts', find: '? deps.openStreams.state :', replace: "? 'connected' :" }],
+  },
+  {
+    name: 'failover sends no renewal to a candidate',
+    focus: failoverWith('lost renewals', 'follower'),
+    hazard: 'A renewal that is stuck at the bad member is never repeated.',
+    replacements: [
+      {
+        file: 'client/calls/stream/lease-keeper.ts',
+        find: 'lease.isRenewing) this.#renew(lease, [stream]);',
+        replace: 'lease.isRenewing && this.#streams.main.length > 1) continue;',
+      },
+    ],
+  },
+  {
+    name: 'failover has no spare stream',
+    focus: failoverWith('crash', 'leader'),
+    hazard: 'The crash of the leader costs a live client its bound lease.',
+    replacements: [{ file: RENEWALS, find: 'if (!isWanted)', replace: 'if (!isWanted || true)' }],
+  },
+  {
+    name: 'failover accepts a spare stream to the same member',
+    focus: failoverWith('crash', 'leader'),
+    hazard: 'The crash of one member breaks both streams of a bound lease.',
+    replacements: [{ file: RENEWALS, find: ' && spare.heartbeat.memberId !== main.heartbeat?.memberId', replace: '' }],
+  },
+];

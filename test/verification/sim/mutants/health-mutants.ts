@@ -1,0 +1,94 @@
+/** Mutants of the rules by which a member reports its health and steps aside. */
+import { failoverWith } from './focus.js';
+import type { FocusedMutant } from './mutant.js';
+
+const HEARTBEATS = 'rpc/call/heartbeats.ts';
+const SERVING = 'node/health/serving.ts';
+const SLOW = 'node/health/slow-members.ts';
+
+export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
+  {
+    name: 'health: no periodic heartbeats',
+    focus: failoverWith('paused clients'),
+    hazard: 'Clients suspect every member whose stream is idle.',
+    replacements: [{ file: HEARTBEATS, find: 'dueAt <= horizon', replace: 'dueAt <= horizon && dueAt < 0' }],
+  },
+  {
+    name: 'health: heartbeats always report serving',
+    focus: failoverWith('cut', 'follower'),
+    hazard: 'Clients stay with a member that is cut off from its peers.',
+    replacements: [
+      { file: HEARTBEATS, find: 'WIRE_STATES[member.servingState]', replace: "WIRE_STATES[member && 'serving']" },
+    ],
+  },
+  {
+    name: 'health: follower ignores a one-way cut',
+    focus: failoverWith('outbound cut', 'follower'),
+    hazard: 'A follower accepts writes that it cannot forward.',
+    replacements: [{ file: SERVING, find: 'isCutOff ? -Infinity', replace: 'isCutOff && false ? -Infinity' }],
+  },
+  {
+    name: 'health: follower ignores a silent leader',
+    focus: failoverWith('inbound cut', 'follower'),
+    hazard: 'A follower that receives no entries keeps its watchers.',
+    replacements: [
+      { file: SERVING, find: '!this.#isRecent(this.#contactAt)', replace: 'this.#contactAt === -Infinity' },
+    ],
+  },
+  {
+    name: 'health: follower ignores its lag',
+    focus: failoverWith('hung disk', 'follower'),
+    hazard: 'A follower with a hung disk keeps its watchers.',
+    replacements: [{ file: SERVING, find: 'lagMs >= lagMsMax', replace: 'lagMs >= 100 * lagMsMax' }],
+  },
+  {
+    name: 'health: follower ignores its slow disk',
+    focus: failoverWith('slow disk', 'follower'),
+    hazard: 'A follower that delays every event stays ready.',
+    replacements: [{ file: SERVING, find: ' || this.#view?.hasSlowDisk === true', replace: '' }],
+  },
+  {
+    name: 'health: election makes members unready',
+    focus: failoverWith('freeze', 'leader'),
+    hazard: 'A balancer removes all members during a normal election.',
+    replacements: [
+      { file: SERVING, find: '< READY_ELECTIONS * this.#options.electionMs', replace: '< this.#options.heartbeatMs' },
+    ],
+  },
+  {
+    name: 'health: lagging member keeps its streams',
+    focus: failoverWith('hung disk', 'follower'),
+    hazard: "The watches of etcd's clients stall until the disk is repaired.",
+    replacements: [{ file: 'rpc/call/leader-loss.ts', find: '!isLagging && !subscription', replace: '!subscription' }],
+  },
+  {
+    name: 'health: leader with a slow disk stays',
+    focus: failoverWith('slow disk', 'leader'),
+    hazard: 'One slow disk delays all writes.',
+    replacements: [{ file: SLOW, find: 'this.#disk.sustainedMs(now)', replace: 'Number(0)' }],
+  },
+  {
+    name: 'health: leader with a slow event loop stays',
+    focus: failoverWith('slow event loop', 'leader'),
+    hazard: 'One overloaded machine delays all requests.',
+    replacements: [{ file: SLOW, find: 'this.#eventLoop.sustainedMs(now)', replace: 'Number(0)' }],
+  },
+  {
+    name: 'health: leader hands over to an equally slow member',
+    focus: failoverWith('all disks slow'),
+    hazard: 'An election adds to the delay when all disks are slow.',
+    replacements: [{ file: SLOW, find: '* SLOWER_FACTOR <= delayMs', replace: '/ SLOWER_FACTOR <= delayMs' }],
+  },
+  {
+    name: 'health: successor of a slow leader has no probation',
+    focus: failoverWith('overload'),
+    hazard: 'Leadership circles under a load that slows down any leader.',
+    replacements: [{ file: SLOW, find: 'PROBATION_ELECTIONS = 15', replace: 'PROBATION_ELECTIONS = 0' }],
+  },
+  {
+    name: 'health: member with a hung disk campaigns',
+    focus: failoverWith('election beside a hung disk', 'follower'),
+    hazard: 'A member that cannot request votes raises its term, and aborts the pre-votes of the others.',
+    replacements: [{ file: 'raft/candidate.ts', find: ' && core.log.stableIndex === core.log.lastIndex', replace: '' }],
+  },
+];
