@@ -29,7 +29,7 @@ export class MemberSessions implements SessionSource {
 export function serveSessions(
   streams: StreamCalls,
   source: SessionSource,
-  auth: Pick<AuthMember, 'callerOf' | 'onCallerRevoked'>,
+  auth: Pick<AuthMember, 'allow' | 'callerOf' | 'onCallerRevoked'>,
 ): void {
   streams.serve(SessionDefinition, SessionDefinition.methods.exchange, (stream) => {
     let caller: Caller;
@@ -41,10 +41,13 @@ export function serveSessions(
       return IGNORING_READER;
     }
     const exchange = source.open(stream, caller, stream.credentials);
-    const unsubscribe = auth.onCallerRevoked(caller, (error) => {
+    const end = (error: unknown): void => {
       exchange.close();
       stream.end(wireStatusOf(error));
-    });
+    };
+    const unsubscribe = auth.onCallerRevoked(caller, end);
+    // Streams that never log in must not use up the member's heartbeats.
+    if (stream.credentials.wantsHeartbeats === true) auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
     return {
       message: (frame) => exchange.receive(frame),
       halfClosed: () => exchange.halfClosed(),
