@@ -31,8 +31,8 @@ export class LeaseBinding<Stream extends object> {
   #acknowledged = 0n;
   /** The epoch in the response to the newest acknowledged renewal, or '' if it had none. */
   #epoch = '';
-  /** The streams on which a member has returned an epoch. */
-  readonly #bindable = new WeakSet<Stream>();
+  /** Whether the last response on a stream had an epoch. */
+  readonly #bindable = new WeakMap<Stream, boolean>();
   readonly #broken = new WeakSet<Stream>();
   /** The renewals that can still start the grace period, oldest first. Each acknowledgment removes the older ones. */
   #bonds: readonly Bond<Stream>[] = [];
@@ -58,6 +58,8 @@ export class LeaseBinding<Stream extends object> {
 
   /** Returns whether the lease needs a renewal now to be bound to `current`, the main and the spare stream. */
   isOutdated(current: readonly Stream[]): boolean {
+    // Each renewal through a member that cannot bind the lease changes the epoch, so renewing at once would never end.
+    if (!this.isBroken && current.some((stream) => this.#bindable.get(stream) === false)) return false;
     const streams = this.#choose(current);
     const last = this.#bonds.at(-1);
     // Without a stream to bind to, a renewal fetches the first epoch or releases the previous streams.
@@ -80,8 +82,7 @@ export class LeaseBinding<Stream extends object> {
 
   /** Handles the response on `stream` to the renewal `sequence`. */
   answered(stream: Stream, sequence: bigint, epoch: string | undefined): BindingState {
-    if (epoch === undefined) this.#bindable.delete(stream);
-    else this.#bindable.add(stream);
+    this.#bindable.set(stream, epoch !== undefined);
     if (sequence < this.#acknowledged) return 'pending';
     this.#acknowledged = sequence;
     this.#epoch = epoch ?? '';
@@ -97,6 +98,6 @@ export class LeaseBinding<Stream extends object> {
 
   #choose(current: readonly Stream[]): readonly Stream[] {
     if (this.#epoch === '') return [];
-    return current.filter((stream) => this.#bindable.has(stream)).slice(0, this.allowsPair ? 2 : 1);
+    return current.filter((stream) => this.#bindable.get(stream)).slice(0, this.allowsPair ? 2 : 1);
   }
 }

@@ -135,7 +135,7 @@ export class FaultyNetwork implements Transport {
           onOver: (over) => this.#streams.delete(over),
         });
         if (server === undefined) stream.end(REFUSED);
-        else stream.join((toClient) => server.stream(method, metadata, toClient));
+        else stream.join((toClient) => server.stream(method, metadata, { ...toClient, isDisconnected: () => false }));
         this.#streams.add(stream);
         own.add(stream);
         return stream;

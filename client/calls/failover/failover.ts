@@ -6,7 +6,7 @@ import { ReconnectBackoff } from '../../core/backoff.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import { QUICK_DIALS, SearchPace } from '../../core/search-pace.js';
 import type { Timer } from '../../lib/clock.js';
-import type { Metadata } from '../../transport/transport.js';
+import type { MemberConnection, Metadata } from '../../transport/transport.js';
 import type { CallerOptions, ClientState } from '../caller.js';
 import { codeOfEnd, describeEnd, type LinkEnd } from './link-end.js';
 import { Link, type LinkReader, type LinkState, OPEN_TIMEOUT_MS } from './link.js';
@@ -21,6 +21,8 @@ const OPEN_TIMEOUT_MS_MAX = 24_000;
 const QUICK_FAILURE_MS = 500;
 /** After QUICK_DIALS refusals in a row, only every so many replace the connection. */
 const REFUSALS_PER_CONNECTION = 8;
+/** The errors with which a member ends a stream that has waited for a leader. */
+const ELECTION_CODES: ReadonlySet<string> = new Set(['NO_LEADER', 'TIMEOUT']);
 
 /** A link replaces one of a lower rank, provided that its member has a leader. */
 const RANKS: Readonly<Record<LinkState, number>> = {
@@ -74,6 +76,12 @@ export interface FailoverHooks<Owner> {
   onLoginFailed?(error: QuorateError): void;
   /** Returns a limit for the delay before the next link, for a stream that has a deadline of its own. */
   delayMsMax?(hasLinks: boolean): number;
+}
+
+interface OpenOptions {
+  readonly isWanted?: boolean;
+  /** The connection of a link that the new one continues. Default: the pool's current connection. */
+  readonly connection?: MemberConnection;
 }
 
 export class Failover<Owner extends LinkOwner> {
@@ -141,11 +149,11 @@ export class Failover<Owner extends LinkOwner> {
     this.#reconnect();
   }
 
-  /** Opens a link to `member` that becomes current when it is ready and serving, even if the current link is serving. */
+  /** Moves to `member` once a link to it is ready and serving, even from a serving link. Cancels an earlier move. */
   moveTo(member: string): void {
     if (this.#wanted?.link.member === member) return;
     this.#remove(this.#wanted);
-    this.#open(member, true);
+    if (member !== this.#current?.link.member) this.#open(member, { isWanted: true });
   }
 
   /** Records a successful request, so that the next failure reconnects immediately. */
@@ -154,7 +162,7 @@ export class Failover<Owner extends LinkOwner> {
     this.#refusals = 0;
   }
 
-  #open(member = this.#options.rotation.current, isWanted = false): void {
+  #open(member = this.#options.rotation.current, { isWanted = false, connection }: OpenOptions = {}): void {
     const { rotation, connectionTo, tokens, clock } = this.#options;
     const { method, metadata } = this.#hooks;
     this.#cancelReconnect();
@@ -166,7 +174,7 @@ export class Failover<Owner extends LinkOwner> {
       member,
       method,
       clock,
-      connection: connectionTo(member),
+      connection: connection ?? connectionTo(member),
       metadata: { ...credentials, ...metadata },
       openTimeoutMs: Math.min(OPEN_TIMEOUT_MS_MAX, OPEN_TIMEOUT_MS * 2 ** rounds),
       onChange: () => this.#update(),
@@ -176,17 +184,26 @@ export class Failover<Owner extends LinkOwner> {
     link.reader = owner;
     this.#all = [...this.#all, owner];
     if (isWanted) this.#wanted = owner;
-    if (this.#waitingSince !== undefined) this.#waitingSince = openedAt;
+    if (this.#waitingSince !== undefined && connection === undefined) this.#waitingSince = openedAt;
     this.#hooks.onOpened?.(owner);
     this.#update();
   }
 
-  /** Closes a link if there are too many. It spares the oldest unanswered one, whose handshake may only be slow. */
+  /**
+   * Closes a link if there are too many, preferably a second one to the same member. It spares the oldest unanswered
+   * link, whose handshake may only be slow.
+   */
   #makeRoom(): void {
     const candidates = this.#all.filter((owner) => owner !== this.#current);
     if (candidates.length < CANDIDATES_MAX) return;
     const [oldest, next] = candidates.filter(({ link }) => link.state === 'opening');
-    this.#remove(next ?? candidates.find((owner) => owner !== oldest));
+    const duplicate = candidates.find(({ link }) => this.#isDuplicate(link));
+    this.#remove(duplicate ?? next ?? candidates.find((owner) => owner !== oldest));
+  }
+
+  #isDuplicate(link: Link): boolean {
+    const id = link.heartbeat?.memberId;
+    return id !== undefined && this.#all.some((other) => other.link !== link && other.link.heartbeat?.memberId === id);
   }
 
   #remove(owner: Owner | undefined): void {
@@ -202,17 +219,27 @@ export class Failover<Owner extends LinkOwner> {
     const wasCurrent = owner === this.#current;
     const code = codeOfEnd(end);
     this.#remove(owner);
-    this.#options.rotation.failed(link.member, describeEnd(end), isQuick);
+    const { rotation } = this.#options;
+    // While other links are open, `#search` decides when to go on from a sole endpoint to the advertised addresses.
+    if (rotation.addresses.length > 1 || this.#all.length === 0)
+      rotation.failed(link.member, describeEnd(end), isQuick);
     if (!isQuick && link.state === 'opening') this.#openTimeouts += 1;
     this.#hooks.onEnd(owner, end, wasCurrent);
     if (!this.#isRunning) return;
     if (code === 'INVALID_AUTH_TOKEN') this.#replaceToken(link, token);
+    else if (ELECTION_CODES.has(code) && !isQuick && link.state === 'leaderless') this.#awaitElection(link);
     else if (code !== 'SESSION_EXPIRED' && code !== 'PERMISSION_DENIED') {
       this.#refusals += 1;
       if (!isQuick || this.#refusals <= QUICK_DIALS || this.#refusals % REFUSALS_PER_CONNECTION === 0)
         link.connection.pooled?.retire();
     }
     this.#update();
+  }
+
+  /** Keeps one link to each member without a leader, which reports the end of the election at once, despite the backoff. */
+  #awaitElection(link: Link): void {
+    if (!this.#isDuplicate(link) && !this.#all.some(isServing))
+      this.#open(link.member, { connection: link.connection });
   }
 
   /** Logs in on the connection that has rejected `token`, because any other may lead to the bad member. */
@@ -310,7 +337,8 @@ export class Failover<Owner extends LinkOwner> {
     const tried = this.#all.find(({ link }) => link.member === rotation.current)?.link;
     // A failure with a reason lets the rotation go on from a sole endpoint to the advertised addresses.
     const isHopeless = this.#pace.dials >= QUICK_DIALS && !isOutage;
-    if (tried !== undefined) rotation.failed(tried.member, isHopeless ? PROBLEMS[tried.state] : undefined, isHopeless);
+    if (tried !== undefined && rotation.isInterleaved !== true)
+      rotation.failed(tried.member, isHopeless ? PROBLEMS[tried.state] : undefined, isHopeless);
     for (const { link } of this.#all) link.connection.pooled?.retire();
     if (this.#logins > 0) connectionTo(rotation.current).pooled?.retire();
     this.#pace.dialed(clock.now(), isOutage);

@@ -19,6 +19,8 @@ const WITH_HEARTBEATS = { checkMs: 150, probeAt: Infinity, silentAt: 3, failAt: 
 const WITHOUT_HEARTBEATS = { checkMs: 1_000, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
 /** The default time for the member's first message, including the connection's handshakes. */
 export const OPEN_TIMEOUT_MS = 3_000;
+/** How long only heartbeats may arrive while a response is pending, as when a proxy stalls the requests. */
+const RESPONSE_MS_MAX = 3_500;
 /** Up to this many bytes count as control frames, such as pings, and not as a part of a large message. */
 const CONTROL_BYTES_MAX = 1_024;
 /** The slowest upload for which the deadline after a request allows: 50 kB/s. */
@@ -27,7 +29,7 @@ const UPLOAD_BYTES_PER_MS = 50;
 /**
  * - `opening`: the member has sent nothing yet.
  * - `silent`: a message is late.
- * - `overdue`: the deadline of `Link.expectBy` has passed.
+ * - `overdue`: the member is alive, but a response is late.
  * - The other states are those that the member reports.
  */
 export type LinkState = Heartbeat['state'] | 'opening' | 'silent' | 'overdue';
@@ -65,6 +67,7 @@ export class Link {
   readonly member: string;
   readonly connection: MemberConnection;
   readonly #options: LinkOptions;
+  readonly #openTimeoutMs: number;
   readonly #stream: Stream;
   readonly #checkTimer: PatientTimer;
   readonly #overdueTimer: PatientTimer;
@@ -74,6 +77,9 @@ export class Link {
   #silentChecks = 0;
   /** The connection's bytes outside complete messages at the last check. Undefined if a message has arrived since. */
   #partialBytes: number | undefined;
+  /** For how long only heartbeats have arrived while a response was pending, and when the last of them arrived. */
+  #unansweredMs = 0;
+  #unansweredAt = Infinity;
   #isOverdue = false;
   #isReady = false;
   #isClosed = false;
@@ -82,9 +88,10 @@ export class Link {
   constructor(options: LinkOptions) {
     const { member, connection, method, clock, openTimeoutMs = OPEN_TIMEOUT_MS } = options;
     this.#options = options;
+    this.#openTimeoutMs = openTimeoutMs;
     this.member = member;
     this.connection = connection;
-    this.#checkTimer = new PatientTimer(clock, () => this.#check(openTimeoutMs));
+    this.#checkTimer = new PatientTimer(clock, () => this.#check());
     this.#overdueTimer = new PatientTimer(clock, () => this.#setOverdue(true));
     this.#checkTimer.set(clock.now() + openTimeoutMs);
     const metadata = { ...options.metadata, [HEARTBEATS_HEADER]: 'true' };
@@ -102,7 +109,8 @@ export class Link {
     if (!this.#hasResponded) return 'opening';
     if (this.#silentChecks >= this.#rule.silentAt) return 'silent';
     const reported = this.#heartbeat?.state ?? 'serving';
-    return this.#isOverdue && reported === 'serving' ? 'overdue' : reported;
+    const isOverdue = this.#isOverdue || this.#unansweredMs >= RESPONSE_MS_MAX;
+    return isOverdue && reported === 'serving' ? 'overdue' : reported;
   }
 
   /** The member's latest heartbeat, or undefined if it has sent none. */
@@ -134,11 +142,8 @@ export class Link {
 
   /** Sends a message, and calls `done` when the stream can take the next one, unless the link has closed. */
   send(bytes: Uint8Array, done?: () => void): void {
-    if (this.#heartbeat !== undefined && !this.#hasSentSinceMessage && !this.#isClosed) {
-      this.#hasSentSinceMessage = true;
-      const dueAt = this.#options.clock.now() + HEARTBEAT_MS + bytes.length / UPLOAD_BYTES_PER_MS;
-      this.#checkTimer.set(Math.min(this.#checkTimer.dueAt, dueAt + WITH_HEARTBEATS.checkMs));
-    }
+    if (!this.#hasSentSinceMessage && !this.#isClosed) this.#expectMessageAfter(bytes);
+    this.#hasSentSinceMessage = true;
     this.#stream.send(bytes, done && (() => this.#isClosed || done()));
   }
 
@@ -169,17 +174,35 @@ export class Link {
     return this.#heartbeat === undefined ? WITHOUT_HEARTBEATS : WITH_HEARTBEATS;
   }
 
+  #expectMessageAfter(request: Uint8Array): void {
+    const now = this.#options.clock.now();
+    const dueAt = now + HEARTBEAT_MS + request.length / UPLOAD_BYTES_PER_MS + WITH_HEARTBEATS.checkMs;
+    if (this.#heartbeat !== undefined) this.#checkTimer.set(Math.min(this.#checkTimer.dueAt, dueAt));
+    // A member without heartbeats could not have responded before the first request.
+    else if (!this.#hasResponded) this.#checkTimer.set(now + this.#openTimeoutMs);
+  }
+
+  #recordMessage(heartbeat: Heartbeat | undefined): void {
+    const now = this.#options.clock.now();
+    const isUnanswered = heartbeat?.state === 'serving' && this.reader?.expectsReply() === true;
+    // A gap between two heartbeats counts only up to their interval, because this process may have stalled.
+    const gapMs = Math.min(now - this.#unansweredAt, heartbeat?.intervalMs ?? 0);
+    this.#unansweredMs = isUnanswered ? this.#unansweredMs + Math.max(0, gapMs) : 0;
+    this.#unansweredAt = isUnanswered ? now : Infinity;
+    this.#heartbeat = heartbeat ?? this.#heartbeat;
+    this.#hasResponded = true;
+    this.#hasSentSinceMessage = false;
+    this.#silentChecks = 0;
+    this.#partialBytes = undefined;
+    this.#checkTimer.set(now + (this.#heartbeat?.intervalMs ?? 0) + this.#rule.checkMs);
+  }
+
   #onMessage(bytes: Uint8Array): void {
     if (this.#isClosed) return;
     const before = this.state;
     try {
       const heartbeat = readHeartbeat(bytes);
-      this.#heartbeat = heartbeat ?? this.#heartbeat;
-      this.#hasResponded = true;
-      this.#hasSentSinceMessage = false;
-      this.#silentChecks = 0;
-      this.#partialBytes = undefined;
-      this.#checkTimer.set(this.#options.clock.now() + (this.#heartbeat?.intervalMs ?? 0) + this.#rule.checkMs);
+      this.#recordMessage(heartbeat);
       if (heartbeat === undefined) this.reader?.onMessage(bytes);
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error;
@@ -188,14 +211,14 @@ export class Link {
     this.#reportChange(before);
   }
 
-  #check(openTimeoutMs: number): void {
+  #check(): void {
     const before = this.state;
     const { checkMs, probeAt, failAt } = this.#rule;
     const isWaiting = this.#heartbeat !== undefined || this.reader?.expectsReply() === true;
     const isSilent = !this.#isReceiving() && isWaiting;
     this.#silentChecks = isSilent ? this.#silentChecks + 1 : 0;
     if (isSilent && !this.#hasResponded)
-      return this.fail({ kind: 'left', reason: `no answer within ${openTimeoutMs} ms` });
+      return this.fail({ kind: 'left', reason: `no answer within ${this.#openTimeoutMs} ms` });
     if (this.#silentChecks >= failAt) return this.fail({ kind: 'left', reason: 'the member stopped responding' });
     this.#checkTimer.set(this.#options.clock.now() + checkMs);
     if (this.#silentChecks === probeAt) this.reader?.onSilence?.();

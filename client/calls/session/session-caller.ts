@@ -218,7 +218,9 @@ export class SessionCaller implements Caller {
         onReplies: (bytes) => this.#onReplies(bytes),
         onLeadership: (leadership) => link === this.#current && this.#onLeadership(leadership),
         // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
-        expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
+        // A long poll counts only without heartbeats, where a probe then checks the member.
+        expectsReply: () =>
+          this.#isSending || (link.heartbeat === undefined ? this.#ledger.inFlightCount > 0 : this.#ledger.isReplyDue),
         onSilence: () => {
           if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
         },
@@ -318,8 +320,8 @@ export class SessionCaller implements Caller {
 
   #moveToLeader(): void {
     const { address } = this.#leader;
-    if (address !== undefined && this.#current !== undefined && address !== this.#current.member)
-      this.#failover.moveTo(address);
+    if (address !== undefined && this.#current !== undefined) this.#failover.moveTo(address);
+    if (this.#successor?.isClosed === true) this.#endDrain();
   }
 
   #flushSoon(): void {

@@ -120,7 +120,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#leases.delete(lease.id);
     this.#bound.delete(lease);
     this.#leaveFormer(lease);
-    if (this.#leases.size === 0) this.#becomeIdle();
+    // A spare stream can cost a new connection, so it stays open for a further lease until the next clock check.
+    if (this.#leases.size === 0 && lease.binding?.allowsPair !== true) this.#becomeIdle();
   }
 
   /** Cancels the former streams that were open only for `lease`, once it has ended or no longer depends on them. */
@@ -168,8 +169,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     for (const lease of this.leases) if (lease.state === 'atRisk') this.verify(lease);
     if (![...this.#bound].some(({ binding }) => binding?.allowsPair)) this.#streams.setSpare(false);
     this.#refreshToken();
-    if (this.#leases.size > 0)
-      this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
+    if (this.#leases.size === 0) this.#becomeIdle();
+    else this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
   }
 
   /** Keeps the token valid at every member, because a grace period is too short for the logins of many clients. */

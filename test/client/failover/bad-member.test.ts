@@ -1,5 +1,7 @@
 /** Tests what an application sees while one member fails without closing its connections. */
 import { describe, expect, it } from 'vitest';
+import { EXCHANGE } from '../../../client/calls/session/exchange.js';
+import { HEARTBEATS_HEADER } from '../../../common/heartbeats.js';
 import type { ConnectOptions } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { never } from '../fixture.js';
@@ -114,12 +116,58 @@ describe.each(ROUTES)('a client that connects through a %s', (route) => {
     await nodes.until(() => client.state === 'connected', 1_200);
   });
 
+  it.each([3_000, 4_500, 9_000])('continues as soon as two members elect a leader after %i ms', async (outageMs) => {
+    const { nodes, clock, client, faults } = await start(route, 'leader');
+    for (const id of nodes.ids) nodes.isolate(id);
+    await clock.advance(outageMs);
+    nodes.heal();
+    faults['cut from its peers']();
+    await nodes.untilLeader();
+    await nodes.until(() => client.state === 'connected', 300);
+  });
+
   it('opens no connection while the cluster is healthy', async () => {
     const { clock, gateway } = await start(route, 'follower');
     const before = gateway.dials;
     await clock.advance(60_000);
     expect(gateway.dials).toBe(before);
   });
+});
+
+it('a client keeps trying its balancer if one connection is refused while its member is silent', async () => {
+  const { cluster, gateway, client, faults, bad } = await start('TCP balancer', 'follower');
+  gateway.rotate(['down:1', 'down:1', ...cluster.addresses.filter((address) => address !== bad)]);
+  faults.frozen();
+  await cluster.run(client.kv.put('own', 'value'), 1_500);
+});
+
+it('a client leaves a stream that delivers heartbeats but drops its requests', async () => {
+  const { cluster, gateway, client } = await start('HTTP/2 balancer', 'leader');
+  for (const stream of gateway.streams) stream.dropsRequests = true;
+  await expect(cluster.run(client.kv.put('own', 'value'))).resolves.toBeDefined();
+});
+
+it('a client reuses its spare connection for consecutive leases with releaseOnDisconnect', async () => {
+  const { cluster, clock, bad } = await start('list', 'leader');
+  const gateway = new Gateway(cluster, 'TCP balancer', bad);
+  gateway.rotate(cluster.addresses);
+  const client = await cluster.connect({ transport: gateway }, [BALANCER]);
+  for (let count = 0; count < 30; count += 1) {
+    const lease = await cluster.run(client.lease.grant({ ttl: 10_000, releaseOnDisconnect: true }));
+    await clock.advance(50);
+    await cluster.run(lease.revoke());
+  }
+  expect(gateway.dials).toBeLessThan(8);
+});
+
+it('a member ends a session stream that requests heartbeats without a login', async () => {
+  const { cluster, bad } = await start('list', 'leader', { hasAuth: true });
+  const status = new Promise((onEnd) => {
+    cluster.network
+      .connect(bad)
+      .stream(EXCHANGE, { [HEARTBEATS_HEADER]: 'true' }, { onMessage: () => undefined, onEnd });
+  });
+  expect(await cluster.run(status, 100)).toMatchObject({ quorateCode: 'USER_EMPTY' });
 });
 
 describe('client.state', () => {

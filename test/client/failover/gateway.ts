@@ -11,7 +11,7 @@ export class Gateway implements Transport {
   readonly isSingleCluster = true;
   /** The members whose traffic is dropped. */
   readonly silent = new Set<string>();
-  readonly streams = new Set<{ readonly method: string; readonly member: string }>();
+  readonly streams = new Set<{ readonly method: string; readonly member: string; dropsRequests: boolean }>();
   /** Chooses the member behind the balancer. */
   pick: (method: string) => string;
   /** If false, the members behave like a release without heartbeats. */
@@ -60,7 +60,7 @@ export class Gateway implements Transport {
         return () => undefined;
       },
       stream: (method, metadata, handler) => {
-        const call = { method, member: memberFor(method) };
+        const call = { method, member: memberFor(method), dropsRequests: false };
         const headers = this.hasHeartbeats ? metadata : { ...metadata, [HEARTBEATS_HEADER]: '' };
         this.streams.add(call);
         const end: typeof handler.onEnd = (status) => this.streams.delete(call) && handler.onEnd(status);
@@ -69,7 +69,7 @@ export class Gateway implements Transport {
           onEnd: (status) => passes(call.member) && end(status),
         });
         return {
-          send: (bytes, done) => passes(call.member) && stream.send(bytes, done),
+          send: (bytes, done) => passes(call.member) && !call.dropsRequests && stream.send(bytes, done),
           pause: () => stream.pause(),
           resume: () => stream.resume(),
           cancel() {

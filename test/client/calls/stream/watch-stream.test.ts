@@ -211,9 +211,13 @@ describe('the watch stream', () => {
     await setup.clock.advance(3_000);
     const [first, second] = setup.members.streams;
     expect([first?.isOver, second?.member, second?.sent.length]).toEqual([true, 'b:1', 1]);
+    // The second stream's timeout starts with its first request.
+    await setup.clock.advance(2_500);
+    expect(second?.isOver).toBe(false);
     second?.deliver(Uint8Array.of(0xff));
     await setup.clock.advance(10);
-    expect([second?.isOver, setup.requested]).toEqual([true, '+0']);
+    expect(second?.isOver).toBe(true);
+    expect(setup.members.streams.filter(({ isOver, sent }) => !isOver && sent.length > 0)).toHaveLength(1);
   });
 
   it('extends its response timeout while bytes keep arriving', async () => {
