@@ -70,7 +70,11 @@ it('leases with releaseOnDisconnect pass all checks under half-open connections 
   const plan = { ...drawPlan(DISCONNECT_SEEDS_FROM), ...BASE, voters: 3, recipeClients: 6, faultyMs: 20_000 };
   const { violation, counts } = await runPlan(plan);
   expect(violation).toBeUndefined();
-  for (const name of ['keepalive one-sided closes', 'keepalive late notices', 'handovers checked after a kill'])
+  for (const name of [
+    'keepalive one-sided closes',
+    'keepalive late notices',
+    'handovers checked after a kill, with a spare stream',
+  ])
     expect(counts[name], name).toBeGreaterThan(0);
 });
 

@@ -124,7 +124,7 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'client tracks only its newest binding',
-    focus: disconnectsWith('partitionSymmetric'),
+    focus: disconnectsWith('messageDelay'),
     hazard: 'The client misses a grace period that an earlier renewal has started.',
     replacements: [{ file: 'client/core/lease-binding.ts', find: '[...this.#bonds, bond]', replace: '[bond]' }],
   },
