@@ -2,6 +2,8 @@
 import { disconnectsWith } from './focus.js';
 import type { Mutant } from './mutant.js';
 
+const RESTARTS = disconnectsWith('gracefulStop');
+
 export const DISCONNECT_MUTANTS: readonly Mutant[] = [
   {
     name: 'late disconnect notice accepted',
@@ -85,7 +87,8 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'client counts a shutdown as a disconnect',
-    focus: disconnectsWith('gracefulStop'),
+    // With a second member, the spare stream hides the bug.
+    focus: { ...RESTARTS, needs: (plan) => plan.voters === 1 && RESTARTS.needs?.(plan) === true },
     hazard: 'The restart of a member costs a live client its lease.',
     replacements: [
       {

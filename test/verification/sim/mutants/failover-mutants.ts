@@ -86,7 +86,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   },
   {
     name: 'failover is hidden from client.state',
-    focus: failoverWith('hung disk', 'follower'),
+    focus: failoverWith('freeze', 'follower'),
     hazard: 'A client reports that it is connected while its watch is stale.',
     replacements: [{ file: 'client/connect.ts', find: '? deps.openStreams.state :', replace: "? 'connected' :" }],
   },
@@ -113,5 +113,18 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('crash', 'leader'),
     hazard: 'The crash of one member breaks both streams of a bound lease.',
     replacements: [{ file: RENEWALS, find: ' && spare.heartbeat.memberId !== main.heartbeat?.memberId', replace: '' }],
+  },
+  {
+    name: 'failover leaves a balancer after one refusal',
+    focus: failoverWith('crash', 'follower'),
+    hazard: 'A client dials only advertised addresses that it cannot reach.',
+    replacements: [
+      {
+        file: FAILOVER,
+        find: 'rotation.addresses.length > 1 || this.#all.length === 0',
+        replace: 'rotation.addresses.length > 0',
+      },
+      { file: FAILOVER, find: ' && rotation.isInterleaved !== true', replace: '' },
+    ],
   },
 ];
