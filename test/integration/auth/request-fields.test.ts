@@ -20,6 +20,7 @@ const HASH = btoa(`$2a$04$${'a'.repeat(53)}`);
 
 /** A valid message of each type for which the empty message is not enough. */
 const SAMPLES: Readonly<Record<string, JsonObject>> = {
+  LeaseBinding: { grace_ms: 500 },
   RangeRequest: { key: KEY },
   ChildrenRequest: { prefix: KEY },
   HistoryRequest: { key: KEY },
@@ -74,7 +75,6 @@ const VALUES: Readonly<Record<string, JsonValue>> = {
   'DowngradeRequest.action': 'CANCEL',
 };
 
-const NEEDS_SOCKET = 'Only a keepalive stream on a socket binds a lease. Other responses have no `binding_epoch`.';
 const NEEDS_MONITOR =
   'These members have no WorkMonitor: see stuck-work.test.ts and queue-screen.test.ts in test/console.';
 
@@ -84,9 +84,6 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'Resign: LeaderKey.lease': 'Its `key` and `rev` identify the leadership. Only Proclaim needs the lease.',
   'Request.traceparent': 'It is only logged.',
   'GrantForceRequest.reason': 'It is only logged.',
-  'LeaseBinding.grace_ms': NEEDS_SOCKET,
-  'LeaseBinding.sequence': NEEDS_SOCKET,
-  'LeaseBinding.epoch': NEEDS_SOCKET,
   'StuckRequest.feed': NEEDS_MONITOR,
   'RevisionAgesRequest.revisions': NEEDS_MONITOR,
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',

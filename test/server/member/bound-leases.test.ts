@@ -54,5 +54,5 @@ it('a member limits how many leases at a time can be set to expire when their cl
   await cluster.clock.advance(10_000);
   expect(member.leases.boundLeases(NOBODY, ignore).bind(-2n, BINDING)).toBe(true);
   expect(() => second.bind(1n, { ...BINDING, graceMs: 0 })).toThrow('from 100 to 60000, not 0');
-  expect(() => second.bind(1n, { ...BINDING, epoch: 'x'.repeat(34) })).toThrow('34 characters, at most 33');
+  expect(() => second.bind(1n, { ...BINDING, epoch: 'x'.repeat(36) })).toThrow('36 characters, at most 35');
 });
