@@ -75,6 +75,7 @@ const VALUES: Readonly<Record<string, JsonValue>> = {
   'DowngradeRequest.action': 'CANCEL',
 };
 
+const NEEDS_KEEPALIVE = 'Only a keepalive stream binds leases. The reply shows that by its missing epoch.';
 const NEEDS_MONITOR =
   'These members have no WorkMonitor: see stuck-work.test.ts and queue-screen.test.ts in test/console.';
 
@@ -84,6 +85,9 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'Resign: LeaderKey.lease': 'Its `key` and `rev` identify the leadership. Only Proclaim needs the lease.',
   'Request.traceparent': 'It is only logged.',
   'GrantForceRequest.reason': 'It is only logged.',
+  'Exchange: LeaseBinding.grace_ms': NEEDS_KEEPALIVE,
+  'Exchange: LeaseBinding.sequence': NEEDS_KEEPALIVE,
+  'Exchange: LeaseBinding.epoch': NEEDS_KEEPALIVE,
   'StuckRequest.feed': NEEDS_MONITOR,
   'RevisionAgesRequest.revisions': NEEDS_MONITOR,
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
