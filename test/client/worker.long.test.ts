@@ -82,3 +82,25 @@ it.skipIf(!requirePeer('quorate')).concurrent('the lease renewal thread fails ov
     await user.close();
   });
 });
+
+it.skipIf(!requirePeer('quorate')).concurrent(
+  'revoking an ended lease does not stop the renewals of a newer one',
+  async () => {
+    const { connect } = (await import(client)) as typeof Client;
+    await withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
+      const user = await connect(cluster.members[0]?.spec.endpoint, { leaseRenewer: 'worker' });
+      try {
+        const ended = await user.lease.grant({ ttl: 3_000 });
+        await user.lease.revoke(ended.id);
+        await expect.poll(() => ended.state).toBe('lost');
+        // One of these leases reuses the slot of the lost one in the thread's table.
+        const newer = [await user.lease.grant({ ttl: 6_000 }), await user.lease.grant({ ttl: 6_000 })];
+        await ended.revoke();
+        await new Promise((done) => setTimeout(done, 6_000));
+        expect(newer.map(({ state }) => state)).toEqual(['held', 'held']);
+      } finally {
+        await user.close();
+      }
+    });
+  },
+);

@@ -190,7 +190,9 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   }
 
   #forget(lease: WorkerLease): void {
-    if (!this.#leases.delete(lease.slot)) return;
+    // The slot of a lease that has ended may belong to a newer lease.
+    if (this.#leases.get(lease.slot) !== lease) return;
+    this.#leases.delete(lease.slot);
     this.#post({ kind: 'release', slot: lease.slot });
     if (this.#leases.size === 0) this.#worker?.unref();
   }
