@@ -413,7 +413,14 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     admin: new Admin({ ...deps, connectionTo: deps.adminConnectionTo ?? deps.connectionTo }),
     caller: new TracedCaller(caller),
     isExactlyOnce,
-    leaseKeeper: deps.renewer ?? new LeaseKeeper({ ...deps, rotation: leaseRotation, connectionTo: leaseConnectionTo }),
+    leaseKeeper:
+      deps.renewer ??
+      new LeaseKeeper({
+        ...deps,
+        rotation: leaseRotation,
+        connectionTo: leaseConnectionTo,
+        borrowConnectionTo: deps.connectionTo,
+      }),
     onLeaseEvent(event) {
       leaseChannel.publish(event);
       const warning = leaseWarning(event);

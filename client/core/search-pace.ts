@@ -41,9 +41,12 @@ export class SearchPace {
     this.#jitter = undefined;
   }
 
-  /** The delay before the first dial after a member has reported a problem to all its clients at once. */
+  /**
+   * The delay before the first dial after a member has reported a problem to all its clients at once. With many clients,
+   * it outlasts an election, which their dials would only slow down.
+   */
   get spreadMs(): number {
-    return Math.min(DELAY_MS_MAX, Math.max(0, (this.intervalMs ?? 0) - STEP_MS.min)) * this.#drawJitter();
+    return Math.min(DELAY_MS_MAX / 2, Math.max(0, (this.intervalMs ?? 0) - STEP_MS.min)) * (1 + this.#drawJitter());
   }
 
   delayMs(isOutage: boolean): number {

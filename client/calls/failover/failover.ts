@@ -53,6 +53,11 @@ export interface Rotation {
 
 export interface FailoverOptions extends Pick<CallerOptions, 'connectionTo' | 'tokens' | 'clock' | 'random'> {
   readonly rotation: Rotation;
+  /**
+   * Returns a connection of another pool. A search starts on it if it is established, because a member that all clients
+   * dial at once is slow to accept them.
+   */
+  readonly borrowConnectionTo?: CallerOptions['connectionTo'];
 }
 
 export interface LinkOwner extends LinkReader {
@@ -80,8 +85,8 @@ export interface FailoverHooks<Owner> {
 
 interface OpenOptions {
   readonly isWanted?: boolean;
-  /** The connection of a link that the new one continues. Default: the pool's current connection. */
-  readonly connection?: MemberConnection;
+  /** An established connection to use instead of the pool's current one. */
+  readonly connection?: MemberConnection | undefined;
 }
 
 export class Failover<Owner extends LinkOwner> {
@@ -317,7 +322,8 @@ export class Failover<Owner extends LinkOwner> {
     const isReported = state === 'leaderless' || state === 'lagging';
     const isFirst = this.#pace.dials === 0 && state !== 'opening';
     const delayMs = isFirst ? (isReported ? this.#pace.spreadMs : 0) : this.#pace.delayMs(this.#isOutage);
-    this.#searchTimer.set(this.#waitingSince + Math.min(delayMs, this.#hooks.delayMsMax?.(true) ?? Infinity));
+    const dueAt = this.#waitingSince + Math.min(delayMs, this.#hooks.delayMsMax?.(true) ?? Infinity);
+    this.#searchTimer.set(dueAt, delayMs === 0 ? 0 : undefined);
   }
 
   /** Whether the search has reached several members that respond without serving, or all of several addresses. */
@@ -341,8 +347,11 @@ export class Failover<Owner extends LinkOwner> {
       rotation.failed(tried.member, isHopeless ? PROBLEMS[tried.state] : undefined, isHopeless);
     for (const { link } of this.#all) link.connection.pooled?.retire();
     if (this.#logins > 0) connectionTo(rotation.current).pooled?.retire();
-    this.#pace.dialed(clock.now(), isOutage);
-    this.#open();
+    const mayBorrow = this.#pace.dials === 0 && rotation.current !== tried?.member;
+    const borrowed = mayBorrow ? this.#options.borrowConnectionTo?.(rotation.current) : undefined;
+    this.#waitingSince = clock.now();
+    this.#pace.dialed(this.#waitingSince, isOutage);
+    this.#open(rotation.current, { connection: (borrowed?.bytesReceived ?? 0) > 0 ? borrowed : undefined });
   }
 
   /** Opens a link after the backoff, unless a link is serving. */

@@ -9,11 +9,12 @@ import type { CallStatus, MemberConnection, Metadata, Stream } from '../../trans
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import { type Heartbeat, readHeartbeat } from '../../wire/heartbeat-wire.js';
 import type { LinkEnd } from './link-end.js';
-import { PatientTimer } from './patient-timer.js';
+import { PatientTimer, STALL_MS } from './patient-timer.js';
 
 /**
  * Once a message is due, a link is checked every `checkMs`. The other fields count consecutive checks without data.
- * Node.js reads its sockets between two checks, so a stall of this process cannot make a member look silent.
+ * Node.js reads its sockets between two checks, so a stall of this process cannot make a member look silent, and the
+ * checks need no extension.
  */
 const WITH_HEARTBEATS = { checkMs: 150, probeAt: Infinity, silentAt: 3, failAt: 20 } as const;
 const WITHOUT_HEARTBEATS = { checkMs: 1_000, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
@@ -136,7 +137,7 @@ export class Link {
   /** Makes the link `overdue` at the monotonic time `at`. It replaces an earlier deadline, and Infinity removes it. */
   expectBy(at: number): void {
     if (this.#isClosed) return;
-    this.#overdueTimer.set(at);
+    this.#overdueTimer.set(at, STALL_MS);
     if (this.#isOverdue && at > this.#options.clock.now()) this.#setOverdue(false);
   }
 
@@ -177,7 +178,7 @@ export class Link {
   #expectMessageAfter(request: Uint8Array): void {
     const now = this.#options.clock.now();
     const dueAt = now + HEARTBEAT_MS + request.length / UPLOAD_BYTES_PER_MS + WITH_HEARTBEATS.checkMs;
-    if (this.#heartbeat !== undefined) this.#checkTimer.set(Math.min(this.#checkTimer.dueAt, dueAt));
+    if (this.#heartbeat !== undefined) this.#checkTimer.set(Math.min(this.#checkTimer.dueAt, dueAt), 0);
     // A member without heartbeats could not have responded before the first request.
     else if (!this.#hasResponded) this.#checkTimer.set(now + this.#openTimeoutMs);
   }
@@ -194,7 +195,7 @@ export class Link {
     this.#hasSentSinceMessage = false;
     this.#silentChecks = 0;
     this.#partialBytes = undefined;
-    this.#checkTimer.set(now + (this.#heartbeat?.intervalMs ?? 0) + this.#rule.checkMs);
+    this.#checkTimer.set(now + (this.#heartbeat?.intervalMs ?? 0) + this.#rule.checkMs, 0);
   }
 
   #onMessage(bytes: Uint8Array): void {
@@ -220,7 +221,7 @@ export class Link {
     if (isSilent && !this.#hasResponded)
       return this.fail({ kind: 'left', reason: `no answer within ${this.#openTimeoutMs} ms` });
     if (this.#silentChecks >= failAt) return this.fail({ kind: 'left', reason: 'the member stopped responding' });
-    this.#checkTimer.set(this.#options.clock.now() + checkMs);
+    this.#checkTimer.set(this.#options.clock.now() + checkMs, 0);
     if (this.#silentChecks === probeAt) this.reader?.onSilence?.();
     this.#reportChange(before);
   }

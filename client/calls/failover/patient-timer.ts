@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../lib/clock.js';
 
 /** A timer that fires this late shows that the event loop has stalled. */
-const STALL_MS = 100;
+export const STALL_MS = 100;
 const EXTENSION_MS_MAX = 1_000;
 
 /**
@@ -13,6 +13,7 @@ export class PatientTimer {
   readonly #onDue: () => void;
   #dueAt = Infinity;
   #firesAt = Infinity;
+  #extensionMsMax = 0;
   #timer: Timer | undefined;
 
   constructor(clock: Clock, onDue: () => void) {
@@ -25,7 +26,9 @@ export class PatientTimer {
     return this.#dueAt;
   }
 
-  set(dueAt: number): void {
+  /** `extensionMsMax` limits the further wait after a stall. */
+  set(dueAt: number, extensionMsMax = EXTENSION_MS_MAX): void {
+    this.#extensionMsMax = extensionMsMax;
     if (dueAt === this.#dueAt) return;
     this.#dueAt = dueAt;
     if (dueAt === Infinity) this.stop();
@@ -50,7 +53,8 @@ export class PatientTimer {
     const now = this.#clock.now();
     if (this.#dueAt > Math.max(now, this.#firesAt)) return this.#start(this.#dueAt, false);
     const lateMs = now - this.#firesAt;
-    if (lateMs >= STALL_MS && !wasExtended) return this.#start(now + Math.min(lateMs, EXTENSION_MS_MAX), true);
+    const extensionMs = Math.min(lateMs, this.#extensionMsMax);
+    if (extensionMs >= STALL_MS && !wasExtended) return this.#start(now + extensionMs, true);
     this.stop();
     this.#onDue();
   }

@@ -41,6 +41,8 @@ interface Sighting {
 export class ClusterGuard {
   /** Called after each survey, so that open streams can end if their cluster is no longer allowed. */
   readonly listeners = new Set<() => void>();
+  /** The open session streams whose handshake has named the client's cluster. */
+  readonly sessions = new Set<object>();
   readonly #deps: ClusterGuardDeps;
   readonly #createdAt: number;
   #clusterId: bigint | undefined;

@@ -102,6 +102,7 @@ export class GuardedConnection implements MemberConnection {
         if (clusterId === undefined) {
           clusterId = method === SESSION ? clusterIdOfFrame(bytes) : clusterIdOfResponse(bytes);
           if (clusterId !== undefined && !guard.accepts(this.#address, clusterId)) endIfRefused();
+          else if (clusterId !== undefined && method === SESSION) guard.sessions.add(stream);
         }
         if (refusal !== undefined) return;
         handler.onMessage(bytes);
@@ -109,8 +110,13 @@ export class GuardedConnection implements MemberConnection {
       },
       onEnd: (status) => {
         guard.listeners.delete(endIfRefused);
-        // The client cancels other streams when they are idle, but a session stream only to leave its member.
-        if (method === SESSION || (status.name !== 'CANCELLED' && isMemberFailure(status))) guard.failed(this.#address);
+        guard.sessions.delete(stream);
+        // A canceled stream shows an outage only if it leaves the client without a session stream.
+        const isOutage =
+          status.name === 'CANCELLED'
+            ? method === SESSION && guard.sessions.size === 0
+            : method === SESSION || isMemberFailure(status);
+        if (isOutage) guard.failed(this.#address);
         handler.onEnd(refusal ?? status);
       },
     });

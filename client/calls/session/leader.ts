@@ -1,6 +1,8 @@
+import { HEARTBEAT_MS } from '#common/heartbeats.js';
 import { addressOf } from '../../core/endpoints.js';
 import type { MemberRotation } from '../../core/member-rotation.js';
 import type { Clock, Timer } from '../../lib/clock.js';
+import type { Random } from '../../lib/random.js';
 import type { Leadership } from '../../wire/server-frames.js';
 import type { CallerEvent } from '../caller.js';
 
@@ -37,27 +39,42 @@ export class KnownLeader {
 /** The delay before the client retries connecting to the leader. It doubles after each failure. */
 const MISSED_MS = 1_000;
 const MISSED_MS_MAX = 60_000;
+/** The clients of a member with many streams spread their moves from this many to thrice as many heartbeat intervals. */
+const SPREAD_INTERVALS = 4;
 
-/** Retries the move to a leader that the client could not use, because writes through a follower take an extra hop. */
-export class LeaderRetry {
+/** Times the move of the session stream to the leader, because writes through a follower take an extra hop. */
+export class LeaderMove {
   readonly #clock: Clock;
-  readonly #retry: () => void;
+  readonly #random: Random;
+  readonly #move: () => void;
   #timer: Timer | undefined;
   #misses = 0;
 
-  constructor(clock: Clock, retry: () => void) {
+  constructor(clock: Clock, random: Random, move: () => void) {
+    this.#random = random;
     this.#clock = clock;
-    this.#retry = retry;
+    this.#move = move;
+  }
+
+  /**
+   * Moves at once, unless the heartbeat interval shows that the member has many clients. Their moves would overload a new
+   * leader just when leases must be renewed.
+   */
+  start(intervalMs = HEARTBEAT_MS): void {
+    const earliestMs = Math.min(MISSED_MS_MAX, SPREAD_INTERVALS * (intervalMs - HEARTBEAT_MS));
+    if (earliestMs <= 0) return this.#move();
+    this.#timer?.cancel();
+    this.#timer = this.#clock.setTimer(this.#move, earliestMs + this.#random.below(2 * earliestMs));
   }
 
   /** Schedules a retry, with exponential backoff. */
   missed(): void {
     this.#timer?.cancel();
-    this.#timer = this.#clock.setTimer(this.#retry, Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));
+    this.#timer = this.#clock.setTimer(this.#move, Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));
     this.#misses += 1;
   }
 
-  /** Cancels the retry and resets the backoff. */
+  /** Cancels a scheduled move and resets the backoff. */
   reset(): void {
     this.#timer?.cancel();
     this.#misses = 0;

@@ -29,7 +29,7 @@ import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
 import type { Link } from '../failover/link.js';
 import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
 import type { History } from '../history.js';
-import { KnownLeader, LeaderRetry } from './leader.js';
+import { KnownLeader, LeaderMove } from './leader.js';
 import { PendingCall } from '../pending-call.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { SessionKeepalive } from './keepalive.js';
@@ -55,7 +55,7 @@ export class SessionCaller implements Caller {
   readonly #pending: PendingCalls<PendingCall>;
   readonly #readBalancer: ReadBalancer;
   readonly #leader: KnownLeader;
-  readonly #leaderRetry: LeaderRetry;
+  readonly #leaderMove: LeaderMove;
   readonly #failover: Failover<Exchange>;
   readonly #keepalive: SessionKeepalive;
   readonly writes: Writes;
@@ -103,7 +103,7 @@ export class SessionCaller implements Caller {
       onLoginFailed: (error) => this.#onNoToken(error),
     });
     this.#leader = new KnownLeader(options.rotation, options.onEvent);
-    this.#leaderRetry = new LeaderRetry(options.clock, () => this.#moveToLeader());
+    this.#leaderMove = new LeaderMove(options.clock, options.random, () => this.#moveToLeader());
     this.#keepalive = new SessionKeepalive(options.clock, (call) => {
       if (this.#pending.isClosing) return;
       this.#pending.addBackground();
@@ -193,7 +193,7 @@ export class SessionCaller implements Caller {
     this.#failover.stop();
     for (const timer of [this.#backoffTimer, this.#drainTimer]) timer?.cancel();
     this.#keepalive.stop();
-    this.#leaderRetry.reset();
+    this.#leaderMove.reset();
     this.#pending.stop();
     this.#readBalancer.close();
     this.#detected?.reject(new QuorateError('CLOSED'));
@@ -285,7 +285,7 @@ export class SessionCaller implements Caller {
     if (end.kind === 'status' && end.status.quorateCode === 'MULTIPLE_CLUSTERS')
       this.#rejectAll(this.#ledger.pendingEntries(), 'MULTIPLE_CLUSTERS', end.status.text);
     // If the main stream remains, a move to another member has failed. Try again later.
-    if (this.#current !== undefined) this.#leaderRetry.missed();
+    if (this.#current !== undefined) this.#leaderMove.missed();
     else this.#reportLoss(link.member, describeEnd(end), wasCurrent);
     if (wasCurrent || link === this.#successor) this.#endDrain();
   }
@@ -312,10 +312,10 @@ export class SessionCaller implements Caller {
   }
 
   #onLeadership(leadership: Leadership, suspect?: string): void {
-    if (this.#leader.update(leadership)) this.#leaderRetry.reset();
+    if (this.#leader.update(leadership)) this.#leaderMove.reset();
     // Returning at once to a leader that the client has just left could move the session back and forth.
-    if (suspect !== undefined && suspect === this.#leader.address) this.#leaderRetry.missed();
-    else this.#moveToLeader();
+    if (suspect !== undefined && suspect === this.#leader.address) this.#leaderMove.missed();
+    else this.#leaderMove.start(this.#current?.heartbeat?.intervalMs);
   }
 
   #moveToLeader(): void {

@@ -55,7 +55,7 @@ describe('Link', () => {
     process.pause();
     await clock.advance(30_000);
     process.resume();
-    await clock.advance(500);
+    await clock.advance(50);
     beat();
     link.expectBy(Infinity);
     await clock.advance(600);
