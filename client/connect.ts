@@ -26,6 +26,7 @@ import { StatusEmitter } from './api/status.js';
 import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
+import { firstLogin } from './calls/first-login.js';
 import { ClusterGuard } from './calls/guard/cluster-guard.js';
 import { GuardedConnection } from './calls/guard/guarded-connection.js';
 import { probe } from './calls/guard/probe.js';
@@ -334,7 +335,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
 
 /** Logs in, retrying for up to `timeoutMs` because the members may still be starting. Returns the remaining time. */
 function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefined): Promise<number> {
-  const { tokens, clock, rotation } = deps;
+  const { clock, rotation } = deps;
   const retryIf = ({ code }: QuorateError): boolean => code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED';
   const onTimeout = (cause: QuorateError): QuorateError => {
     const detail = `no member answered within ${timeout} ms: ${rotation.failureSummary}`;
@@ -342,7 +343,7 @@ function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefine
   };
   return retryLoop(deps, { timeout, signal, retryIf, onTimeout }, async (deadlineAt) => {
     const leftMs = (): number => Math.max(1, Math.ceil(deadlineAt - clock.now()));
-    await withTimeout(clock, { timeout: leftMs(), signal }, tokens.refresh());
+    await withTimeout(clock, { timeout: leftMs(), signal }, firstLogin(deps));
     return leftMs();
   });
 }

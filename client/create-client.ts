@@ -2,6 +2,7 @@
 import { CONNECT_OPTIONS, type ConnectOptions } from './api/connect-options.js';
 import type { CallerEvent } from './calls/caller.js';
 import { DeferredCaller } from './calls/deferred-caller.js';
+import { firstLogin } from './calls/first-login.js';
 import { pause } from './calls/waiting.js';
 import type { Client } from './client.js';
 import {
@@ -104,12 +105,12 @@ async function keepConnecting(
 }
 
 /** Reads the TLS files, waits for the renewer thread, and logs in. */
-async function prepare({ renewer, authenticator }: SharedDeps, { tls, transport }: ConnectOptions): Promise<void> {
+async function prepare(deps: SharedDeps, { tls, transport }: ConnectOptions): Promise<void> {
   if (typeof tls === 'object' && transport === undefined) {
     await new TlsMaterial(tls, silentLogger).read().catch((cause: unknown) => {
       throw new QuorateError('TLS_FAILED', { detail: messageOf(cause), cause });
     });
   }
-  await renewer?.started();
-  await authenticator?.refresh();
+  await deps.renewer?.started();
+  if (deps.authenticator !== undefined) await firstLogin(deps);
 }

@@ -11,7 +11,11 @@ import { BALANCER, Gateway, type Route, ROUTES } from './gateway.js';
 const ROOT = { user: 'root', password: 'secret' };
 
 /** Starts a client whose streams all begin on one member. It holds a lock, watches a key and observes an election. */
-async function start(route: Route, role: string, { hasHeartbeats = true, hasAuth = false } = {}) {
+async function start(
+  route: Route,
+  role: string,
+  { hasHeartbeats = true, hasAuth = false, isSingleCluster = true } = {},
+) {
   const cluster = new SdkCluster(3);
   await cluster.startAll();
   const { nodes, clock } = cluster;
@@ -26,7 +30,7 @@ async function start(route: Route, role: string, { hasHeartbeats = true, hasAuth
     await cluster.run(setup.close());
   }
   const login: ConnectOptions = hasAuth ? { auth: ROOT } : {};
-  const gateway = Object.assign(new Gateway(cluster, route, bad), { hasHeartbeats });
+  const gateway = Object.assign(new Gateway(cluster, route, bad), { hasHeartbeats, isSingleCluster });
   const jitter = seededRandom(1);
   const random = { below: (bound: number) => (bound === 3 ? 0 : jitter.below(bound)) };
   const endpoints = route === 'list' ? [bad, ...healthy] : [BALANCER];
@@ -168,6 +172,37 @@ it('a member ends a session stream that requests heartbeats without a login', as
       .stream(EXCHANGE, { [HEARTBEATS_HEADER]: 'true' }, { onMessage: () => undefined, onEnd });
   });
   expect(await cluster.run(status, 100)).toMatchObject({ quorateCode: 'USER_EMPTY' });
+});
+
+it('a new client logs in although its balancer chooses a frozen member twice', async () => {
+  const { cluster, gateway, client, faults } = await start('TCP balancer', 'follower', { hasAuth: true });
+  await cluster.run(client.close({ timeout: 0 }));
+  faults.frozen();
+  expect((await cluster.connect({ auth: ROOT, transport: gateway }, [BALANCER])).state).toBe('connected');
+});
+
+describe('the load that a failover adds', () => {
+  it('includes no probe and no new connection if the client knows all members', async () => {
+    const { clock, gateway, client, lock, faults } = await start('list', 'leader', { isSingleCluster: false });
+    const before = [gateway.dials, gateway.unaryCalls];
+    faults.frozen();
+    await clock.advance(15_000);
+    expect([lock.state, client.state, gateway.dials, gateway.unaryCalls]).toEqual(['held', 'connected', ...before]);
+  });
+
+  it('includes no immediate move to the new leader from a member with many streams', async () => {
+    const { cluster, nodes, clock, gateway, bad } = await start('list', 'leader');
+    const ignoring = { onMessage: () => undefined, onEnd: () => undefined };
+    for (let count = 0; count < 900; count += 1)
+      cluster.quiet.connect(bad).stream(EXCHANGE, { [HEARTBEATS_HEADER]: 'true' }, ignoring);
+    await clock.advance(1_000);
+    await cluster.run(nodes.leader()?.node.handOver() ?? expect.unreachable());
+    const sessions = () => [...gateway.streams].filter(({ method }) => method === EXCHANGE).map(({ member }) => member);
+    await clock.advance(2_500);
+    expect(sessions()).toEqual([bad]);
+    await clock.advance(7_000);
+    expect(sessions()).toEqual([`m${nodes.leader()?.node.id}:1`]);
+  });
 });
 
 describe('client.state', () => {

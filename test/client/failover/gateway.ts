@@ -8,7 +8,7 @@ export const ROUTES = ['list', 'TCP balancer', 'HTTP/2 balancer'] as const;
 export type Route = (typeof ROUTES)[number];
 
 export class Gateway implements Transport {
-  readonly isSingleCluster = true;
+  isSingleCluster = true;
   /** The members whose traffic is dropped. */
   readonly silent = new Set<string>();
   readonly streams = new Set<{ readonly method: string; readonly member: string; dropsRequests: boolean }>();
@@ -17,6 +17,7 @@ export class Gateway implements Transport {
   /** If false, the members behave like a release without heartbeats. */
   hasHeartbeats = true;
   dials = 0;
+  unaryCalls = 0;
   openConnections = 0;
   readonly #cluster: SdkCluster;
   readonly #route: Route;
@@ -49,9 +50,15 @@ export class Gateway implements Transport {
     // Behind a balancer, the advertised addresses are unreachable.
     const passes = (member: string): boolean =>
       !this.silent.has(member) && (this.#route === 'list' || address === BALANCER);
+    let bytesReceived = 0;
     return {
+      get bytesReceived() {
+        return bytesReceived;
+      },
       unary: (method, request, options, done) => {
         const member = memberFor(method);
+        this.unaryCalls += 1;
+        if (passes(member)) bytesReceived += 1;
         if (passes(member)) return network.connect(member).unary(method, request, options, done);
         clock.setTimer(
           () => done({ name: 'DEADLINE_EXCEEDED', text: '', wasSent: true }, undefined),
