@@ -53,8 +53,8 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     replacements: [
       {
         file: FAILOVER,
-        find: 'this.#pace.dialed(clock.now(), isOutage);',
-        replace: 'this.#pace.dialed(clock.now(), isOutage);\n    this.#remove(this.#current);',
+        find: 'this.#pace.dialed(this.#waitingSince, isOutage);',
+        replace: 'this.#pace.dialed(this.#waitingSince, isOutage);\n    this.#remove(this.#current);',
       },
     ],
   },
