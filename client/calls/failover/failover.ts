@@ -13,7 +13,7 @@ import { Link, type LinkReader, type LinkState, OPEN_TIMEOUT_MS } from './link.j
 import { PatientTimer } from './patient-timer.js';
 
 /** The most links that are open beside the current one. */
-export const CANDIDATES_MAX = 4;
+const CANDIDATES_MAX = 4;
 const LOGINS_MAX = 3;
 /** The timeout for a first message doubles up to this limit when it has passed on every address. */
 const OPEN_TIMEOUT_MS_MAX = 24_000;
