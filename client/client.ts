@@ -2,6 +2,7 @@ import { createDeferred } from '#common/deferred.js';
 import type { Admin } from './admin/admin.js';
 import type { Caller, CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
+import type { GrantNotices } from './calls/session/grant-notices.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { RangeChunk } from './calls/stream/range-stream.js';
@@ -58,6 +59,7 @@ import type { WorkDeps } from './recipes/runtime/worker.js';
 export interface ClientDeps extends OptionPolicy {
   readonly admin: Admin;
   readonly caller: Caller;
+  readonly notices: GrantNotices;
   readonly requests: Requests;
   readonly leaseKeeper: Keeper;
   readonly onLeaseEvent: (event: LeaseEvent) => void;

@@ -33,6 +33,7 @@ import { probe } from './calls/guard/probe.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
 import { LeaseKeeper } from './calls/stream/lease-keeper.js';
 import { OpenStreams } from './calls/stream/member-stream.js';
+import { GrantNotices } from './calls/session/grant-notices.js';
 import { SessionCaller, type SessionCallerOptions } from './calls/session/session-caller.js';
 import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
@@ -316,6 +317,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     stats,
     history: new History({ clock, random, stats, onReplaced }),
     memberTime: new MemberTime(),
+    notices: new GrantNotices(),
     openStreams,
     board,
     renewer: usesWorker(options) ? new WorkerKeeper(renewerData, discovered, clock, logger) : undefined,

@@ -1,5 +1,5 @@
 /** Reads the frames of one session stream, and reports the events at which `explore` can place a fault. */
-import { ClientFrame, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import { ClientFrame, type Reply, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { FaultEvent } from './api.js';
 
 export interface ClientEvent {
@@ -17,9 +17,14 @@ export interface ClientEvent {
 
 export type EventListener = (event: Omit<ClientEvent, 'client' | 'member'>) => void;
 
+interface AwaitedLock {
+  readonly attempt: string;
+  readonly name: string;
+}
+
 type RequestCase = NonNullable<Request['request']>['$case'];
 
-/** The requests that an application causes. The others are the SDK's keepalives, cancellations and long polls. */
+/** The requests that an application causes. The others are the SDK's keepalives, cancellations and lock waits. */
 const REQUEST_NAMES: Readonly<Partial<Record<RequestCase, string>>> = {
   read: 'read',
   put: 'put',
@@ -35,7 +40,9 @@ const REQUEST_NAMES: Readonly<Partial<Record<RequestCase, string>>> = {
 export class SessionEvents {
   readonly #listener: EventListener;
   /** The name of the lock of each pending request that a grant can answer, by request number. */
-  readonly #awaitedLocks = new Map<bigint, string>();
+  readonly #awaitedLocks = new Map<bigint, AwaitedLock>();
+  /** The name of the lock of each subscription to a grant, by the ID of the acquire request. */
+  readonly #subscribedLocks = new Map<string, string>();
   /** The locks that a frame in flight grants. */
   readonly #grants = new WeakMap<Uint8Array, readonly string[]>();
 
@@ -51,7 +58,7 @@ export class SessionEvents {
     for (const { number, request } of frame.value.requests) {
       if (request?.$case === 'leaseGrant') leaseTtlMs = Math.max(leaseTtlMs, Number(request.value.TTL) * 1_000);
       const lock = awaitedLock(request);
-      if (lock !== undefined) this.#awaitedLocks.set(number, Buffer.from(lock).toString());
+      if (lock !== undefined) this.#awaitedLocks.set(number, lock);
     }
     this.#report(
       'request',
@@ -64,14 +71,10 @@ export class SessionEvents {
   replying(bytes: Uint8Array): void {
     const { frame } = ServerFrame.decode(bytes);
     if (frame?.$case !== 'replies') return;
-    const grants: string[] = [];
-    for (const { number, reply } of frame.value.replies) {
-      const lock = this.#awaitedLocks.get(number);
-      this.#awaitedLocks.delete(number);
-      const isGrant = (reply?.$case === 'grantAcquire' || reply?.$case === 'grantAwait') && reply.value.token > 0n;
-      if (isGrant && lock !== undefined) grants.push(lock);
-    }
-    this.#grants.set(bytes, grants);
+    this.#grants.set(
+      bytes,
+      frame.value.replies.flatMap((reply) => this.#grantedLock(reply) ?? []),
+    );
     this.#report(
       'reply',
       frame.value.replies.map(({ reply }) => (reply?.$case === 'range' ? 'read' : reply?.$case)),
@@ -84,6 +87,20 @@ export class SessionEvents {
       this.#listener({ event: 'grant', subject: lock, isLockStep: false });
   }
 
+  /** Returns the name of the lock that a reply or notice grants, if any. */
+  #grantedLock({ number, reply }: Reply): string | undefined {
+    if (reply?.$case === 'grantNotice') {
+      const name = this.#subscribedLocks.get(reply.value.attempt);
+      this.#subscribedLocks.delete(reply.value.attempt);
+      return reply.value.state === undefined ? undefined : name;
+    }
+    const lock = this.#awaitedLocks.get(number);
+    this.#awaitedLocks.delete(number);
+    if (lock === undefined || (reply?.$case !== 'grantAcquire' && reply?.$case !== 'grantAwait')) return undefined;
+    if (reply.value.subscribed === true) this.#subscribedLocks.set(lock.attempt, lock.name);
+    return reply.value.token > 0n ? lock.name : undefined;
+  }
+
   #report(event: FaultEvent, cases: readonly (string | undefined)[], leaseTtlMs = 0): void {
     const first = cases.find((one = '') => Object.hasOwn(REQUEST_NAMES, one));
     const subject = REQUEST_NAMES[first as RequestCase];
@@ -92,8 +109,9 @@ export class SessionEvents {
   }
 }
 
-function awaitedLock(request: Request['request']): Uint8Array | undefined {
-  if (request?.$case === 'grantAcquire') return request.value.names[0];
+function awaitedLock(request: Request['request']): AwaitedLock | undefined {
+  if (request?.$case === 'grantAcquire')
+    return { attempt: request.value.attempt, name: Buffer.from(request.value.names[0] ?? []).toString() };
   if (request?.$case !== 'grantAwait' || request.value.untilLost || request.value.untilWanted) return undefined;
-  return request.value.name;
+  return { attempt: request.value.attempt, name: Buffer.from(request.value.name).toString() };
 }

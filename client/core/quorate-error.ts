@@ -14,6 +14,8 @@ export interface ErrorFacts {
   readonly attempts?: number | undefined;
   /** The `host:port` of the member that the request was last sent to. */
   readonly member?: string | undefined;
+  /** See {@link QuorateError.timeoutReason}. */
+  readonly timeoutReason?: 'held' | 'unreachable' | undefined;
   /** The underlying error, or the reason of an aborted signal. */
   readonly cause?: unknown;
 }
@@ -36,6 +38,11 @@ export class QuorateError extends Error {
   readonly attempts: number;
   /** The `host:port` of the member that the request was last sent to, if any. */
   readonly member: string | undefined;
+  /**
+   * Why a wait for a lock, permit or leadership ended with DEADLINE_EXCEEDED: it was `held` by another request, or the
+   * cluster was `unreachable`, had no leader or did not respond in time. Absent from all other errors.
+   */
+  declare readonly timeoutReason?: 'held' | 'unreachable';
 
   constructor(code: ErrorCode, facts: ErrorFacts = {}) {
     const known = errorCodes[code];
@@ -47,6 +54,7 @@ export class QuorateError extends Error {
     this.retryable = facts.retryable ?? known.retryable;
     this.attempts = facts.attempts ?? 0;
     this.member = facts.member;
+    if (facts.timeoutReason !== undefined) this.timeoutReason = facts.timeoutReason;
   }
 
   static {
@@ -55,9 +63,20 @@ export class QuorateError extends Error {
 
   /** Returns the error's properties for `JSON.stringify`, including `message`, which plain errors omit. */
   toJSON(): object {
-    const { name, code, message, detail, outcome, retryable, attempts, member, cause: reason } = this;
+    const { name, code, message, detail, outcome, retryable, attempts, member, timeoutReason, cause: reason } = this;
     const cause = reason instanceof Error ? String(reason) : undefined;
-    return { name, code, message, detail, outcome, retryable, attempts, member, cause };
+    return {
+      name,
+      code,
+      message,
+      detail,
+      outcome,
+      retryable,
+      attempts,
+      member,
+      cause,
+      ...(timeoutReason && { timeoutReason }),
+    };
   }
 }
 

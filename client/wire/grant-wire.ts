@@ -4,15 +4,34 @@ import {
   GrantAcquireResponse,
   GrantAwaitRequest,
   GrantAwaitResponse,
+  GrantEvent,
   GrantMode,
+  GrantNotice,
   GrantProclaimRequest,
   GrantReleaseRequest,
   GrantReleaseResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import { encoded, readResponse } from './generated-message.js';
+import { decoded, encoded, readResponse } from './generated-message.js';
 import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
+import type { ResponseReader } from './response-reader.js';
+
+const MODES = { exclusive: GrantMode.EXCLUSIVE, shared: GrantMode.SHARED } as const;
+
+/** What a client can wait for: a request gets its lock, another request waits for that lock, or the request is gone. */
+export type AwaitedEvent = 'granted' | 'wanted' | 'lost';
+
+/** The end of a subscription. Without `state` and `isLost`, the member could not keep the subscription. */
+export interface Notice {
+  readonly attempt: string;
+  readonly until: AwaitedEvent;
+  readonly state: AwaitResponse | undefined;
+  readonly isLost: boolean;
+}
+
+/** Resolves with undefined if the stream ends first, which ends its subscriptions. */
+export type PendingNotice = Promise<Notice | undefined>;
 
 /** The fields of a GrantAcquireRequest. `names` already include the client's namespace prefix. */
 export interface AcquireFields {
@@ -29,6 +48,8 @@ export interface AcquireFields {
   readonly metadata: Buffer;
   readonly value: Buffer;
   readonly mayWait: boolean;
+  /** Evicts the holders of an exclusive lock, and goes ahead of its waiters. */
+  readonly steal?: boolean | undefined;
 }
 
 export interface AcquireResponse {
@@ -40,16 +61,19 @@ export interface AcquireResponse {
   readonly change: number;
   /** The acquire request ID of the last holder that blocked this request. Empty if none, or without read permission. */
   readonly holder: string;
+  /** Set if the member has subscribed the stream. */
+  readonly notice?: PendingNotice | undefined;
 }
 
-export function grantAcquire(fields: AcquireFields): Request<AcquireResponse> {
+/** Requests a lock. `subscribe` is called if the request waits and the member will send a notice of its grant. */
+export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNotice): Request<AcquireResponse> {
   // The fields are listed one by one, because object spread would dominate the CPU cost of acquiring a lock.
   const message: GrantAcquireRequest = {
     attempt: fields.attempt,
     names: [...fields.names],
     owner: '',
     lease: leaseIdNumber(fields.lease),
-    mode: fields.mode === 'shared' ? GrantMode.SHARED : GrantMode.EXCLUSIVE,
+    mode: fields.steal === true ? GrantMode.STEAL : MODES[fields.mode],
     weight: fields.weight,
     capacity: fields.capacity,
     priority: fields.priority,
@@ -58,14 +82,16 @@ export function grantAcquire(fields: AcquireFields): Request<AcquireResponse> {
     value: fields.value,
     noWait: !fields.mayWait,
     tokens: fields.tokens,
+    subscribe: subscribe && true,
   };
   return {
     kind: 'grantAcquire',
     isWrite: true,
     body: encoded(GrantAcquireRequest, message),
     decode(reader) {
-      const { place, token, slots, change, holder } = readResponse(GrantAcquireResponse, reader);
-      return { place: Number(place), token: Number(token), slots, change: Number(change), holder };
+      const { place, token, slots, change, holder, subscribed } = readResponse(GrantAcquireResponse, reader);
+      const notice = subscribed === true ? subscribe?.() : undefined;
+      return { place: Number(place), token: Number(token), slots, change: Number(change), holder, notice };
     },
   };
 }
@@ -75,15 +101,22 @@ export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
   readonly isWanted: boolean;
 }
 
+export interface AwaitFields {
+  readonly attempt: string;
+  /** One of the request's locks. */
+  readonly name: Buffer;
+  /** The `change` of the last response about the request. */
+  readonly change: number;
+  readonly until: AwaitedEvent;
+}
+
 /**
- * Returns a long poll on the acquire request `attempt`. Depending on `until`, it waits until the lock is granted, gets
- * a waiter, or is lost. On timeout, the response holds the acquire request's current state.
+ * Waits for an event of an acquire request. `subscribe` is called if the member will send a notice of it. Otherwise the
+ * request is a long poll, and on timeout its response holds the acquire request's current state.
  */
 export function grantAwait(
-  attempt: string,
-  name: Buffer,
-  change: number,
-  until: 'granted' | 'wanted' | 'lost',
+  { attempt, name, change, until }: AwaitFields,
+  subscribe?: () => PendingNotice,
 ): Request<AwaitResponse> {
   const message = {
     attempt,
@@ -91,6 +124,7 @@ export function grantAwait(
     change: BigInt(change),
     untilLost: until === 'lost',
     untilWanted: until === 'wanted',
+    subscribe: subscribe && true,
   };
   return {
     kind: 'grantAwait',
@@ -98,11 +132,22 @@ export function grantAwait(
     isWrite: false,
     body: encoded(GrantAwaitRequest, message),
     decode(reader) {
-      // The recorded revision lets the new holder's reads with `session` consistency see the previous holder's writes.
-      const { token, slots, change: at, wanted: isWanted, holder } = readResponse(GrantAwaitResponse, reader);
-      return { token: Number(token), slots, change: Number(at), isWanted, holder };
+      const response = readResponse(GrantAwaitResponse, reader);
+      return stateOf(response, response.subscribed === true ? subscribe?.() : undefined);
     },
   };
+}
+
+/** Decodes a notice, and records its revision in the reader. Throws MalformedMessage. */
+export function readNotice(reader: ResponseReader): Notice {
+  const { attempt, event, state, lost } = decoded(GrantNotice, reader.buffer.subarray(reader.at, reader.end));
+  reader.revision = Number(state?.header?.revision ?? 0n) as Revision;
+  const until = event === GrantEvent.GRANTED ? 'granted' : event === GrantEvent.WANTED ? 'wanted' : 'lost';
+  return { attempt, until, state: state && stateOf(state), isLost: lost };
+}
+
+function stateOf({ token, slots, change, wanted, holder }: GrantAwaitResponse, notice?: PendingNotice): AwaitResponse {
+  return { token: Number(token), slots, change: Number(change), isWanted: wanted, holder, notice };
 }
 
 /** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */

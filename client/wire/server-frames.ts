@@ -91,6 +91,8 @@ function leadershipOf(value: GeneratedLeadership | undefined): Leadership {
 export const FAILURE_FIELD = 2;
 /** The field number of `Reply.void`, the reply to a no-op that replaced a canceled write or kept the session alive. */
 export const VOID_FIELD = 12;
+/** The field number of `Reply.grant_notice`, which belongs to no request. */
+export const NOTICE_FIELD = 17;
 
 /**
  * Calls `handle` for each reply in a frame, with a reader that is limited to that reply. `handle` need not read it to

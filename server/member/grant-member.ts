@@ -8,7 +8,7 @@ import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Action } from '../state/auth/authorize.js';
-import { NOBODY } from '../state/model/caller.js';
+import { type Caller, NOBODY } from '../state/model/caller.js';
 import type {
   GrantAcquireCommand,
   GrantForceCommand,
@@ -20,6 +20,7 @@ import { GRANT_CAPACITY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
+import { type AwaitRequest, GrantSubscriptions, isWanted } from './grant-subscriptions.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
@@ -72,17 +73,10 @@ export interface RankedReply extends QueuesReply {
   readonly last: RankedName | undefined;
 }
 
-export interface AwaitRequest {
-  readonly attempt: string;
-  readonly name: ByteString;
-  /**
-   * The cluster-wide count of lock changes, from the acquire response. A member whose own count is lower may not have
-   * applied the acquire request yet.
-   */
-  readonly change: number;
-  /** What to wait for: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
-  readonly until: 'granted' | 'wanted' | 'lost';
-}
+export type { AwaitRequest };
+
+/** The end of a subscription. See `SubscriptionEnd`. */
+export type NoticeReply = AwaitReply | 'lost' | 'dropped';
 
 /** Maximum holders listed per lock. It covers all holders of a semaphore with the largest finite capacity. */
 export const LISTED_HOLDERS_MAX = GRANT_CAPACITY_MAX;
@@ -103,11 +97,13 @@ export class NodeGrantMember {
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly #requests: Requests;
+  readonly #subscriptions: GrantSubscriptions;
 
   constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
     this.#clock = clock;
     this.#requests = new Requests({ node, clock, clusterId });
+    this.#subscriptions = new GrantSubscriptions(node);
   }
 
   get timeMs(): number {
@@ -154,12 +150,6 @@ export class NodeGrantMember {
     const action = { kind: 'awaitGrant', attempt, name } as const;
     await this.#requests.allow(action, options);
     let holder = '';
-    const reply = (entry: Pick<GrantEntry, 'token' | 'slots'>): AwaitReply => {
-      const { grants } = this.#node.machine;
-      const isWanted = entry.token > 0 && grants.queue(name)?.waiting[0] !== undefined;
-      const { changes } = grants.clock;
-      return { header: this.header(), token: entry.token, slots: entry.slots, change: changes, isWanted, holder };
-    };
     const check = (): AwaitReply | undefined => {
       const { grants } = this.#node.machine;
       if (!this.#isFresh(change)) return undefined;
@@ -167,11 +157,24 @@ export class NodeGrantMember {
       if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} was lost or released`);
       if (entry.token === 0) holder = this.blockingHolder(attempt, options);
       if (entry.token === 0 || until === 'lost') return undefined;
-      const now = reply(entry);
+      const now = this.#awaitReply(entry, holder);
       return until === 'granted' || now.isWanted ? now : undefined;
     };
-    const late = (): AwaitReply => reply(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [] });
+    const late = (): AwaitReply =>
+      this.#awaitReply(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [], names: [] }, holder);
     return this.#until({ name, action, options, check, end: { at: deadline, late } });
+  }
+
+  /** Like `granted`, without a deadline. Calls `onEnd` once, possibly at once. Returns a function that cancels it. */
+  subscribe(request: AwaitRequest, caller: Caller, onEnd: (reply: NoticeReply) => void): () => void {
+    return this.#subscriptions.add(request, caller, (end) =>
+      onEnd(typeof end === 'string' ? end : this.#awaitReply(end.entry, end.holder)),
+    );
+  }
+
+  /** Returns the number of locks in the acquire request `attempt`, or 0. Reads local state. */
+  nameCount(attempt: string): number {
+    return this.#node.machine.grants.find(attempt)?.names.length ?? 0;
   }
 
   /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
@@ -230,6 +233,19 @@ export class NodeGrantMember {
     const check = (): QueueReply | undefined =>
       this.#isFresh(change + 1) ? this.#queueReply(name, options) : undefined;
     return this.#until({ name, action, options, check });
+  }
+
+  #awaitReply(entry: Pick<GrantEntry, 'token' | 'slots' | 'names'>, holder: string): AwaitReply {
+    const { grants } = this.#node.machine;
+    const { token, slots } = entry;
+    return {
+      header: this.header(),
+      token,
+      slots,
+      change: grants.clock.changes,
+      isWanted: isWanted(grants, entry),
+      holder,
+    };
   }
 
   /** Whether this member is serving and has applied at least `change` changes, counted over all locks. */

@@ -13,11 +13,13 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
+import { readNotice } from '../../wire/grant-wire.js';
 import type { Request } from '../../wire/request.js';
 import {
   eachReply,
   FAILURE_FIELD,
   type Leadership,
+  NOTICE_FIELD,
   readFailure,
   VOID_FIELD,
   type Welcome,
@@ -28,6 +30,7 @@ import { Failover } from '../failover/failover.js';
 import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
 import type { Link } from '../failover/link.js';
 import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js';
+import type { GrantNotices } from './grant-notices.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderMove } from './leader.js';
 import { PendingCall } from '../pending-call.js';
@@ -45,6 +48,7 @@ export interface SessionCallerOptions extends CallerOptions {
   readonly logger: Logger;
   readonly history: History;
   readonly memberTime: MemberTime;
+  readonly notices: GrantNotices;
 }
 
 export class SessionCaller implements Caller {
@@ -159,6 +163,7 @@ export class SessionCaller implements Caller {
   async close(timeoutMs: number): Promise<void> {
     const deadlineAt = this.#clock.now() + timeoutMs;
     this.#pending.isClosing = true;
+    this.#options.notices.streamLost();
     // Do not wait for long polls, which can take indefinitely, or for keepalives, which no caller awaits.
     this.#rejectAll([
       ...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll),
@@ -174,7 +179,9 @@ export class SessionCaller implements Caller {
   /** See `Client.abandon`. */
   abandon(detail: string | undefined): void {
     this.#pending.isClosing = true;
-    if (detail !== undefined) this.#rejectAll(this.#ledger.pendingEntries(), 'CLOSED', detail);
+    if (detail === undefined) return;
+    this.#rejectAll(this.#ledger.pendingEntries(), 'CLOSED', detail);
+    this.#options.notices.streamLost();
   }
 
   get state(): ClientState {
@@ -209,7 +216,8 @@ export class SessionCaller implements Caller {
   }
 
   #createExchange(link: Link): Exchange {
-    const { clientName, clock } = this.#options;
+    const { clientName, clock, notices } = this.#options;
+    const isWaiting = (): boolean => this.#ledger.inFlightCount + notices.size > 0;
     return new Exchange(
       link,
       { clientName, clock, sessionId: this.#sessionId },
@@ -218,11 +226,10 @@ export class SessionCaller implements Caller {
         onReplies: (bytes) => this.#onReplies(bytes),
         onLeadership: (leadership) => link === this.#current && this.#onLeadership(leadership),
         // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
-        // A long poll counts only without heartbeats, where a probe then checks the member.
-        expectsReply: () =>
-          this.#isSending || (link.heartbeat === undefined ? this.#ledger.inFlightCount > 0 : this.#ledger.isReplyDue),
+        // A wait for a lock counts only without heartbeats, where a probe then checks the member.
+        expectsReply: () => this.#isSending || (link.heartbeat === undefined ? isWaiting() : this.#ledger.isReplyDue),
         onSilence: () => {
-          if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
+          if (isWaiting() && !this.#ledger.isReplyDue) this.#keepalive.probe();
         },
       },
     );
@@ -255,7 +262,7 @@ export class SessionCaller implements Caller {
   /** Continues the session on a new main stream. `suspect` is the member that the client has left, if it was not serving. */
   #use({ link: { member }, welcome }: Exchange, suspect: string | undefined): void {
     assert(welcome !== undefined, 'a session stream is ready only after its handshake');
-    this.#ledger.streamLost();
+    this.#streamLost();
     this.#drainTimer?.cancel();
     this.#successor = undefined;
     this.#options.history.observeClusterId(welcome.clusterId);
@@ -275,7 +282,7 @@ export class SessionCaller implements Caller {
   }
 
   #onEnd(link: Link, end: LinkEnd, wasCurrent: boolean): void {
-    if (wasCurrent) this.#ledger.streamLost();
+    if (wasCurrent) this.#streamLost();
     if (this.#detectProtocol(end)) return this.#failover.stop();
     if (codeOfEnd(end) === 'SESSION_EXPIRED') {
       // A member that reports an expired session is healthy, so the new session starts there.
@@ -288,6 +295,11 @@ export class SessionCaller implements Caller {
     if (this.#current !== undefined) this.#leaderMove.missed();
     else this.#reportLoss(link.member, describeEnd(end), wasCurrent);
     if (wasCurrent || link === this.#successor) this.#endDrain();
+  }
+
+  #streamLost(): void {
+    this.#ledger.streamLost();
+    this.#options.notices.streamLost();
   }
 
   #reportLoss(member: string, reason: string, wasCurrent: boolean): void {
@@ -370,12 +382,19 @@ export class SessionCaller implements Caller {
     const now = this.#clock.now();
     const time = eachReply(bytes, this.#options.namespaceLength, (number, field, reader) => {
       if (field === FAILURE_FIELD) isExpired = this.#onRefusal(number, readFailure(reader)) || isExpired;
+      else if (field === NOTICE_FIELD) this.#onNotice(reader);
       else this.#onResponse(number, field, reader);
     });
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
     if (isExpired) return this.#leaveSession();
     if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
+  }
+
+  #onNotice(reader: ResponseReader): void {
+    this.#options.notices.receive(readNotice(reader));
+    // The revision lets the new holder's reads with `session` consistency see the previous holder's writes.
+    this.#options.history.saw(reader.revision);
   }
 
   #onResponse(number: number, field: number, reader: ResponseReader): void {

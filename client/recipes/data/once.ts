@@ -20,6 +20,7 @@ import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js
 import { isLoss } from '../runtime/under-lease.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
+import { throwWithTimeoutReason } from '../locks/timeout-reason.js';
 import type { Mutex } from '../locks/mutex.js';
 import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 
@@ -63,7 +64,7 @@ export async function runOnce<Result>(
   const values = new TypedValues(schema, codec);
   const left = timeLeft(deps.clock, options);
   const read = (): Promise<KeyValue | null> => withRetries(deps, left(), (attempt) => deps.kv.get(key, attempt));
-  let stored = (await read())?.value;
+  let stored = (await read().catch(throwWithTimeoutReason))?.value;
   let returned: Result | undefined;
   const runLocked = async (grant: Grant): Promise<void> => {
     stored = (await read())?.value;

@@ -4,15 +4,18 @@
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
 import type { Lease } from '../../api/lease.js';
+import type { ClientState } from '../../calls/caller.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
-import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
-import { type ReleaseDeps, releaseAbandoned } from './release.js';
+import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
+import { awaitEvent, type EventDeps } from './await-event.js';
+import { releaseAbandoned } from './release.js';
+import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
@@ -20,7 +23,8 @@ import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
 
-export interface GrantDeps extends ReleaseDeps, SharedLeaseDeps, OptionPolicy {
+export interface GrantDeps extends EventDeps, SharedLeaseDeps, OptionPolicy {
+  readonly state: () => ClientState;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
@@ -55,7 +59,7 @@ export interface AcquireOptions extends DisconnectOptions {
 
 /** What to acquire. Only a semaphore sets `weight` (default: 1) and `capacity`, and only an election sets `value`. */
 export interface GrantSpec
-  extends Pick<AcquireFields, 'names' | 'mode'>,
+  extends Pick<AcquireFields, 'names' | 'mode' | 'steal'>,
     Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
   readonly target: GrantKind;
   /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
@@ -117,7 +121,7 @@ export function tryGrant(
     lease === undefined
       ? underSharedLease(deps, { ttl, grace, timeout, signal }, attempt)
       : attempt({ lease, isRetired: false, end: () => undefined }, deps.clock.now() + timeout);
-  return tracer === undefined ? grant : traceRefusal(tracer, grant);
+  return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
 
 /** Reports the options that would have no effect. */
@@ -204,15 +208,40 @@ async function queued(
   lease: Lease,
   signal: AbortSignal,
 ): Promise<Granted | undefined> {
-  const { caller, clock } = deps;
-  const request = withSpan(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, deps.instance)));
-  const timeout = attempt.deadlineAt - clock.now();
-  const place = await withRetries(deps, { signal, timeout }, (options) => caller.call(request, options));
+  const { caller, clock, notices } = deps;
+  const { id, spec, tracer, deadlineAt } = attempt;
+  const fields = acquireFieldsOf(attempt, lease, deps.instance);
+  const request = withSpan(
+    tracer,
+    grantAcquire(fields, () => notices.expect(id, 'granted')),
+  );
+  const sent = withRetries(deps, { signal, timeout: deadlineAt - clock.now() }, (options) =>
+    caller.call(request, options),
+  );
+  const place = await (spec.steal === true ? sent.catch(throwAsUnsupportedSteal) : sent);
   if (place.place === 0) return undefined;
-  const [name] = attempt.spec.names;
+  const [name] = spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
-  attempt.tracer?.waitsFor(place.holder);
-  return { response: await awaitGrant(deps, attempt, name, place.change, signal), hasWaited: true };
+  tracer?.waitsFor(place.holder);
+  const response = await awaitEvent(
+    deps,
+    { attempt: id, name, change: place.change, until: 'granted' },
+    { signal, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
+  ).catch((error: unknown) => {
+    throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
+  });
+  if (response === undefined)
+    throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting' });
+  tracer?.waitsFor(response.holder);
+  return { response, hasWaited: true };
+}
+
+/** An older member does not know the mode of a steal, and a newer member refuses it while an older one is left. */
+function throwAsUnsupportedSteal(cause: unknown): never {
+  const isUnknownMode = isQuorateError(cause, 'INVALID_GRANT') && cause.detail.includes('mode 2');
+  if (!isUnknownMode && !isQuorateError(cause, 'UNIMPLEMENTED')) throw cause;
+  const detail = `steal needs release 0.4.0 on every member${isUnknownMode ? '' : `: ${messageOf(cause)}`}`;
+  throw new QuorateError('UNSUPPORTED', { detail, cause });
 }
 
 function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, instance: string): AcquireFields {
@@ -237,40 +266,6 @@ function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, 
     metadata,
     value,
     mayWait,
+    steal: spec.steal,
   };
-}
-
-async function awaitGrant(
-  deps: GrantDeps,
-  { id, deadlineAt, tracer }: Attempt,
-  name: Buffer,
-  change: number,
-  signal: AbortSignal,
-): Promise<Omit<AcquireResponse, 'place' | 'holder'>> {
-  const { caller, clock } = deps;
-  const poll = withSpan(tracer, grantAwait(id, name, change, 'granted'));
-  for (;;) {
-    const left = deadlineAt - clock.now();
-    if (left <= 0) {
-      throw new QuorateError('DEADLINE_EXCEEDED', {
-        outcome: 'notApplied',
-        detail: 'timed out waiting for the current holder to release',
-      });
-    }
-    try {
-      const options = { signal, timeout: left };
-      const answer = await withRetries(deps, options, (callOptions) => caller.call(poll, callOptions));
-      tracer?.waitsFor(answer.holder);
-      if (answer.token > 0) return answer;
-    } catch (error) {
-      if (isQuorateError(error, 'GRANT_NOT_FOUND')) {
-        throw new QuorateError('GRANT_LOST', {
-          detail: 'the acquire request was removed from the queue while waiting',
-          cause: error,
-        });
-      }
-      // An empty `detail` means that the wait ran out while the lock was held. The next iteration reports that.
-      if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
-    }
-  }
 }

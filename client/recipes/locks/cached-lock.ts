@@ -8,10 +8,9 @@
  */
 import { withTimeout } from '../../calls/waiting.js';
 import { graceOf } from '../../core/disconnect-options.js';
-import { isQuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
-import { grantAwait } from '../../wire/grant-wire.js';
 import { type AcquireOptions, checkAcquireOptions, type GrantDeps, RESERVED_TOKENS } from './acquire.js';
+import { awaitEvent } from './await-event.js';
 import { releaseAbandoned } from './release.js';
 import { Grant, type GrantArgs, stateUnderLease } from './grant.js';
 import { traceGrant } from './grant-trace.js';
@@ -20,8 +19,6 @@ import { traceGrant } from './grant-trace.js';
  * The most locks that a client caches. Each counts against the server's limits of locks per lease and open requests.
  */
 const CACHED_LOCKS_MAX = 100;
-/** The timeout of one long poll that detects a waiter for the cached lock. */
-const WAITER_POLL_MS = 30_000;
 /** Reusing a cached lock needs no I/O and could starve the event loop, so acquires yield to it at this interval. */
 const BUSY_MS = 10;
 /** How long a reuse waits for the previous use's pending writes, before the lock is released and acquired again. */
@@ -122,24 +119,9 @@ export class CachedLock {
       signal.removeEventListener('abort', onLost);
     };
     ended.signal.addEventListener('abort', forget, { once: true });
-    void this.#pollForWaiter(entry, name, change);
+    // Caching also ends when another client waits for the lock. A current use is not interrupted.
+    awaitEvent(this.#deps, { attempt, name, change, until: 'wanted' }, { signal: ended.signal }).then(onLost, onLost);
     return entry;
-  }
-
-  /** Long-polls until another client waits for the lock, then stops caching it. A current use is not interrupted. */
-  async #pollForWaiter(entry: CacheEntry, name: Buffer, change: number): Promise<void> {
-    const { signal } = entry.ended;
-    while (!signal.aborted) {
-      try {
-        const poll = grantAwait(entry.attempt, name, change, 'wanted');
-        const { isWanted } = await this.#deps.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
-        if (isWanted) break;
-      } catch (error) {
-        // Any error but a timeout means that the lock is lost or the cluster is unreachable, so stop caching the lock.
-        if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
-      }
-    }
-    this.#end(entry);
   }
 
   /**

@@ -6,15 +6,16 @@ import type { CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
-import { grantAwait, grantProclaim } from '../../wire/grant-wire.js';
+import { grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
-import { type ReleaseDeps, releaseAbandoned, release } from './release.js';
+import { awaitEvent, type EventDeps } from './await-event.js';
+import { releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
-import { isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
+import { withRetries } from '../runtime/retry.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { LazyAbortController } from '../runtime/stopping.js';
 
@@ -28,7 +29,7 @@ import { LazyAbortController } from '../runtime/stopping.js';
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
 export interface GrantArgs {
-  readonly deps: ReleaseDeps & OptionPolicy;
+  readonly deps: EventDeps & OptionPolicy;
   readonly use: LeaseUse;
   /** The names of the held locks as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
@@ -41,7 +42,7 @@ export interface GrantArgs {
   readonly keep: ((grant: GrantArgs) => boolean) | undefined;
 }
 
-/** The delay before a holder starts polling for a forced release. Most locks are released sooner and never poll. */
+/** The delay before a holder subscribes to a forced release. Most locks are released sooner, and save that request. */
 const WATCH_AFTER_MS = 100;
 /** A held lock has the state `jeopardy` when less than this fraction of its lease's TTL remains. */
 const JEOPARDY_SHARE = 1 / 3;
@@ -61,7 +62,8 @@ export class Grant implements AsyncDisposable {
   readonly #args: GrantArgs;
   readonly #watchTimer: Timer;
   readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
-  #watching: AbortController | undefined;
+  readonly #watching = new LazyAbortController();
+  #wanted: AbortController | undefined;
   /** The GRANT_LOST error, once the grant is lost. */
   #loss: QuorateError | undefined;
   readonly #ended = new LazyAbortController();
@@ -102,6 +104,17 @@ export class Grant implements AsyncDisposable {
    */
   get stopSignal(): AbortSignal {
     return this.#stopping.signal;
+  }
+
+  /**
+   * Aborts when another request waits for this lock, so that a long-running holder can release it early. The lock stays
+   * held. The first access sends one request. A `multiLock` reports a waiter for any of its names.
+   */
+  get wantedSignal(): AbortSignal {
+    if (this.#wanted !== undefined) return this.#wanted.signal;
+    this.#wanted = new AbortController();
+    void this.#await('wanted').then((event) => event === 'wanted' && this.#wanted?.abort());
+    return this.#wanted.signal;
   }
 
   /** The current state, computed from the clock on each access. */
@@ -337,32 +350,33 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /** Long-polls for the loss of the lock, because an operator can force its release while its lease is alive. */
+  /** Waits for the loss of the lock, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
-    const { deps, attempt, names, change } = this.#args;
-    const [name] = names;
-    this.#watching = new AbortController();
-    const { signal } = this.#watching;
-    while (!signal.aborted && name !== undefined) {
-      try {
-        const poll = grantAwait(attempt, name, change, 'lost');
-        await withRetries(deps, { signal, retryIf: isUnavailableOrBusy }, (callOptions) =>
-          deps.caller.call(poll, callOptions),
-        );
-      } catch (error) {
-        if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
-        if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
-        // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
-        // the loop checks again whether the lock is lost.
-        await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
-      }
+    while ((await this.#await('lost')) === 'lost') {
+      if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
+      // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
+      // the loop checks again whether the lock is lost.
+      await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
     }
   }
 
-  /** Stops polling for the loss of this lock or permit, and stops listening to its lease, which others share. */
+  /** Resolves with the event that the cluster reports, or with undefined if the wait ends without one. */
+  #await(until: 'wanted' | 'lost'): Promise<'wanted' | 'lost' | undefined> {
+    const { deps, attempt, names, change } = this.#args;
+    return awaitEvent(
+      deps,
+      { attempt, name: names[0] as Buffer, change, until },
+      { signal: this.#watching.signal },
+    ).then(
+      (state) => (state === undefined ? 'lost' : 'wanted'),
+      () => undefined,
+    );
+  }
+
+  /** Stops waiting for events of this lock or permit, and stops listening to its lease, which others share. */
   #leaveLease(): void {
     this.#watchTimer.cancel();
-    this.#watching?.abort();
+    this.#watching.abort(() => 'ended');
     this.#lease.signal.removeEventListener('abort', this.#onLeaseLost);
   }
 

@@ -1,23 +1,24 @@
 /** Queues the acquire calls of one mutex object in call order (the `queue` option). */
 import { createDeferred } from '#common/deferred.js';
 import { KeyedQueue } from '../../calls/keyed-queue.js';
-import type { Clock } from '../../lib/clock.js';
 import { checkMs } from '../../core/numbers.js';
-import type { AcquireOptions } from './acquire.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import type { AcquireOptions, GrantDeps } from './acquire.js';
 import type { Grant } from './grant.js';
+import { queueTimeout } from './timeout-reason.js';
 
 /** The maximum number of queued calls per mutex object. */
 const WAITING_MAX = 65_536;
 const QUEUE_KEY = '';
 
 export class LocalAcquireQueue {
-  readonly #clock: Clock;
+  readonly #deps: GrantDeps;
   readonly #queue: KeyedQueue;
   #calls = 0;
 
-  constructor(clock: Clock) {
-    this.#clock = clock;
-    this.#queue = new KeyedQueue(clock, WAITING_MAX);
+  constructor(deps: GrantDeps) {
+    this.#deps = deps;
+    this.#queue = new KeyedQueue(deps.clock, WAITING_MAX);
   }
 
   /** True while a call holds the lock or waits for it. */
@@ -32,13 +33,13 @@ export class LocalAcquireQueue {
   ): Promise<Result> {
     const { timeout = Infinity, signal } = options;
     checkMs('timeout', timeout);
-    const deadlineAt = this.#clock.now() + timeout;
+    const deadlineAt = this.#deps.clock.now() + timeout;
     const { promise, resolve, reject } = createDeferred<Result>();
     const end = (): void => {
       this.#calls -= 1;
     };
     const hold = async (): Promise<void> => {
-      const grant = await acquire({ ...options, timeout: Math.max(1, deadlineAt - this.#clock.now()) });
+      const grant = await acquire({ ...options, timeout: Math.max(1, deadlineAt - this.#deps.clock.now()) });
       resolve(grant);
       if (grant === null) return end();
       await new Promise<void>((over) =>
@@ -51,7 +52,8 @@ export class LocalAcquireQueue {
     this.#calls += 1;
     this.#queue.run(QUEUE_KEY, hold, { timeout, signal }).catch((error: Error) => {
       end();
-      reject(error);
+      const isQueued = isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined;
+      reject(isQueued ? queueTimeout(this.#deps.state()) : error);
     });
     return promise;
   }

@@ -56,7 +56,7 @@ export class Mutex {
     checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
-    this.#queue = queue ? new LocalAcquireQueue(deps.clock) : undefined;
+    this.#queue = queue ? new LocalAcquireQueue(deps) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const spec = { target, names: sorted, mode: 'exclusive' } as const;
     const cache = keepFor > 0 ? new CachedLock(deps, keepFor) : undefined;

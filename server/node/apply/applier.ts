@@ -161,7 +161,7 @@ export class Applier {
     observer?.applied(command, applied, stamp);
     this.#deps.saveQueue.addWrites(applied.writes);
     for (const events of byRevision(applied.events)) this.#deps.publish(events);
-    if (applied.grantNames !== undefined) this.#deps.changes.grantsChanged(applied.grantNames);
+    if (applied.grantNames !== undefined) this.#deps.changes.grantsChanged(applied.grantNames, applied.writes);
     if (command.kind === 'changeAuth') this.#deps.changes.authChanged();
     this.#deps.changes.applied(command, applied, { caller, stamp, index: entry.index });
     if (applied.isReplay !== true) this.#deps.leases.applied(entry.index, command, applied);

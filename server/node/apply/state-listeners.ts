@@ -3,7 +3,7 @@ import type { ByteString } from '../../lib/bytes.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { Command, Stamp } from '../../state/model/command.js';
-import type { Applied } from '../../state/model/result.js';
+import type { Applied, StateWrite } from '../../state/model/result.js';
 
 /** The user and session that sent a command, and its place in the log. */
 export interface CommandOrigin {
@@ -15,17 +15,20 @@ export interface CommandOrigin {
 type AppliedListener = (command: Command, applied: Applied, origin: CommandOrigin) => void;
 
 export class StateListeners {
-  readonly #byName = new Map<ByteString, Set<() => void>>();
+  readonly #onGrants = new Map<ByteString | number, Set<() => void>>();
   readonly #onAuth = new Set<() => void>();
   readonly #onApplied = new Map<Command['kind'], AppliedListener>();
 
-  /** Calls `listener` when the holders or waiters of the lock `name` change. Returns an unsubscribe function. */
-  onGrants(name: ByteString, listener: () => void): () => void {
-    const listeners = this.#byName.get(name) ?? new Set();
-    this.#byName.set(name, listeners.add(listener));
+  /**
+   * Calls `listener` when the holders or waiters of a lock change, or when the one request with an arrival number does.
+   * Returns an unsubscribe function.
+   */
+  onGrants(nameOrPlace: ByteString | number, listener: () => void): () => void {
+    const listeners = this.#onGrants.get(nameOrPlace) ?? new Set();
+    this.#onGrants.set(nameOrPlace, listeners.add(listener));
     return () => {
       listeners.delete(listener);
-      if (listeners.size === 0 && this.#byName.get(name) === listeners) this.#byName.delete(name);
+      if (listeners.size === 0 && this.#onGrants.get(nameOrPlace) === listeners) this.#onGrants.delete(nameOrPlace);
     };
   }
 
@@ -44,8 +47,14 @@ export class StateListeners {
     this.#onApplied.get(command.kind)?.(command, applied, origin);
   }
 
-  grantsChanged(names: readonly ByteString[]): void {
-    for (const name of names) for (const listener of [...(this.#byName.get(name) ?? [])]) listener();
+  /** Notifies the listeners of the changed requests, and then those of the locks. */
+  grantsChanged(names: readonly ByteString[], writes: readonly StateWrite[]): void {
+    if (this.#onGrants.size === 0) return;
+    for (const write of writes) {
+      if (write.kind === 'putGrant') this.#notify(write.entry.place);
+      else if (write.kind === 'deleteGrant') this.#notify(write.place);
+    }
+    for (const name of names) this.#notify(name);
   }
 
   authChanged(): void {
@@ -55,6 +64,10 @@ export class StateListeners {
   /** Notifies all lock and auth listeners, after a snapshot replaced the state. */
   allChanged(): void {
     this.authChanged();
-    this.grantsChanged([...this.#byName.keys()]);
+    for (const key of [...this.#onGrants.keys()]) this.#notify(key);
+  }
+
+  #notify(key: ByteString | number): void {
+    for (const listener of [...(this.#onGrants.get(key) ?? [])]) listener();
   }
 }

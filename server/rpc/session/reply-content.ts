@@ -1,5 +1,6 @@
 /** Converts the member's results to session replies. Large results are encoded later, when the client can take them. */
 import type { Reply } from '@quorate/proto/quorate/v1/session.js';
+import type { AwaitRequest } from '../../member/grant-member.js';
 import type { LeaseTimeToLiveReply } from '../../member/lease-member.js';
 import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
 import type { WriteReply } from '../../member/session-member.js';
@@ -22,7 +23,13 @@ type SmallReply = NonNullable<Reply['reply']>;
 
 /** The payload of one reply. `bytes` is its estimated encoded size. */
 export type Content =
-  | { readonly kind: 'small'; readonly reply: () => SmallReply; readonly bytes: number }
+  | {
+      readonly kind: 'small';
+      readonly reply: () => SmallReply;
+      readonly bytes: number;
+      /** The subscription that this reply announces. */
+      readonly subscription?: AwaitRequest | undefined;
+    }
   | { readonly kind: 'plain'; readonly plain: PlainResponse; readonly bytes: number }
   | {
       readonly kind: 'large';
@@ -34,8 +41,8 @@ export type Content =
 /** The estimated size of a reply that holds only integers. */
 const PLAIN_BYTES = 64;
 
-export function small(reply: SmallReply): Content {
-  return listing(() => reply, PLAIN_BYTES);
+export function small(reply: SmallReply, subscription?: AwaitRequest): Content {
+  return { kind: 'small', reply: () => reply, bytes: PLAIN_BYTES, subscription };
 }
 
 /** A reply with keys is converted only when it is written, because its message takes about 500 bytes for each key. */

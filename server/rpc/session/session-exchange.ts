@@ -33,6 +33,7 @@ import type { RequestStats } from './request-stats.js';
 import { type Content, small } from './reply-content.js';
 import { toSessionFailure } from './session-failure.js';
 import { serverFrame, type SizedRequest } from './session-frames.js';
+import { SessionNotices, type SessionNoticesDeps } from './session-notices.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
 import { SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
@@ -41,7 +42,7 @@ export const protocolVersion = 1;
 /** Maximum requests in flight on one client stream. At this limit, the member stops reading from the stream. */
 export const requestsInFlightMax = 1_024;
 
-export interface ExchangeDeps {
+export interface ExchangeDeps extends Pick<SessionNoticesDeps, 'grants'> {
   readonly member: Pick<Member, 'isLearner'>;
   readonly sessions: SessionMember;
   readonly requests: SessionRequests;
@@ -104,6 +105,7 @@ export class Exchange implements SessionExchange {
   readonly #address: string;
   readonly #origin: Origin;
   readonly #replies: SessionReplies;
+  readonly #notices: SessionNotices;
   readonly #inFlight = new Map<number, InFlight>();
   /** The request batches from the client in which some requests have not started yet. */
   readonly #unread: Frame[] = [];
@@ -133,6 +135,7 @@ export class Exchange implements SessionExchange {
       idle: () => this.#maybeEnd(),
       failed: (error) => this.#onUnexpectedError(error),
     });
+    this.#notices = new SessionNotices({ grants: deps.grants, replies: this.#replies, heap: limiter.heap, caller });
     this.#unsubscribe = longCalls.subscribe((error) => this.#leave(error));
   }
 
@@ -168,6 +171,7 @@ export class Exchange implements SessionExchange {
     this.#stopListening();
     this.#unsubscribe();
     this.#replies.close();
+    this.#notices.close();
     for (const { abandon, memory } of this.#inFlight.values()) {
       abandon();
       memory.close();
@@ -367,6 +371,7 @@ export class Exchange implements SessionExchange {
     entry.isAnswered = true;
     if (code !== status.OK) entry.memory.close();
     this.#replies.add({ number: entry.number, content, written: () => this.#written(entry) });
+    if (content.kind === 'small' && content.subscription !== undefined) this.#notices.subscribe(content.subscription);
   }
 
   #fail(entry: InFlight, error: unknown): void {

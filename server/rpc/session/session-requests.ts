@@ -1,10 +1,10 @@
 /** Executes individual session requests: validates and converts each one, calls the member, and converts the result. */
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
-import type { GrantAwaitRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { type GrantAwaitRequest, GrantAwaitResponse } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Read } from '@quorate/proto/quorate/v1/session.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
-import type { GrantMember } from '../../member/grant-member.js';
+import type { AcquireReply, GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
 import { type Consistency, LINEARIZABLE, type Member, type RequestOptions, SERIALIZABLE } from '../../member/member.js';
 import {
@@ -14,9 +14,9 @@ import {
   SETTLED_WHEN_CLOSED,
   type WriteReply,
 } from '../../member/session-member.js';
-import type { Stamp } from '../../state/model/command.js';
+import type { GrantAcquireCommand, Stamp } from '../../state/model/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
-import { awaitToWire } from '../coordination/grant-response.js';
+import { acquireToWire, awaitToWire } from '../coordination/grant-response.js';
 import { acquireFrom, placeFrom, proclaimFrom, releaseFrom } from '../coordination/grant-request.js';
 import { headerToWire } from '../kv/kv-response.js';
 import { checkedPut, compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
@@ -41,6 +41,7 @@ type WriteRequest = Exclude<
   { $case: 'read' | 'leaseKeepAlive' | 'leaseTimeToLive' | 'grantAwait' }
 >;
 
+const SUBSCRIBED = { $case: 'grantAwait', value: GrantAwaitResponse.fromPartial({ subscribed: true }) } as const;
 const VOID = { kind: 'void' } as const;
 /**
  * The errors that can reject a write before it reaches the Raft log, leaving its session sequence number unused: a
@@ -110,6 +111,7 @@ export class SessionRequests {
   }
 
   #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): PendingWrite<Content> {
+    if (request.subscribe === true) return reading(sequence, async () => small(SUBSCRIBED, placeFrom(request)));
     const aborter = new AbortController();
     const { answer } = reading(sequence, async () => {
       const granted = await this.#deps.grants.granted(placeFrom(request), { ...options, signal: aborter.signal });
@@ -148,16 +150,29 @@ export class SessionRequests {
       if (written.kind === 'void' && command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
       }
-      return writeContent(this.#withHolder(written, command, options));
+      if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0)
+        return writeContent(written);
+      const subscribes = operation?.$case === 'grantAcquire' && operation.value.subscribe === true;
+      return this.#notGranted(written.answer, command, subscribes, options);
     };
     return { answer: answer.then(toContent, failed), abandon };
   }
 
-  /** If a lock request did not get the lock, adds the holder that blocks it to the result. */
-  #withHolder(written: WriteReply, command: SessionWrite, options: RequestOptions): WriteReply {
-    if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0) return written;
-    const holder = this.#deps.grants.blockingHolder(command.attempt, options);
-    return { ...written, answer: { ...written.answer, holder } };
+  /** Returns the reply to a request that did not get its lock, with the holder that blocks it. */
+  #notGranted(
+    answer: AcquireReply,
+    { attempt, names }: GrantAcquireCommand,
+    subscribes: boolean,
+    options: RequestOptions,
+  ): Content {
+    const value = acquireToWire(answer);
+    value.holder = this.#deps.grants.blockingHolder(attempt, options);
+    if (!subscribes || answer.place === 0) return small({ $case: 'grantAcquire', value });
+    value.subscribed = true;
+    return small(
+      { $case: 'grantAcquire', value },
+      { attempt, name: names[0] ?? '', change: answer.change, until: 'granted' },
+    );
   }
 
   /**

@@ -268,7 +268,7 @@ describe('response decoding', () => {
   const rest = { lockDelayMs: 0, tokens: 1, metadata: nothing, value: nothing, mayWait: true };
   it.each([
     grantAcquire({ ...acquireRequest, ...rest }),
-    grantAwait('a', nothing, 0, 'lost'),
+    grantAwait({ attempt: 'a', name: nothing, change: 0, until: 'lost' }),
     grantRelease('a'),
     leaseGrant(1_000),
     leaseTimeToLive(undefined, lease, true),

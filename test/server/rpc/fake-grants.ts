@@ -10,6 +10,8 @@ export const NO_GRANTS: GrantMember = {
   release: unexpected,
   proclaim: unexpected,
   force: unexpected,
+  subscribe: unexpected,
+  nameCount: unexpected,
   granted: unexpected,
   blockingHolder: unexpected,
   describe: unexpected,

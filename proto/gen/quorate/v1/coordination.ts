@@ -37,6 +37,11 @@ export const GrantMode = {
   EXCLUSIVE: 0,
   /** SHARED - Several holders at a time, as for a read lock or a semaphore, up to the request's `capacity`. */
   SHARED: 1,
+  /**
+   * STEAL - Only in a request for one lock: an exclusive lock that evicts the holders, and goes ahead of all waiters. Members
+   * before 0.4.0 reject it.
+   */
+  STEAL: 2,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -45,7 +50,28 @@ export type GrantMode = typeof GrantMode[keyof typeof GrantMode];
 export namespace GrantMode {
   export type EXCLUSIVE = typeof GrantMode.EXCLUSIVE;
   export type SHARED = typeof GrantMode.SHARED;
+  export type STEAL = typeof GrantMode.STEAL;
   export type UNRECOGNIZED = typeof GrantMode.UNRECOGNIZED;
+}
+
+/** An event of an acquire request, to which a session stream can subscribe. */
+export const GrantEvent = {
+  /** GRANTED - The request holds the lock. */
+  GRANTED: 0,
+  /** WANTED - The request holds the lock, and another request is waiting for it. */
+  WANTED: 1,
+  /** LOST - The request was lost or released. */
+  LOST: 2,
+  UNRECOGNIZED: -1,
+} as const;
+
+export type GrantEvent = typeof GrantEvent[keyof typeof GrantEvent];
+
+export namespace GrantEvent {
+  export type GRANTED = typeof GrantEvent.GRANTED;
+  export type WANTED = typeof GrantEvent.WANTED;
+  export type LOST = typeof GrantEvent.LOST;
+  export type UNRECOGNIZED = typeof GrantEvent.UNRECOGNIZED;
 }
 
 /** The sort order of the locks that Describe returns. */
@@ -105,6 +131,8 @@ export interface GrantAcquireRequest {
    * client reuse the lock without releasing it. All of them are valid while the lock is held.
    */
   tokens: number;
+  /** On a session stream: if the request has to wait, subscribe the stream to its grant. See GrantNotice. */
+  subscribe?: boolean | undefined;
 }
 
 /** The result of an acquire request. */
@@ -126,6 +154,8 @@ export interface GrantAcquireResponse {
    * request is waiting and the caller has read permission for the lock.
    */
   holder: string;
+  /** True if a GrantNotice will follow on this stream. */
+  subscribed?: boolean | undefined;
 }
 
 /** Waits until a queued acquire request is granted. Only available on a session stream. */
@@ -143,6 +173,8 @@ export interface GrantAwaitRequest {
   untilLost: boolean;
   /** Instead of waiting only to acquire the lock, wait until this request holds it and another request is waiting. */
   untilWanted: boolean;
+  /** Respond at once, and subscribe the stream to the event. See GrantNotice. Members before 0.4.0 ignore it and wait. */
+  subscribe?: boolean | undefined;
 }
 
 /** The state of an acquire request. If it was lost or released, the call fails with GRANT_NOT_FOUND instead. */
@@ -164,6 +196,26 @@ export interface GrantAwaitResponse {
    * no read permission for the lock.
    */
   holder: string;
+  /** True if a GrantNotice will follow on this stream. No other field is set then. */
+  subscribed?: boolean | undefined;
+}
+
+/**
+ * Ends a subscription. A stream has at most one subscription per request and event, and loses all when it ends. An event
+ * that precedes the subscription is reported at once. A notice without `state` and `lost` means that the member cannot
+ * keep the subscription, and that the client must send a GrantAwaitRequest without `subscribe`.
+ */
+export interface GrantNotice {
+  /** The client-chosen ID of the acquire request. */
+  attempt: string;
+  /** The event of the subscription. */
+  event: GrantEvent;
+  /** The state of the request, if it is granted or wanted. */
+  state:
+    | GrantAwaitResponse
+    | undefined;
+  /** True if the request was lost or released. */
+  lost: boolean;
 }
 
 /** Releases a held lock, semaphore permit or leadership, or withdraws a waiting acquire request. */
@@ -360,6 +412,7 @@ function createBaseGrantAcquireRequest(): GrantAcquireRequest {
     value: Buffer.alloc(0),
     noWait: false,
     tokens: 0,
+    subscribe: undefined,
   };
 }
 
@@ -406,6 +459,9 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
     }
     if (message.tokens !== 0) {
       writer.uint32(104).uint32(message.tokens);
+    }
+    if (message.subscribe !== undefined) {
+      writer.uint32(112).bool(message.subscribe);
     }
     return writer;
   },
@@ -527,6 +583,14 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
             message.tokens = reader.uint32();
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.subscribe = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -557,12 +621,13 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
     message.value = object.value ?? Buffer.alloc(0);
     message.noWait = object.noWait ?? false;
     message.tokens = object.tokens ?? 0;
+    message.subscribe = object.subscribe ?? undefined;
     return message;
   },
 };
 
 function createBaseGrantAcquireResponse(): GrantAcquireResponse {
-  return { header: undefined, place: 0n, token: 0n, slots: [], change: 0n, holder: "" };
+  return { header: undefined, place: 0n, token: 0n, slots: [], change: 0n, holder: "", subscribed: undefined };
 }
 
 export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
@@ -597,6 +662,9 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     }
     if (message.holder !== "") {
       writer.uint32(50).string(message.holder);
+    }
+    if (message.subscribed !== undefined) {
+      writer.uint32(56).bool(message.subscribed);
     }
     return writer;
   },
@@ -672,6 +740,14 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
             message.holder = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.subscribed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -697,12 +773,13 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     message.slots = object.slots?.map((e) => e) || [];
     message.change = (object.change !== undefined && object.change !== null) ? BigInt(object.change) : 0n;
     message.holder = object.holder ?? "";
+    message.subscribed = object.subscribed ?? undefined;
     return message;
   },
 };
 
 function createBaseGrantAwaitRequest(): GrantAwaitRequest {
-  return { attempt: "", name: Buffer.alloc(0), change: 0n, untilLost: false, untilWanted: false };
+  return { attempt: "", name: Buffer.alloc(0), change: 0n, untilLost: false, untilWanted: false, subscribe: undefined };
 }
 
 export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
@@ -724,6 +801,9 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
     }
     if (message.untilWanted !== false) {
       writer.uint32(40).bool(message.untilWanted);
+    }
+    if (message.subscribe !== undefined) {
+      writer.uint32(48).bool(message.subscribe);
     }
     return writer;
   },
@@ -781,6 +861,14 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
             message.untilWanted = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.subscribe = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -803,12 +891,13 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
     message.change = (object.change !== undefined && object.change !== null) ? BigInt(object.change) : 0n;
     message.untilLost = object.untilLost ?? false;
     message.untilWanted = object.untilWanted ?? false;
+    message.subscribe = object.subscribe ?? undefined;
     return message;
   },
 };
 
 function createBaseGrantAwaitResponse(): GrantAwaitResponse {
-  return { header: undefined, token: 0n, slots: [], change: 0n, wanted: false, holder: "" };
+  return { header: undefined, token: 0n, slots: [], change: 0n, wanted: false, holder: "", subscribed: undefined };
 }
 
 export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
@@ -840,6 +929,9 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     }
     if (message.holder !== "") {
       writer.uint32(50).string(message.holder);
+    }
+    if (message.subscribed !== undefined) {
+      writer.uint32(56).bool(message.subscribed);
     }
     return writer;
   },
@@ -915,6 +1007,14 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
             message.holder = reader.string();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.subscribed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -940,6 +1040,100 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     message.change = (object.change !== undefined && object.change !== null) ? BigInt(object.change) : 0n;
     message.wanted = object.wanted ?? false;
     message.holder = object.holder ?? "";
+    message.subscribed = object.subscribed ?? undefined;
+    return message;
+  },
+};
+
+function createBaseGrantNotice(): GrantNotice {
+  return { attempt: "", event: 0, state: undefined, lost: false };
+}
+
+export const GrantNotice: MessageFns<GrantNotice> = {
+  encode(message: GrantNotice, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.attempt !== "") {
+      writer.uint32(10).string(message.attempt);
+    }
+    if (message.event !== 0) {
+      writer.uint32(16).int32(message.event);
+    }
+    if (message.state !== undefined) {
+      GrantAwaitResponse.encode(message.state, writer.uint32(26).fork()).join();
+    }
+    if (message.lost !== false) {
+      writer.uint32(32).bool(message.lost);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GrantNotice {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGrantNotice();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.attempt = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.event = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.state = GrantAwaitResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lost = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GrantNotice>): GrantNotice {
+    return GrantNotice.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GrantNotice>): GrantNotice {
+    const message = createBaseGrantNotice();
+    message.attempt = object.attempt ?? "";
+    message.event = object.event ?? 0;
+    message.state = (object.state !== undefined && object.state !== null)
+      ? GrantAwaitResponse.fromPartial(object.state)
+      : undefined;
+    message.lost = object.lost ?? false;
     return message;
   },
 };

@@ -41,6 +41,7 @@ import {
   GrantAcquireResponse,
   GrantAwaitRequest,
   GrantAwaitResponse,
+  GrantNotice,
   GrantProclaimRequest,
   GrantProclaimResponse,
   GrantReleaseRequest,
@@ -177,7 +178,7 @@ export interface Request {
     /** A no-op write that keeps an idle session from expiring. Needs a sequence number. */
     { $case: "keepSession"; value: Void }
     | //
-    /** Requests a lock. Needs a sequence number. The reply does not wait for the lock: use `grant_await` for that. */
+    /** Requests a lock. Needs a sequence number. The reply does not wait for the lock: subscribe, or use `grant_await`. */
     { $case: "grantAcquire"; value: GrantAcquireRequest }
     | //
     /** Releases a lock or withdraws an acquire request. Needs a sequence number. */
@@ -319,7 +320,7 @@ export interface Replies {
 
 /** The reply to one request. */
 export interface Reply {
-  /** The `number` of the request. */
+  /** The `number` of the request, or 0 for a notice. */
   number: bigint;
   reply:
     | //
@@ -367,6 +368,9 @@ export interface Reply {
     | //
     /** The reply to `grant_await`. */
     { $case: "grantAwait"; value: GrantAwaitResponse }
+    | //
+    /** An event to which an earlier `grant_acquire` or `grant_await` has subscribed. */
+    { $case: "grantNotice"; value: GrantNotice }
     | undefined;
 }
 
@@ -2007,6 +2011,9 @@ export const Reply: MessageFns<Reply> = {
       case "grantAwait":
         GrantAwaitResponse.encode(message.reply.value, writer.uint32(130).fork()).join();
         break;
+      case "grantNotice":
+        GrantNotice.encode(message.reply.value, writer.uint32(138).fork()).join();
+        break;
     }
     return writer;
   },
@@ -2155,6 +2162,14 @@ export const Reply: MessageFns<Reply> = {
             message.reply = { $case: "grantAwait", value: GrantAwaitResponse.decode(reader, reader.uint32()) };
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.reply = { $case: "grantNotice", value: GrantNotice.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2261,6 +2276,12 @@ export const Reply: MessageFns<Reply> = {
       case "grantAwait": {
         if (object.reply?.value !== undefined && object.reply?.value !== null) {
           message.reply = { $case: "grantAwait", value: GrantAwaitResponse.fromPartial(object.reply.value) };
+        }
+        break;
+      }
+      case "grantNotice": {
+        if (object.reply?.value !== undefined && object.reply?.value !== null) {
+          message.reply = { $case: "grantNotice", value: GrantNotice.fromPartial(object.reply.value) };
         }
         break;
       }

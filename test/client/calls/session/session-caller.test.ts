@@ -1,5 +1,6 @@
 import { Outcome } from '@quorate/proto/quorate/v1/session.js';
 import { describe, expect, it } from 'vitest';
+import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import type { CallerEvent, CallerStats, CallOptions } from '../../../../client/calls/caller.js';
 import { History } from '../../../../client/calls/history.js';
@@ -53,6 +54,7 @@ class Setup {
     this.cluster = new FakeCluster(this.clock, addresses);
     this.rotation = new MemberRotation(addresses, random);
     this.caller = new SessionCaller({
+      notices: new GrantNotices(),
       rotation: this.rotation,
       connectionTo: (address) => this.cluster.connect(address),
       tokens: noTokens,
@@ -625,7 +627,11 @@ describe("failover of the SDK's session stream", () => {
   it('switches away from an unresponsive member even if only a long-polling lock request is pending', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').isSilent = true;
-    const waiting = errorOf(setup.caller.call(grantAwait('a', Buffer.from('n'), 1, 'granted'), { timeout: 4_900 }));
+    const waiting = errorOf(
+      setup.caller.call(grantAwait({ attempt: 'a', name: Buffer.from('n'), change: 1, until: 'granted' }), {
+        timeout: 4_900,
+      }),
+    );
     await setup.clock.advance(5_000);
     await waiting;
     expect(setup.events).toContainEqual({

@@ -1,5 +1,6 @@
 /** Tests the backoff of a candidate that repeatedly loses its place in the queue, on a manual clock. */
 import { describe, expect, it } from 'vitest';
+import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import type { Lease } from '../../../../client/api/lease.js';
 import type { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
 import type { Caller } from '../../../../client/calls/caller.js';
@@ -37,6 +38,8 @@ class Setup {
     const name = Buffer.from('election/n');
     const deps = {
       caller,
+      notices: new GrantNotices(),
+      state: () => 'connected' as const,
       pool,
       clock: this.clock,
       random: this.random,

@@ -1,6 +1,7 @@
 /** Tests the release of grants while the cluster does not respond. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, it } from 'vitest';
+import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import type { Lease } from '../../../../client/api/lease.js';
 import type { Caller } from '../../../../client/calls/caller.js';
 import { Grant } from '../../../../client/recipes/locks/grant.js';
@@ -52,7 +53,7 @@ class Setup {
   grant(): Grant {
     const { deps, use } = this;
     return new Grant({
-      deps: { ...deps, logger: silentLogger },
+      deps: { ...deps, notices: new GrantNotices(), logger: silentLogger },
       use,
       names: [Buffer.from('n')],
       attempt: 'a',

@@ -70,6 +70,9 @@ export class GrantWaits implements GrantMember {
   ranked(ranking: Ranking, limit: number, options?: RequestOptions): Promise<RankedReply> {
     return this.#deps.grants.ranked(ranking, limit, options);
   }
+  nameCount(attempt: string): number {
+    return this.#deps.grants.nameCount(attempt);
+  }
   header(): Header {
     return this.#deps.grants.header();
   }
@@ -78,16 +81,30 @@ export class GrantWaits implements GrantMember {
   }
 
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
-    const { attempt, name, change, until } = place;
-    return this.#during(this.#deps.grants.granted(place, options), () => {
-      const { grants } = this.#deps.node.machine;
-      if (grants.clock.changes < change) return undefined;
-      const entry = grants.find(attempt);
-      if (entry === undefined) return `${attempt}, which is no longer queued`;
-      if (entry.token === 0 || until === 'lost') return undefined;
-      if (until === 'granted') return `${attempt}, which has token ${entry.token}`;
-      return grants.queue(name)?.waiting.length === 0 ? undefined : `${attempt}, which blocks other waiters`;
+    return this.#during(this.#deps.grants.granted(place, options), () => this.#missed(place));
+  }
+
+  subscribe(...[place, caller, onEnd]: Parameters<GrantMember['subscribe']>): () => void {
+    const missed = (): string | undefined => this.#missed(place);
+    this.#open.add(missed);
+    const cancel = this.#deps.grants.subscribe(place, caller, (reply) => {
+      this.#open.delete(missed);
+      onEnd(reply);
     });
+    return () => {
+      this.#open.delete(missed);
+      cancel();
+    };
+  }
+
+  #missed({ attempt, name, change, until }: AwaitRequest): string | undefined {
+    const { grants } = this.#deps.node.machine;
+    if (grants.clock.changes < change) return undefined;
+    const entry = grants.find(attempt);
+    if (entry === undefined) return `${attempt}, which is no longer queued`;
+    if (entry.token === 0 || until === 'lost') return undefined;
+    if (until === 'granted') return `${attempt}, which has token ${entry.token}`;
+    return grants.queue(name)?.waiting.length === 0 ? undefined : `${attempt}, which blocks other waiters`;
   }
 
   next(name: string, change: number, options: RequestOptions): Promise<QueueReply> {

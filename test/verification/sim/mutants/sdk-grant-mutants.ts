@@ -23,7 +23,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     name: 'cached lock kept despite a waiter',
     focus: NARROW.CACHED_LOCKS,
     hazard: 'An idle cached lock is never released, so other clients wait forever.',
-    replacements: [{ file: KEPT, find: '        if (isWanted) break;\n', replace: '        void isWanted;\n' }],
+    replacements: [{ file: KEPT, find: "until: 'wanted'", replace: "until: 'lost'" }],
   },
   {
     name: 'cached lock released while in use',
@@ -178,13 +178,14 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: 'const place = await withRetries(deps, { signal, timeout }, (options) => caller.call(request, options));',
+        find: '    caller.call(request, options),\n',
         replace:
-          'const place = await caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
-          '    Object.assign(attempt, { id: randomId(deps.random, ATTEMPT_WORDS) });\n' +
-          '    return caller.call(grantAcquire(acquireFieldsOf(attempt, lease)), { signal, timeout });\n' +
-          '  });',
+          '    caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
+          '      Object.assign(attempt, { id: randomId(deps.random, ATTEMPT_WORDS) });\n' +
+          '      return caller.call(grantAcquire({ ...fields, attempt: attempt.id }), options);\n' +
+          '    }),\n',
       },
+      { file: ACQUIRE, find: '{ attempt: id, name,', replace: '{ attempt: attempt.id, name,' },
       { file: ACQUIRE, find: '      attempt: id,\n      token,', replace: '      attempt: attempt.id,\n      token,' },
     ],
   },
@@ -194,8 +195,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: '  return tracer === undefined ? grant : traceRefusal(tracer, grant);\n',
-        replace: '  return mayWait ? grant : grant.catch(() => null);\n',
+        find: '.catch(throwWithTimeoutReason);',
+        replace: '.catch((error) => (mayWait ? throwWithTimeoutReason(error) : null));',
       },
     ],
   },

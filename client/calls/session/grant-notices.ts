@@ -1,0 +1,33 @@
+/**
+ * The notices that the member owes the session's main stream. A member that has subscribed the stream to an event of a
+ * lock request sends exactly one notice for it, so this table mirrors the member's, and shares its limit.
+ */
+import { createDeferred, type Deferred } from '#common/deferred.js';
+import type { AwaitedEvent, Notice, PendingNotice } from '../../wire/grant-wire.js';
+
+export class GrantNotices {
+  readonly #pending = new Map<string, Deferred<Notice | undefined>>();
+
+  get size(): number {
+    return this.#pending.size;
+  }
+
+  /** Records a subscription. Call it while its reply is decoded, because the notice can follow in the same frame. */
+  expect(attempt: string, until: AwaitedEvent): PendingNotice {
+    const key = until + attempt;
+    const pending = this.#pending.get(key) ?? createDeferred();
+    this.#pending.set(key, pending);
+    return pending.promise;
+  }
+
+  receive(notice: Notice): void {
+    const key = notice.until + notice.attempt;
+    this.#pending.get(key)?.resolve(notice);
+    this.#pending.delete(key);
+  }
+
+  streamLost(): void {
+    for (const { resolve } of this.#pending.values()) resolve(undefined);
+    this.#pending.clear();
+  }
+}

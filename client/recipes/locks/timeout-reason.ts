@@ -1,0 +1,21 @@
+import type { ClientState } from '../../calls/caller.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+
+/** Returns the error of a call that timed out in the queue of a lock. Without a connection, the lock may be free. */
+export function queueTimeout(state: ClientState): QuorateError {
+  const isHeld = state === 'connected';
+  return new QuorateError('DEADLINE_EXCEEDED', {
+    outcome: 'notApplied',
+    detail: isHeld
+      ? 'timed out waiting for the current holder to release'
+      : `timed out waiting for the lock while the client was ${state}`,
+    timeoutReason: isHeld ? 'held' : 'unreachable',
+  });
+}
+
+/** Rethrows an error of acquiring a lock. A timeout outside the lock's queue means that the cluster did not respond. */
+export function throwWithTimeoutReason(error: unknown): never {
+  if (isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined)
+    Object.assign(error, { timeoutReason: 'unreachable' });
+  throw error;
+}

@@ -1,0 +1,108 @@
+/**
+ * Reports when a lock request is granted, wanted or lost, from this member's local state. A subscription listens to its
+ * own request, so a change of a lock costs the same with any number of waiters.
+ */
+import type { ByteString } from '../lib/bytes.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { Action } from '../state/auth/authorize.js';
+import type { GrantView } from '../state/grant/grant-table.js';
+import type { Caller } from '../state/model/caller.js';
+import type { GrantEntry } from '../state/model/grant-entry.js';
+
+export interface AwaitRequest {
+  readonly attempt: string;
+  readonly name: ByteString;
+  /**
+   * The cluster-wide count of lock changes, from the acquire response. A member whose own count is lower may not have
+   * applied the acquire request yet.
+   */
+  readonly change: number;
+  /** What to wait for: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
+  readonly until: 'granted' | 'wanted' | 'lost';
+}
+
+/** `dropped` means that this member cannot follow the request: its state is too old, or the caller lacks permission. */
+export type SubscriptionEnd = 'lost' | 'dropped' | { readonly entry: GrantEntry; readonly holder: string };
+
+/** The holder of a lock before the command that is being applied. Traces link a waiter to that holder. */
+interface LastHolder {
+  attempt: string;
+  waiters: number;
+  readonly stop: () => void;
+}
+
+const noop = (): void => undefined;
+
+export class GrantSubscriptions {
+  readonly #node: RaftNode;
+  readonly #lastHolders = new Map<ByteString, LastHolder>();
+
+  constructor(node: RaftNode) {
+    this.#node = node;
+  }
+
+  /** Calls `onEnd` once, possibly before it returns. Returns a function that cancels a subscription before its end. */
+  add(request: AwaitRequest, caller: Caller, onEnd: (end: SubscriptionEnd) => void): () => void {
+    const { attempt, name, until } = request;
+    const { stateListeners, machine } = this.#node;
+    const { place = 0, names = [] } = machine.grants.find(attempt) ?? {};
+    const first = this.#endOf(request, place, caller);
+    if (first !== undefined) {
+      onEnd(first);
+      return noop;
+    }
+    const check = (): void => {
+      const end = this.#endOf(request, place, caller);
+      if (end === undefined) return;
+      cancel();
+      onEnd(end);
+    };
+    const stops = [stateListeners.onGrants(place, check), stateListeners.onAuth(check)];
+    if (until === 'wanted') stops.push(...names.map((held) => stateListeners.onGrants(held, check)));
+    if (until === 'granted') stops.push(this.#trackHolder(name));
+    const cancel = (): void => {
+      for (const stop of stops.splice(0)) stop();
+    };
+    return cancel;
+  }
+
+  #endOf({ attempt, name, change, until }: AwaitRequest, place: number, caller: Caller): SubscriptionEnd | undefined {
+    const { machine, isServing } = this.#node;
+    const { grants } = machine;
+    const isAllowed = (action: Action): boolean => machine.authorize(caller, action) === undefined;
+    if (!isServing || grants.clock.changes < change) return 'dropped';
+    if (!isAllowed({ kind: 'awaitGrant', attempt, name })) return 'dropped';
+    const entry = grants.find(attempt);
+    if (entry?.place !== place) return 'lost';
+    if (entry.token === 0 || until === 'lost') return undefined;
+    if (until === 'wanted') return isWanted(grants, entry) ? { entry, holder: '' } : undefined;
+    const holder = this.#lastHolders.get(name)?.attempt ?? '';
+    const isVisible = holder !== attempt && isAllowed({ kind: 'readGrants', key: name, rangeEnd: '' });
+    return { entry, holder: isVisible ? holder : '' };
+  }
+
+  /** Remembers the holder of `name` until the returned function is called. All waiters of a lock share one listener. */
+  #trackHolder(name: ByteString): () => void {
+    const read = (): string => this.#node.machine.grants.queue(name)?.firstHolder?.attempt ?? '';
+    const last: LastHolder = this.#lastHolders.get(name) ?? {
+      attempt: read(),
+      waiters: 0,
+      stop: this.#node.stateListeners.onGrants(name, () => {
+        last.attempt = read();
+      }),
+    };
+    this.#lastHolders.set(name, last);
+    last.waiters += 1;
+    return () => {
+      last.waiters -= 1;
+      if (last.waiters > 0) return;
+      last.stop();
+      this.#lastHolders.delete(name);
+    };
+  }
+}
+
+/** Whether a request holds its locks, and another request waits for one of them. */
+export function isWanted(grants: GrantView, { token, names }: Pick<GrantEntry, 'token' | 'names'>): boolean {
+  return token > 0 && names.some((name) => grants.queue(name)?.waiting[0] !== undefined);
+}

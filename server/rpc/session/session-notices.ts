@@ -1,0 +1,80 @@
+/** The subscriptions of one session stream to events of lock requests. Each ends with exactly one notice. */
+import { GrantEvent } from '@quorate/proto/quorate/v1/coordination.js';
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { roomFor } from '../../lib/memory-budget.js';
+import type { AwaitRequest, GrantMember, NoticeReply } from '../../member/grant-member.js';
+import type { Caller } from '../../state/model/caller.js';
+import { awaitToWire } from '../coordination/grant-response.js';
+import { small } from './reply-content.js';
+import type { SessionReplies } from './session-replies.js';
+
+/** The most subscriptions and unsent notices of one stream. Further waits use long polls. */
+export const SUBSCRIPTIONS_MAX = 131_072;
+/** The heap of a subscription with its listeners, or of its unsent notice, without the lock's name. */
+export const SUBSCRIPTION_BYTES = 2_560;
+/** A subscription to waiters also listens to each lock of its request. */
+const LISTENER_BYTES = 384;
+
+const EVENTS = { granted: GrantEvent.GRANTED, wanted: GrantEvent.WANTED, lost: GrantEvent.LOST } as const;
+const noop = (): void => undefined;
+
+export interface SessionNoticesDeps {
+  readonly grants: Pick<GrantMember, 'subscribe' | 'nameCount'>;
+  readonly replies: Pick<SessionReplies, 'add'>;
+  readonly heap: HeapAccount;
+  readonly caller: Caller;
+}
+
+export class SessionNotices {
+  readonly #deps: SessionNoticesDeps;
+  /** The function that cancels each subscription, by event and request ID. */
+  readonly #cancels = new Map<string, () => void>();
+  #count = 0;
+  #bytes = 0;
+
+  constructor(deps: SessionNoticesDeps) {
+    this.#deps = deps;
+  }
+
+  /** Subscribes the stream, unless it already is. The reply that announces the notice must be queued first. */
+  subscribe(request: AwaitRequest): void {
+    const { grants, heap, caller } = this.#deps;
+    const key = request.until + request.attempt;
+    if (this.#cancels.has(key)) return;
+    const listeners = request.until === 'wanted' ? grants.nameCount(request.attempt) : 0;
+    const bytes = SUBSCRIPTION_BYTES + request.name.length + listeners * LISTENER_BYTES;
+    // Long polls work too, so subscriptions leave the reserves of a full heap to locks and connections.
+    if (this.#count >= SUBSCRIPTIONS_MAX || bytes > roomFor('data', heap) || !heap.tryRetain(bytes))
+      return this.#send(request, 'dropped', noop);
+    this.#count += 1;
+    this.#bytes += bytes;
+    this.#cancels.set(key, noop);
+    const cancel = grants.subscribe(request, caller, (reply) => {
+      this.#cancels.delete(key);
+      this.#send(request, reply, () => this.#release(bytes));
+    });
+    if (this.#cancels.has(key)) this.#cancels.set(key, cancel);
+  }
+
+  close(): void {
+    for (const cancel of this.#cancels.values()) cancel();
+    this.#cancels.clear();
+    this.#deps.heap.dismiss(this.#bytes);
+    this.#bytes = 0;
+    this.#count = 0;
+  }
+
+  #release(bytes: number): void {
+    // The stream can close while a frame's notices are being reported as written.
+    if (this.#count === 0) return;
+    this.#count -= 1;
+    this.#bytes -= bytes;
+    this.#deps.heap.dismiss(bytes);
+  }
+
+  #send({ attempt, until }: AwaitRequest, reply: NoticeReply, written: () => void): void {
+    const state = typeof reply === 'string' ? undefined : awaitToWire(reply);
+    const value = { attempt, event: EVENTS[until], state, lost: reply === 'lost' };
+    this.#deps.replies.add({ number: 0, content: small({ $case: 'grantNotice', value }), written });
+  }
+}

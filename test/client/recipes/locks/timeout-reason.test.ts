@@ -1,0 +1,39 @@
+import { describe, expect, it } from 'vitest';
+import type { Client } from '../../../../client/index.js';
+import { aborted, errorOf, startWithClients } from '../../fixture.js';
+
+type Run = (timeout: number) => Promise<unknown>;
+const hold = ({ stopSignal }: { stopSignal: AbortSignal }) => aborted(stopSignal);
+
+const RECIPES: Record<string, (client: Client) => Run> = {
+  mutex: (client) => (timeout) => client.mutex('n').run(hold, { timeout }),
+  'mutex with a queue': (client) => {
+    const mutex = client.mutex('n', { queue: true });
+    return (timeout) => mutex.run(hold, { timeout });
+  },
+  multiLock: (client) => (timeout) => client.multiLock(['n', 'o']).run(hold, { timeout }),
+  rwLock: (client) => (timeout) => client.rwLock('n').run('write', hold, { timeout }),
+  semaphore: (client) => (timeout) => client.semaphore('n', { permits: 1 }).run(hold, { timeout }),
+  election: (client) => (timeout) => client.election('n').lead(hold, { timeout }),
+  once: (client) => (timeout) => client.once('n', hold, { timeout }),
+};
+
+describe.each(Object.entries(RECIPES))('the timeout of %s', (_name, create) => {
+  it.each([
+    { when: 'the lock is taken', timeout: 4_000, outageAt: undefined, timeoutReason: 'held' },
+    { when: 'the cluster is away', timeout: 4_000, outageAt: 0, timeoutReason: 'unreachable' },
+    { when: 'an outage begins during the wait', timeout: 4_000, outageAt: 500, timeoutReason: 'unreachable' },
+    { when: 'an outage ends the lease', timeout: 15_000, outageAt: 500, timeoutReason: 'unreachable' },
+  ])('has the reason $timeoutReason when $when', async ({ timeout, outageAt, timeoutReason }) => {
+    const { cluster, client } = await startWithClients();
+    const run = create(client);
+    run(Infinity).catch(() => undefined);
+    await cluster.advance(100);
+    if (outageAt === 0) cluster.isolate(client);
+    const waiting = run(timeout);
+    await cluster.advance(outageAt ?? 0);
+    if (outageAt !== undefined) cluster.isolate(client);
+    const error = await errorOf(cluster, waiting);
+    expect(JSON.parse(JSON.stringify(error))).toMatchObject({ code: 'DEADLINE_EXCEEDED', timeoutReason });
+  });
+});
