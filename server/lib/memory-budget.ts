@@ -23,7 +23,7 @@ export const HEAP_USABLE = 0.98;
 export const HEAP_LOADABLE = 0.92;
 
 /** A heap that is less full than this, relative to the alarm, clears the alarm and has room for some history. */
-const SHARE_WITH_ROOM = 0.85;
+export const SHARE_WITH_ROOM = 0.85;
 const BASE_BYTES = 16 * MIB;
 const COMPILED_BYTES = 6 * MIB;
 /** The heap that the JSON gateway's code and message descriptors take once loaded. */

@@ -3,6 +3,7 @@
  * lock request sends exactly one notice for it, so this table mirrors the member's, and shares its limit.
  */
 import { createDeferred, type Deferred } from '#common/deferred.js';
+import { QuorateError } from '../../core/quorate-error.js';
 import type { AwaitedEvent, Notice, PendingNotice } from '../../wire/grant-wire.js';
 
 export class GrantNotices {
@@ -24,6 +25,16 @@ export class GrantNotices {
     const key = notice.until + notice.attempt;
     this.#pending.get(key)?.resolve(notice);
     this.#pending.delete(key);
+  }
+
+  /** Rejects all waits with CLOSED. */
+  close(detail: string): void {
+    for (const { promise, reject } of this.#pending.values()) {
+      // A subscription outlives a wait that was canceled.
+      promise.catch(() => undefined);
+      reject(new QuorateError('CLOSED', { detail }));
+    }
+    this.#pending.clear();
   }
 
   streamLost(): void {

@@ -42,6 +42,7 @@ import { PendingCalls } from '../pending-calls.js';
 const FRAME_BYTES_MAX = 512 * 1024;
 /** How long the old stream may take to finish its pending requests once a stream to the leader is open. */
 const DRAIN_MS = 1_000;
+const CLOSED_DETAIL = 'the client was closed before the call finished';
 
 export interface SessionCallerOptions extends CallerOptions {
   readonly clientName: string;
@@ -163,7 +164,7 @@ export class SessionCaller implements Caller {
   async close(timeoutMs: number): Promise<void> {
     const deadlineAt = this.#clock.now() + timeoutMs;
     this.#pending.isClosing = true;
-    this.#options.notices.streamLost();
+    this.#options.notices.close(CLOSED_DETAIL);
     // Do not wait for long polls, which can take indefinitely, or for keepalives, which no caller awaits.
     this.#rejectAll([
       ...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll),
@@ -181,7 +182,7 @@ export class SessionCaller implements Caller {
     this.#pending.isClosing = true;
     if (detail === undefined) return;
     this.#rejectAll(this.#ledger.pendingEntries(), 'CLOSED', detail);
-    this.#options.notices.streamLost();
+    this.#options.notices.close(detail);
   }
 
   get state(): ClientState {
@@ -205,13 +206,10 @@ export class SessionCaller implements Caller {
     this.#readBalancer.close();
     this.#detected?.reject(new QuorateError('CLOSED'));
     this.#rejectAll(this.#ledger.pendingEntries());
+    this.#options.notices.close(CLOSED_DETAIL);
   }
 
-  #rejectAll(
-    calls: readonly PendingCall[],
-    code: ErrorCode = 'CLOSED',
-    detail = 'the client was closed before the call finished',
-  ): void {
+  #rejectAll(calls: readonly PendingCall[], code: ErrorCode = 'CLOSED', detail = CLOSED_DETAIL): void {
     for (const call of calls) this.#giveUp(call, code, detail);
   }
 

@@ -1,7 +1,7 @@
 /** The subscriptions of one session stream to events of lock requests. Each ends with exactly one notice. */
 import { GrantEvent } from '@quorate/proto/quorate/v1/coordination.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
-import { roomFor } from '../../lib/memory-budget.js';
+import { SHARE_WITH_ROOM, shareOf } from '../../lib/memory-budget.js';
 import type { AwaitRequest, GrantMember, NoticeReply } from '../../member/grant-member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { awaitToWire } from '../coordination/grant-response.js';
@@ -9,9 +9,9 @@ import { small } from './reply-content.js';
 import type { SessionReplies } from './session-replies.js';
 
 /** The most subscriptions and unsent notices of one stream. Further waits use long polls. */
-export const SUBSCRIPTIONS_MAX = 131_072;
+const SUBSCRIPTIONS_MAX = 131_072;
 /** The heap of a subscription with its listeners, or of its unsent notice, without the lock's name. */
-export const SUBSCRIPTION_BYTES = 2_560;
+const SUBSCRIPTION_BYTES = 2_048;
 /** A subscription to waiters also listens to each lock of its request. */
 const LISTENER_BYTES = 384;
 
@@ -43,8 +43,8 @@ export class SessionNotices {
     if (this.#cancels.has(key)) return;
     const listeners = request.until === 'wanted' ? grants.nameCount(request.attempt) : 0;
     const bytes = SUBSCRIPTION_BYTES + request.name.length + listeners * LISTENER_BYTES;
-    // Long polls work too, so subscriptions leave the reserves of a full heap to locks and connections.
-    if (this.#count >= SUBSCRIPTIONS_MAX || bytes > roomFor('data', heap) || !heap.tryRetain(bytes))
+    // Long polls work too, so subscriptions stop well before they could raise the NOSPACE alarm.
+    if (this.#count >= SUBSCRIPTIONS_MAX || shareOf(heap) > SHARE_WITH_ROOM || !heap.tryRetain(bytes))
       return this.#send(request, 'dropped', noop);
     this.#count += 1;
     this.#bytes += bytes;

@@ -59,9 +59,9 @@ it('a member that has not applied the acquire request does not report it as lost
   expect(sent()).toMatchObject([{ lost: false, state: undefined }]);
 });
 
-it('a member with a full heap drops a subscription', async () => {
+it('a member whose heap is near the alarm drops a subscription', async () => {
   const { notices, waiter, heap, sent } = await start();
-  heap.track(() => ({ heapBytes: heap.limitBytes * 0.83 - heap.budget.baseBytes, deletableKeys: 0 }));
+  heap.track(() => ({ heapBytes: heap.limitBytes * 0.7 - heap.budget.baseBytes, deletableKeys: 0 }));
   notices.subscribe(waiter);
   expect(sent()).toMatchObject([{ lost: false, state: undefined }]);
 });
