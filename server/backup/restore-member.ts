@@ -2,6 +2,7 @@
  * Creates the data directory of a new cluster's first member from a backup. The identity file has the phase `restoring`
  * until everything is durable, so that no member starts from a partial restore.
  */
+import { levelOfAcquire } from '../state/command-level.js';
 import type { MemberRecord, StateWrite } from '../state/model/result.js';
 import { stateOp } from '../storage/codec/record-ops.js';
 import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
@@ -23,7 +24,8 @@ import { DataDirectoryError } from '../storage/storage-errors.js';
 
 /**
  * The feature level of a restored cluster: the lowest that covers all restored records. Level 5 adds only commands and
- * session replies, which a restore drops, so the restored members can still be downgraded.
+ * session replies, which a restore drops, so the restored members can still be downgraded. A holder of more than 16 locks
+ * raises the level.
  */
 const RESTORED_LEVEL = 4;
 
@@ -141,8 +143,10 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const pipeline = new WritePipeline(engine, 1);
   const batch: EngineOp[] = [];
   let bytes = 0;
+  let level = RESTORED_LEVEL;
   const restored = await restoreState(backup, { ...options, startIndex }, async (writes) => {
     for (const write of writes) {
+      if (write.kind === 'putGrant') level = Math.max(level, levelOfAcquire(write.entry));
       options.onWrite?.(write);
       const op = stateOp(FIRST_GENERATION, write);
       batch.push(op);
@@ -155,7 +159,7 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   await pipeline.write(batch);
   await pipeline.end();
   const conf = { voters: [identity.memberId], learners: [] };
-  const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level: RESTORED_LEVEL };
+  const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level };
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });

@@ -10,8 +10,9 @@
  *   5   the transaction operations `add`, `append`, `enqueue` and `claim`, and the comparison `count`
  *   6   writes that use the reserve during a NOSPACE alarm; a closed session is freed at once; the operations `release`
  *       and `rerun`
+ *   7   lock requests with more than 16 names, and requests that steal a lock
  */
-export const FEATURE_LEVEL = 6;
+export const FEATURE_LEVEL = 7;
 
 /** The earlier releases, oldest first, with the highest feature level of each. Two releases have the version 0.1.0. */
 export const EARLIER_RELEASES: readonly {
@@ -22,4 +23,5 @@ export const EARLIER_RELEASES: readonly {
   { version: '0.1', commit: 'ab26b6b', level: 0 },
   { version: '0.1', commit: 'febb792a', level: 4 },
   { version: '0.2', commit: '66fa5c96', level: 5 },
+  { version: '0.3', commit: '4933b45a', level: 6 },
 ];

@@ -16,7 +16,7 @@ import type {
   GrantReleaseCommand,
 } from '../state/model/command.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
-import { GRANT_CAPACITY_MAX } from '../state/grant/grant-limits.js';
+import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
@@ -295,7 +295,7 @@ export class NodeGrantMember {
 
   #queueReply(name: ByteString, options: RequestOptions | undefined): QueueReply {
     const { grants } = this.#node.machine;
-    const seen = (entry: GrantEntry): GrantEntry => this.#redact(entry, options);
+    const seen = (entry: GrantEntry): GrantEntry => this.#redact(entry, name, options);
     const queue = grants.queue(name);
     const waiting = queue?.waiting ?? [];
     const granted = queue?.granted ?? [];
@@ -311,10 +311,14 @@ export class NodeGrantMember {
     };
   }
 
-  /** Removes the lock names that the caller may not read from an acquire request for several locks. */
-  #redact(entry: GrantEntry, options: RequestOptions | undefined): GrantEntry {
+  /**
+   * Removes the lock names that the caller may not read from an acquire request for several locks. A large request
+   * keeps only the `listed` name, because a listing repeats it for each of its locks and would grow quadratically.
+   */
+  #redact(entry: GrantEntry, listed: ByteString, options: RequestOptions | undefined): GrantEntry {
     if (entry.names.length === 1) return entry;
-    const names = entry.names.filter((name) => this.#maySee(name, options));
+    const isLarge = entry.names.length > NAMES_PER_SMALL_ENTRY_MAX;
+    const names = isLarge ? [listed] : entry.names.filter((name) => this.#maySee(name, options));
     if (names.length === entry.names.length) return entry;
     options?.memory?.reserve(REDACTED_ENTRY_BYTES);
     return { ...entry, names };

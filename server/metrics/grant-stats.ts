@@ -8,6 +8,7 @@ import { type Clock, wallTimeOf } from '../lib/clock.js';
 import type { LossCause } from '../member/diagnosis/loss-cause.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import { groupOf, keepRare } from '../stats/lock-groups.js';
+import { NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
@@ -172,7 +173,7 @@ export class GrantStats {
   #ended(place: number, loss: LossCause | undefined, now: number, isCounted: boolean): void {
     const held = this.#held.get(place);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
-    if (held !== undefined) this.#remember({ held, until: now, end: loss ?? 'released' });
+    if (held !== undefined) this.#remember({ held: withFewNames(held), until: now, end: loss ?? 'released' });
     if (!isKnown || !isCounted) return;
     const cause = loss === 'expired' || loss === 'forced' ? loss : 'released';
     this.ended[held === undefined ? 'gave_up' : cause] += 1;
@@ -187,6 +188,13 @@ export class GrantStats {
       this.#lost = keepRare(this.#lost, LOST_MAX / 2, ({ held }) => groupOf(held.entry.names[0] ?? ''));
     }
   }
+}
+
+/** No heap budget covers former holders, so a large request is remembered only under its first names. */
+function withFewNames(held: Ended['held']): Ended['held'] {
+  const { entry } = held;
+  if (entry.names.length <= NAMES_PER_SMALL_ENTRY_MAX) return held;
+  return { ...held, entry: { ...entry, names: entry.names.slice(0, NAMES_PER_SMALL_ENTRY_MAX) } };
 }
 
 function distributions(): Readonly<Record<GrantKind, Histogram>> {

@@ -1,6 +1,8 @@
 /** Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged. */
+import { NAMES_PER_SMALL_ENTRY_MAX } from './grant/grant-limits.js';
 import { commandFacts } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
+import type { NewRequest } from './model/grant-entry.js';
 import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
 import { lookUpOpKind } from './txn/op-kinds.js';
 import { RERUN_LEVEL } from './txn/queue.js';
@@ -8,12 +10,19 @@ import { RERUN_LEVEL } from './txn/queue.js';
 /** Members of older releases reject https peer URLs as invalid. */
 const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;
+const STEAL_AND_LARGE_LOCK_LEVEL = 7;
 
 export function levelOf(command: Command): number {
   if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
   if (command.kind === 'txn') return levelOfOp(command);
+  if (command.kind === 'grantAcquire') return levelOfAcquire(command);
   const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
   return isSecure ? SECURE_PEERS_LEVEL : (commandFacts(command)?.level ?? 0);
+}
+
+/** Returns the feature level of an acquire request, or of a stored holder. */
+export function levelOfAcquire({ names, steals }: Pick<NewRequest, 'names' | 'steals'>): number {
+  return steals === true || names.length > NAMES_PER_SMALL_ENTRY_MAX ? STEAL_AND_LARGE_LOCK_LEVEL : 0;
 }
 
 function levelOfOp(op: TxnOp): number {

@@ -36,7 +36,7 @@ function effectsOf(result: CommandResult, changes: GrantChanges | Refusal): Effe
 
 function acquire({ grants, leases }: Store, request: GrantAcquireCommand, timeMs: number): Effects | Refusal {
   if (leases.get(request.lease) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${request.lease}`);
-  const acquired = grants.acquire(request, request.mayWait, timeMs);
+  const acquired = grants.acquire(request, timeMs);
   if ('ok' in acquired) return acquired;
   const { place, token, slots } = acquired.entry ?? { place: 0, token: 0, slots: [] };
   return effectsOf({ kind: request.kind, place, token, slots, change: grants.clock.changes }, acquired.changes);

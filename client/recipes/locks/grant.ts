@@ -218,7 +218,8 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   get guards(): readonly Guard[] {
-    return this.#args.names.map((name) => ({ name, token: this.token }));
+    // The names of a grant are held and lost together, so one comparison proves all of them.
+    return this.#args.names.slice(0, 1).map((name) => ({ name, token: this.token }));
   }
 
   /** @internal */

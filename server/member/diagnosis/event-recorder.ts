@@ -52,6 +52,7 @@ const SLOW_CAUSES: Readonly<Record<SlowLeader['cause'], string>> = {
 };
 
 const RECORDED_COMMANDS = [
+  'grantAcquire',
   'grantForce',
   'changeAuth',
   'changeAlarm',
@@ -201,11 +202,14 @@ export class EventRecorder extends PeriodicTask {
     const { node, events, nameOf, catchUp } = this.#deps;
     const { outcome, writes, isReplay, lostGrants } = applied;
     if (!outcome.ok || isReplay === true) return;
+    const isAcquire = command.kind === 'grantAcquire';
+    if (isAcquire && lostGrants === undefined) return;
     const origin = { logIndex, user: node.machine.auth.userOf(caller)?.name ?? '' };
     if (command.kind === 'changeMember') this.#memberOrigins.set(command.id, origin);
     if (catchUp.isLate(logIndex)) return;
     const cause = lossCause(command, applied, stamp);
-    if (cause !== undefined && lostGrants !== undefined) this.#lostLocks.add(lostGrants, cause, origin);
+    if (cause !== undefined && lostGrants !== undefined)
+      this.#lostLocks.add(lostGrants, isAcquire ? 'stolen' : cause, origin);
     if (command.kind === 'changeAuth' && writes.length > 0) {
       events.add('users-changed', AUTH_CHANGES[command.change.kind], { ...origin, names: namesIn(command.change) });
     } else if (command.kind === 'changeAlarm' && writes.length > 0) {

@@ -17,7 +17,7 @@ export function lossCause(
   stamp: Stamp | undefined,
 ): LossCause | undefined {
   if (kind === 'leaseExpire') return 'expired';
-  if (kind === 'grantForce') return 'forced';
+  if (kind === 'grantForce' || (kind === 'grantAcquire' && lostGrants.length > 0)) return 'forced';
   if (kind !== 'leaseRevoke' || stamp !== undefined) return undefined;
   return lostGrants.every(({ attempt }) => attempt.startsWith(REST_ATTEMPT_PREFIX)) ? undefined : 'revoked';
 }

@@ -17,10 +17,14 @@ export interface LostLocksDeps {
   readonly logger: Pick<Logger, 'warn'>;
 }
 
-const TEXTS: Readonly<Record<LossCause, string>> = {
+/** A steal is a `grant-forced` event with its own text. */
+type Cause = LossCause | 'stolen';
+
+const TEXTS: Readonly<Record<Cause, string>> = {
   expired: 'a lock or leadership ended, because its lease expired',
   revoked: 'a lock or leadership ended, because its lease was revoked',
   forced: 'an operator forcibly released a grant',
+  stolen: 'a client stole a lock from its holder',
 };
 
 /** The period of the rate limits, and the minimum interval between two summaries. */
@@ -54,7 +58,7 @@ export class LostLocks {
     this.#deps = deps;
   }
 
-  add(holders: readonly GrantEntry[], cause: LossCause, origin: EventOrigin): void {
+  add(holders: readonly GrantEntry[], cause: Cause, origin: EventOrigin): void {
     const now = this.#deps.clock.now();
     if (now - this.#windowStart >= WINDOW_MS) {
       this.#windowStart = now;
@@ -88,7 +92,7 @@ export class LostLocks {
     logger.warn('more locks lost', { count, example });
   }
 
-  #admit(cause: LossCause, name: ByteString): boolean {
+  #admit(cause: Cause, name: ByteString): boolean {
     // One command can end very many locks, so the limit of all names is checked before any name is split.
     if ((this.#named.get(`${cause}0 `) ?? 0) >= (NAMED_PER_PREFIX_MAX[0] ?? 0)) return false;
     const group = groupOf(name);
@@ -104,11 +108,11 @@ export class LostLocks {
     return true;
   }
 
-  #report(lock: ByteString, { metadata, token }: GrantEntry, cause: LossCause, origin: EventOrigin): void {
+  #report(lock: ByteString, { metadata, token }: GrantEntry, cause: Cause, origin: EventOrigin): void {
     const { events, logger } = this.#deps;
     const [name, client] = [shown(lock), shown(metadata)];
     const names = `${JSON.stringify(name)}, token ${token}${client === '' ? '' : `, client ${JSON.stringify(client)}`}`;
-    events.add(`grant-${cause}`, TEXTS[cause], { ...origin, names, lock, client });
+    events.add(`grant-${cause === 'stolen' ? 'forced' : cause}`, TEXTS[cause], { ...origin, names, lock, client });
     logger.warn('lock lost', { lock: name, client, token, cause, ...(origin.user !== '' && { user: origin.user }) });
   }
 }

@@ -137,7 +137,10 @@ function toWire(command: Command): WireCommand {
     case 'void':
       return { $case: 'void', value: {} };
     case 'grantAcquire':
-      return { $case: 'grantAcquire', value: { wish: acquireRequestToWire(command), mayWait: command.mayWait } };
+      return {
+        $case: 'grantAcquire',
+        value: { wish: acquireRequestToWire(command), mayWait: command.mayWait, steals: command.steals === true },
+      };
     case 'grantRelease':
       return { $case: 'grantRelease', value: { attempt: command.attempt, to: command.to } };
     case 'grantForce':
@@ -200,11 +203,7 @@ function fromWire(command: WireCommand): Command {
     case 'void':
       return { kind: 'void' };
     case 'grantAcquire':
-      // Object spread would copy all fields of the request.
-      return Object.assign(acquireRequestFromWire(command.value.wish), {
-        kind: command.$case,
-        mayWait: command.value.mayWait,
-      });
+      return acquireFromWire(command.value);
     case 'grantRelease':
       return { kind: 'grantRelease', attempt: command.value.attempt, to: command.value.to };
     case 'grantForce': {
@@ -249,4 +248,10 @@ function grantedToWire({ id, grantedIndex }: LeaseGranted): wire.LeaseGranted {
 
 function grantedFromWire({ id, grantedIndex }: wire.LeaseGranted): LeaseGranted {
   return { id, grantedIndex: safeInteger(grantedIndex) };
+}
+
+function acquireFromWire({ wish, mayWait, steals }: wire.GrantAcquireCommand): Command {
+  // Object spread would copy all fields of the request.
+  const command = Object.assign(acquireRequestFromWire(wish), { kind: 'grantAcquire', mayWait } as const);
+  return steals ? { ...command, steals } : command;
 }

@@ -1,11 +1,12 @@
 /** Validates the requests of the Coordination service and converts them to commands. Throws QuorateError. */
-import type {
-  GrantAcquireRequest,
-  GrantAwaitRequest,
-  GrantForceRequest,
-  GrantOrder as WireOrder,
-  GrantProclaimRequest,
-  GrantReleaseRequest,
+import {
+  type GrantAcquireRequest,
+  type GrantAwaitRequest,
+  type GrantForceRequest,
+  GrantMode as WireMode,
+  type GrantOrder as WireOrder,
+  type GrantProclaimRequest,
+  type GrantReleaseRequest,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type ByteString, byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -25,7 +26,8 @@ const modes: readonly (GrantMode | undefined)[] = ['exclusive', 'shared'];
 
 export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
   const { attempt, owner, lease, capacity, priority, lockDelayMs } = request;
-  const mode = modes[request.mode];
+  const steals = request.mode === WireMode.STEAL;
+  const mode = steals ? 'exclusive' : modes[request.mode];
   if (mode === undefined) throw new QuorateError('INVALID_GRANT', `mode ${request.mode}`);
   const command: GrantAcquireCommand = {
     kind: 'grantAcquire',
@@ -42,6 +44,7 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
     metadata: byteStringFrom(request.metadata),
     value: byteStringFrom(request.value),
     mayWait: !request.noWait,
+    ...(steals && { steals }),
   };
   throwIfRefused(checkAcquire(command));
   return command;

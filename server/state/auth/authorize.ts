@@ -35,7 +35,7 @@ export type Action =
 export interface AuthState {
   readonly auth: AuthTable;
   readonly leases: Pick<LeaseTable, 'everyKey'>;
-  readonly grants: Pick<GrantTable, 'find' | 'namesOnLease'>;
+  readonly grants: Pick<GrantTable, 'find' | 'namesOnLease' | 'queue'>;
 }
 
 /** Returns undefined if `caller` may perform `action`, otherwise the error. */
@@ -80,6 +80,7 @@ class PermissionCheck {
       case 'readLease':
         return this.#state.leases.everyKey(action.id, (key) => rights.mayRead(singleKeyRange(key)));
       case 'grantAcquire':
+        if (action.steals === true && !action.names.every((name) => this.#mayEvict(name))) return false;
         return this.#ownsNames(action.names) && this.#ownsLease(action.lease);
       case 'grantRelease':
       case 'grantProclaim':
@@ -133,6 +134,12 @@ class PermissionCheck {
       if (name >= key && !rights.mayRead(lockKeysOf(name))) return false;
     }
     return true;
+  }
+
+  /** A steal also ends the holder's other locks. Only an exclusive holder can have several, so one holder is checked. */
+  #mayEvict(name: ByteString): boolean {
+    const holder = this.#state.grants.queue(name)?.firstHolder;
+    return holder === undefined || holder.barsUntilMs > 0 || this.#ownsNames(holder.names);
   }
 
   #ownsAttempt(attempt: string): boolean {

@@ -1,7 +1,7 @@
 /** Stateless validation of lock acquire requests. A member runs it before proposing, and apply runs it again. */
 import type { ByteString } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { AcquireRequest } from '../model/grant-entry.js';
+import type { AcquireRequest, NewRequest } from '../model/grant-entry.js';
 import {
   ATTEMPT_LENGTH_MAX,
   GRANT_CAPACITY_MAX,
@@ -14,8 +14,16 @@ import {
   TOKENS_PER_GRANT_MAX,
 } from './grant-limits.js';
 
-export function checkAcquire(request: AcquireRequest): Refusal | undefined {
-  return checkNames(request) ?? checkTexts(request) ?? checkNumbers(request);
+export function checkAcquire(request: NewRequest): Refusal | undefined {
+  return checkNames(request) ?? checkTexts(request) ?? checkNumbers(request) ?? checkSteal(request);
+}
+
+function checkSteal({ steals, names, mode, mayWait, priority }: NewRequest): Refusal | undefined {
+  if (steals !== true) return undefined;
+  if (names.length > 1) return invalid(`a steal of ${names.length} names, at most 1`);
+  if (mode !== 'exclusive') return invalid('a steal must be exclusive');
+  if (!mayWait) return invalid('a steal cannot be a try-lock, because it waits for a lock-delay');
+  return priority === 0 ? undefined : invalid(`a steal goes first, so it cannot have a priority of ${priority}`);
 }
 
 function checkNames({ names, mode }: AcquireRequest): Refusal | undefined {

@@ -4,7 +4,9 @@
 export const GRANT_NAMES_MAX = 100_000;
 export const GRANT_NAME_BYTES_MAX = 1_024;
 /** Maximum number of lock names that one request acquires atomically. */
-export const NAMES_PER_ENTRY_MAX = 16;
+export const NAMES_PER_ENTRY_MAX = 128;
+/** The same limit below feature level 7. A larger request counts as one holder or waiter of its lease per 16 names. */
+export const NAMES_PER_SMALL_ENTRY_MAX = 16;
 /** Maximum number of holders plus waiters of one lock name. */
 export const ENTRIES_PER_NAME_MAX = 10_000;
 /** Maximum number of holders plus waiters on one lease, because a single log entry removes them all when it ends. */

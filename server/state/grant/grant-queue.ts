@@ -9,26 +9,24 @@ import { countLeading } from '../../lib/binary-search.js';
 import { compareWaiters, type GrantEntry, type AcquireRequest, hasToken, isHeld } from '../model/grant-entry.js';
 
 export class GrantQueue {
-  /** The holders, by fencing token. */
-  readonly #granted = new Map<number, GrantEntry>();
+  readonly #granted: GrantEntry[] = [];
   readonly #waiting: GrantEntry[] = [];
   /** For each owner ID, the number of its holders and waiters of this lock, and how many of them are exclusive. */
   readonly #owners = new Map<string, { entries: number; exclusive: number }>();
   #shared = 0;
   #capacity = 0;
+  /** The sum of the holders' weights. */
+  #taken = 0;
 
   get size(): number {
-    return this.#granted.size + this.#waiting.length;
+    return this.#granted.length + this.#waiting.length;
   }
   /** The holders in fencing token order, including lost holders that still block the lock during their lock-delay. */
   get granted(): readonly GrantEntry[] {
-    return [...this.#granted.values()].sort((a, b) => a.token - b.token);
+    return this.#granted;
   }
-  /** The first of `granted`. Every waiter reads it after each change of the lock, so it copies and sorts nothing. */
   get firstHolder(): GrantEntry | undefined {
-    let first: GrantEntry | undefined;
-    for (const entry of this.#granted.values()) if (first === undefined || entry.token < first.token) first = entry;
-    return first;
+    return this.#granted[0];
   }
   /** The waiters, in the order in which they will be granted. */
   get waiting(): readonly GrantEntry[] {
@@ -36,20 +34,15 @@ export class GrantQueue {
   }
   /** The cluster time at which the oldest holder, even one in its lock-delay, got the lock, if there is a holder. */
   get heldSinceMs(): number | undefined {
-    let since = Infinity;
-    for (const { grantedMs } of this.#granted.values()) since = Math.min(since, grantedMs);
-    return since === Infinity ? undefined : since;
+    return this.firstHolder?.grantedMs;
   }
   get first(): GrantEntry | undefined {
     return this.#waiting[0];
   }
 
-  /**
-   * Returns the current holder that owns the fencing token, if any. A holder that reserved a range of tokens is indexed
-   * by only one of them. It is always the lock's only holder, so the lookup falls back to the first holder.
-   */
+  /** Returns the current holder that owns the fencing token, if any. */
   held(token: number): GrantEntry | undefined {
-    const entry = this.#granted.get(token) ?? this.#granted.values().next().value;
+    const entry = this.#granted[this.#holderIndex(token)];
     return entry !== undefined && isHeld(entry) && hasToken(entry, token) ? entry : undefined;
   }
 
@@ -75,7 +68,7 @@ export class GrantQueue {
    */
   freeSlots({ mode, weight, capacity }: GrantEntry): readonly number[] {
     if (mode === 'exclusive' || capacity === 0) return [];
-    const taken = new Set([...this.#granted.values()].flatMap(({ slots }) => slots));
+    const taken = new Set(this.#granted.flatMap(({ slots }) => slots));
     const free: number[] = [];
     for (let slot = 0; free.length < weight; slot += 1) if (!taken.has(slot)) free.push(slot);
     return free;
@@ -83,29 +76,29 @@ export class GrantQueue {
 
   add(entry: GrantEntry): void {
     this.#count(entry, 1);
-    if (entry.token > 0) this.#granted.set(entry.token, entry);
+    if (entry.token > 0) this.#granted.splice(this.#holderIndex(entry.token) + 1, 0, entry);
     else this.#waiting.splice(this.#indexOf(entry), 0, entry);
   }
 
   remove(entry: GrantEntry): void {
     this.#count(entry, -1);
-    if (entry.token > 0) {
-      assert(this.#granted.delete(entry.token), 'removed grant entry is not a holder', { place: entry.place });
-      return;
-    }
-    const index = this.#indexOf(entry);
-    assert(this.#waiting[index]?.place === entry.place, 'removed grant entry is not a waiter', { place: entry.place });
-    this.#waiting.splice(index, 1);
+    const list = entry.token > 0 ? this.#granted : this.#waiting;
+    const index = entry.token > 0 ? this.#holderIndex(entry.token) : this.#indexOf(entry);
+    assert(list[index]?.place === entry.place, 'removed grant entry is not in its queue', { place: entry.place });
+    // V8 removes the first element without moving the others.
+    if (index === 0) list.shift();
+    else list.splice(index, 1);
   }
 
   #fits({ mode, weight, capacity }: GrantEntry): boolean {
-    if (mode === 'exclusive') return this.#granted.size === 0;
-    let taken = 0;
-    for (const granted of this.#granted.values()) {
-      if (granted.mode === 'exclusive') return false;
-      taken += granted.weight;
-    }
-    return capacity === 0 || taken + weight <= capacity;
+    if (mode === 'exclusive') return this.#granted.length === 0;
+    if (this.firstHolder?.mode === 'exclusive') return false;
+    return capacity === 0 || this.#taken + weight <= capacity;
+  }
+
+  /** Returns the index of the last holder whose first token is at most `token`, or -1 (binary search). */
+  #holderIndex(token: number): number {
+    return countLeading(this.#granted.length, (at) => (this.#granted[at] as GrantEntry).token <= token) - 1;
   }
 
   /** Returns the index that the entry has, or would have, among the waiters (binary search). */
@@ -113,7 +106,8 @@ export class GrantQueue {
     return countLeading(this.#waiting.length, (at) => compareWaiters(this.#waiting[at] as GrantEntry, entry) < 0);
   }
 
-  #count({ owner, mode, capacity, barsUntilMs }: GrantEntry, by: 1 | -1): void {
+  #count({ owner, mode, capacity, barsUntilMs, token, weight }: GrantEntry, by: 1 | -1): void {
+    if (token > 0) this.#taken += by * weight;
     if (mode === 'shared') {
       this.#shared += by;
       this.#capacity = capacity;

@@ -22,12 +22,14 @@ import {
   type AcquireRequest,
   isHeld,
   newEntry,
+  type NewRequest,
 } from '../model/grant-entry.js';
 import {
   ENTRIES_PER_LEASE_MAX,
   ENTRIES_PER_NAME_MAX,
   GRANT_METADATA_BYTES_MAX,
   GRANT_NAMES_MAX,
+  NAMES_PER_SMALL_ENTRY_MAX,
 } from './grant-limits.js';
 import { GrantQueue } from './grant-queue.js';
 
@@ -69,6 +71,8 @@ export class GrantTable {
   /** Current holders and waiters, by acquire request ID. Excludes former holders that are still in their lock-delay. */
   readonly #attempts = new Map<string, GrantEntry>();
   readonly #leases = new Map<bigint, Map<number, GrantEntry>>();
+  /** What the large requests of a lease count beyond one each. Leases without such requests are absent. */
+  readonly #extraLoads = new Map<bigint, number>();
   /**
    * Former holders that lost their lock without releasing it and block it until their lock-delay ends. Keyed by the
    * arrival number of their acquire request.
@@ -128,8 +132,9 @@ export class GrantTable {
     return this.#queues.get(name)?.held(token) !== undefined;
   }
 
+  /** The number of holders and waiters on a lease. A large request counts as several. */
   onLease(lease: bigint): number {
-    return this.#leases.get(lease)?.size ?? 0;
+    return (this.#leases.get(lease)?.size ?? 0) + (this.#extraLoads.get(lease) ?? 0);
   }
 
   namesOnLease(lease: bigint): readonly ByteString[] {
@@ -141,7 +146,8 @@ export class GrantTable {
    * with a known request ID (`attempt`) returns the existing holder or waiter. If the request would have to wait and
    * `mayWait` is false, nothing changes and the result's `entry` is undefined.
    */
-  acquire(request: AcquireRequest, mayWait: boolean, timeMs: number): Acquired {
+  acquire(request: NewRequest, timeMs: number): Acquired {
+    const { mayWait, steals } = request;
     const malformed = checkAcquire(request);
     if (malformed !== undefined) return malformed;
     const known = this.#attempts.get(request.attempt);
@@ -154,8 +160,9 @@ export class GrantTable {
     if (!mayWait && !this.#hasRoom(entry)) return { entry: undefined, changes: NO_GRANT_CHANGES };
     this.#clock = { ...this.#clock, lastPlace: place };
     this.#insert(entry);
+    const lost = steals === true ? this.#evictHolders(request) : undefined;
     const changes = this.#finish(timeMs);
-    return { entry: this.#attempts.get(request.attempt), changes };
+    return { entry: this.#attempts.get(request.attempt), changes: lost === undefined ? changes : { ...changes, lost } };
   }
 
   /**
@@ -241,9 +248,20 @@ export class GrantTable {
     this.#changed.clear();
   }
 
-  #checkLimits(request: AcquireRequest): Refusal | undefined {
-    if (this.onLease(request.lease) >= ENTRIES_PER_LEASE_MAX) {
-      return refuse('TOO_MANY_GRANTS', `${ENTRIES_PER_LEASE_MAX} on lease ${request.lease} already`);
+  /** Removes and returns the holders of a stolen lock. A holder of several locks loses all of them. */
+  #evictHolders({ names: [name = ''] }: AcquireRequest): readonly GrantEntry[] {
+    const holders = this.#queues.get(name)?.granted.filter(isHeld) ?? [];
+    for (const holder of holders) this.#end(holder, 'forced');
+    return holders;
+  }
+
+  #checkLimits(request: NewRequest): Refusal | undefined {
+    const load = this.onLease(request.lease);
+    const extra = extraLoadOf(request);
+    if (load + extra >= ENTRIES_PER_LEASE_MAX) {
+      // Sessions store the text, so for small requests it must equal that of older releases.
+      const large = extra === 0 ? '' : `, and this request counts as ${extra + 1}, at most ${ENTRIES_PER_LEASE_MAX}`;
+      return refuse('TOO_MANY_GRANTS', `${load} on lease ${request.lease} already${large}`);
     }
     const newNames = request.names.filter((name) => this.#queues.get(name) === undefined).length;
     if (this.#queues.size + newNames > GRANT_NAMES_MAX) {
@@ -258,7 +276,7 @@ export class GrantTable {
       if (queue.size >= ENTRIES_PER_NAME_MAX) {
         return refuse('TOO_MANY_GRANTS', `${ENTRIES_PER_NAME_MAX} for one name already`);
       }
-      if (queue.wouldSelfDeadlock(request))
+      if (request.steals !== true && queue.wouldSelfDeadlock(request))
         return refuse('GRANT_OWNED', `owner ${request.owner} waits for it or holds it`);
       const { capacity } = queue;
       if (request.mode === 'shared' && capacity !== undefined && capacity !== request.capacity) {
@@ -287,19 +305,22 @@ export class GrantTable {
    */
   #promote(timeMs: number): void {
     const ready = new Heap<GrantEntry>(compareWaiters);
+    // Checking a waiter once for each of its names would take quadratic time.
+    const checked = new Set<GrantEntry>();
     const check = (name: ByteString): void => {
       const first = this.#queues.get(name)?.first;
-      if (first !== undefined && this.#hasRoom(first)) ready.push(first);
+      if (first === undefined || checked.has(first)) return;
+      checked.add(first);
+      if (this.#hasRoom(first)) ready.push(first);
     };
     for (const name of this.#dirty) check(name);
     for (let next = ready.pop(); next !== undefined; next = ready.pop()) {
-      // A request that waits for several locks can be in `ready` more than once. Skip it if it was granted already.
-      if (this.#attempts.get(next.attempt) !== next) continue;
       const token = this.#clock.lastToken + 1;
       this.#clock = { ...this.#clock, lastToken: token + next.tokens - 1 };
       const [name = ''] = next.names;
       const slots = this.#queues.get(name)?.freeSlots(next) ?? [];
       this.#replace(next, { ...next, token, slots, grantedMs: timeMs });
+      checked.clear();
       for (const taken of next.names) check(taken);
     }
   }
@@ -336,6 +357,7 @@ export class GrantTable {
       this.#attempts.set(entry.attempt, entry);
       const onLease = this.#leases.get(entry.lease) ?? new Map<number, GrantEntry>();
       this.#leases.set(entry.lease, onLease.set(entry.place, entry));
+      this.#addExtraLoad(entry.lease, extraLoadOf(entry));
     }
     this.#changed.set(entry.place, entry);
     this.#heapBytes += grantBytes(entry);
@@ -355,10 +377,23 @@ export class GrantTable {
       const onLease = this.#leases.get(entry.lease);
       onLease?.delete(entry.place);
       if (onLease?.size === 0) this.#leases.delete(entry.lease);
+      this.#addExtraLoad(entry.lease, -extraLoadOf(entry));
     }
     this.#changed.set(entry.place, undefined);
     this.#heapBytes -= grantBytes(entry);
   }
+
+  #addExtraLoad(lease: bigint, by: number): void {
+    if (by === 0) return;
+    const load = (this.#extraLoads.get(lease) ?? 0) + by;
+    if (load === 0) this.#extraLoads.delete(lease);
+    else this.#extraLoads.set(lease, load);
+  }
+}
+
+/** The end of a lease and each permission check of it visit all its lock names, so its limit counts names too. */
+function extraLoadOf({ names }: AcquireRequest): number {
+  return Math.ceil(names.length / NAMES_PER_SMALL_ENTRY_MAX) - 1;
 }
 
 function isSameNames(a: readonly ByteString[], b: readonly ByteString[]): boolean {

@@ -4,7 +4,7 @@
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Permission } from './auth-records.js';
-import type { AcquireRequest } from './grant-entry.js';
+import type { NewRequest } from './grant-entry.js';
 
 export type Command =
   | PutCommand
@@ -233,10 +233,8 @@ export interface VoidCommand {
 }
 
 /** Queues for one or more locks, and acquires them at once if they are free. See state/grant. */
-export interface GrantAcquireCommand extends AcquireRequest {
+export interface GrantAcquireCommand extends NewRequest {
   readonly kind: 'grantAcquire';
-  /** If false, the command is a try-lock: it changes nothing when the lock is not free. */
-  readonly mayWait: boolean;
 }
 
 /** Releases a held lock or cancels a waiting acquire request. */

@@ -32,10 +32,18 @@ export interface AcquireRequest {
   readonly value: ByteString;
 }
 
+/** An acquire request with the options that apply only when it arrives, and are not stored. */
+export interface NewRequest extends AcquireRequest {
+  /** If false, the request is a try-lock: it changes nothing when the lock is not free. */
+  readonly mayWait: boolean;
+  /** Evicts the holders of the lock as a forced release does, and queues the request ahead of all waiters. */
+  readonly steals?: true;
+}
+
 export interface GrantEntry extends AcquireRequest {
   /** The arrival number of the acquire request, from one counter for all locks. Never reused. */
   readonly place: number;
-  /** The previous holder handed the lock to this waiter, so it goes before all priorities. */
+  /** The previous holder handed the lock to this waiter, or the waiter stole it, so it goes before all priorities. */
   readonly isFirst: boolean;
   /** When the request was queued, in milliseconds on the replicated clock. */
   readonly cameMs: number;
@@ -60,7 +68,7 @@ export interface GrantEntry extends AcquireRequest {
 }
 
 /** Creates a lock waiter. It lists each field, because in V8 a spread costs more than the rest of the command. */
-export function newEntry(request: AcquireRequest, place: number, cameMs: number): GrantEntry {
+export function newEntry(request: NewRequest, place: number, cameMs: number): GrantEntry {
   return {
     attempt: request.attempt,
     names: request.names,
@@ -69,13 +77,13 @@ export function newEntry(request: AcquireRequest, place: number, cameMs: number)
     mode: request.mode,
     weight: request.weight,
     capacity: request.capacity,
-    priority: request.priority,
+    priority: request.steals === true ? STEAL_PRIORITY : request.priority,
     lockDelayMs: request.lockDelayMs,
     tokens: request.tokens,
     metadata: request.metadata,
     value: request.value,
     place,
-    isFirst: false,
+    isFirst: request.steals === true,
     cameMs,
     grantedMs: 0,
     token: 0,
@@ -84,6 +92,8 @@ export function newEntry(request: AcquireRequest, place: number, cameMs: number)
   };
 }
 
+/** Marks a request that stole its lock. It is above every priority that a client can request. */
+const STEAL_PRIORITY = 2 ** 31 - 1;
 const NO_SLOTS: readonly number[] = [];
 
 export const DELAY_NOT_STARTED = Number.MAX_SAFE_INTEGER;
@@ -92,6 +102,8 @@ export const DELAY_STARTING = Number.MAX_SAFE_INTEGER - 1;
 /** Orders waiters by who is served first. All locks share this order, so multi-lock requests cannot deadlock. */
 export function compareWaiters(a: GrantEntry, b: GrantEntry): number {
   if (a.isFirst !== b.isFirst) return a.isFirst ? -1 : 1;
+  // Steals wait only during a lock-delay. The latest goes first, because it overtakes every waiter.
+  if (a.priority === STEAL_PRIORITY && b.priority === STEAL_PRIORITY) return b.place - a.place;
   return b.priority - a.priority || a.place - b.place;
 }
 

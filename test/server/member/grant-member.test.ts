@@ -290,7 +290,7 @@ describe('listing locks by age', () => {
     const names = Array.from({ length: 7_001 }, (_, place) => `n${String(place).padStart(5, '0')}`);
     const table = new GrantTable();
     for (const [place, name] of names.entries()) {
-      table.acquire({ ...acquire(name, 1n + BigInt(place)), names: [name] }, true, (place * 7_919) % 7_001);
+      table.acquire({ ...acquire(name, 1n + BigInt(place)), names: [name] }, (place * 7_919) % 7_001);
     }
     let pauses = 0;
     const clock = { defer: (callback: () => void) => void ((pauses += 1), setImmediate(callback)) };

@@ -52,6 +52,15 @@ describe('the events of a cluster', () => {
     expect(others).toEqual([first, first]);
   });
 
+  it('report a steal once, as a forced release with its own text', async () => {
+    const { cluster, leader, hold } = await start(1);
+    await hold(1n, 'n');
+    for (const _ of ['first', 'retry']) await cluster.run(leader.grants.acquire(acquire('b', 1n, { steals: true })));
+    expect(eventsOf(leader)).toMatchObject([
+      { kind: 'grant-forced', client: 'client-1', text: 'a client stole a lock from its holder' },
+    ]);
+  });
+
   it('omit the entries that a member replays after a crash', async () => {
     const { cluster, leader, force } = await start(1);
     await force(1n, 'before');

@@ -24,3 +24,8 @@ export function acquire(attempt: string, lease: bigint, rest: Partial<GrantAcqui
 export function release(attempt: string, to = ''): GrantReleaseCommand {
   return { kind: 'grantRelease', attempt, to };
 }
+
+/** Returns `count` sorted lock names. */
+export function lockNames(count: number, prefix = 'n'): readonly string[] {
+  return Array.from({ length: count }, (_, at) => `${prefix}${at}`).sort();
+}

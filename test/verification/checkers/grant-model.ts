@@ -2,10 +2,12 @@
  * A deliberately naive reference model of grants: one list of attempts, searched linearly. It keeps no queues or
  * indexes, and recomputes from the whole list which attempt to grant next.
  */
-import type { GrantEntry, AcquireRequest } from '../../../server/state/model/grant-entry.js';
+import type { GrantEntry, NewRequest } from '../../../server/state/model/grant-entry.js';
+
+export type ModelRequest = Omit<NewRequest, 'mayWait'>;
 
 export interface ModelEntry {
-  readonly request: AcquireRequest;
+  readonly request: ModelRequest;
   readonly place: number;
   isFirst: boolean;
   token: number;
@@ -27,13 +29,13 @@ export class GrantModel {
   }
 
   /** Returns the attempt's entry, or 'taken' if the attempt cannot be granted now and may not wait. */
-  acquire(request: AcquireRequest, mayWait: boolean): ModelEntry | 'taken' {
+  acquire(request: ModelRequest, mayWait: boolean): ModelEntry | 'taken' {
     const known = this.living(request.attempt);
     if (known !== undefined) return known;
     const entry: ModelEntry = {
       request,
       place: this.lastPlace + 1,
-      isFirst: false,
+      isFirst: request.steals === true,
       token: 0,
       slots: [],
       barsUntilMs: 0,
@@ -46,6 +48,9 @@ export class GrantModel {
       return 'taken';
     }
     this.lastPlace += 1;
+    for (const other of request.steals === true ? request.names.flatMap((name) => this.of(name)) : []) {
+      if (other.token > 0 && other.barsUntilMs === 0) this.end(other, true);
+    }
     this.settle();
     return entry;
   }
@@ -146,6 +151,8 @@ export class GrantModel {
 }
 
 function comesBefore(a: ModelEntry, b: ModelEntry): boolean {
+  if (a.request.steals !== b.request.steals) return a.request.steals === true;
+  if (a.request.steals === true) return a.place > b.place;
   if (a.isFirst !== b.isFirst) return a.isFirst;
   if (a.request.priority !== b.request.priority) return a.request.priority > b.request.priority;
   return a.place < b.place;

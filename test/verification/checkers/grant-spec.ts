@@ -192,7 +192,7 @@ export class GrantSpec {
    * Returns the expected error code. Only state-dependent errors occur, because workloads send no malformed requests.
    */
   #refusalOf(
-    { attempt, names, owner, mode, lease, capacity, weight }: GrantAcquireCommand,
+    { attempt, names, owner, mode, lease, capacity, weight, steals }: GrantAcquireCommand,
     hasLease: (id: bigint) => boolean,
   ): string | undefined {
     if (!hasLease(lease)) return 'LEASE_NOT_FOUND';
@@ -206,7 +206,7 @@ export class GrantSpec {
     const own = others.filter(
       ({ request, barsUntilMs }) => owner !== '' && request.owner === owner && barsUntilMs === 0,
     );
-    if (own.some(({ request }) => mode === 'exclusive' || request.mode === 'exclusive')) {
+    if (steals !== true && own.some(({ request }) => mode === 'exclusive' || request.mode === 'exclusive')) {
       this.counts.owned += 1;
       return 'GRANT_OWNED';
     }

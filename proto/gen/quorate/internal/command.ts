@@ -629,6 +629,8 @@ export interface GrantAcquireCommand {
     | undefined;
   /** If false and the lock is not available now, the request is not queued. */
   mayWait: boolean;
+  /** Evicts the holders, and queues the request ahead of all waiters. Requires feature level 7. */
+  steals: boolean;
 }
 
 /** The parameters of an acquire request for a lock, semaphore or election. */
@@ -3948,7 +3950,7 @@ export const VoidCommand: MessageFns<VoidCommand> = {
 };
 
 function createBaseGrantAcquireCommand(): GrantAcquireCommand {
-  return { wish: undefined, mayWait: false };
+  return { wish: undefined, mayWait: false, steals: false };
 }
 
 export const GrantAcquireCommand: MessageFns<GrantAcquireCommand> = {
@@ -3958,6 +3960,9 @@ export const GrantAcquireCommand: MessageFns<GrantAcquireCommand> = {
     }
     if (message.mayWait !== false) {
       writer.uint32(16).bool(message.mayWait);
+    }
+    if (message.steals !== false) {
+      writer.uint32(24).bool(message.steals);
     }
     return writer;
   },
@@ -3991,6 +3996,14 @@ export const GrantAcquireCommand: MessageFns<GrantAcquireCommand> = {
             message.mayWait = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.steals = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4010,6 +4023,7 @@ export const GrantAcquireCommand: MessageFns<GrantAcquireCommand> = {
     const message = createBaseGrantAcquireCommand();
     message.wish = (object.wish !== undefined && object.wish !== null) ? GrantWish.fromPartial(object.wish) : undefined;
     message.mayWait = object.mayWait ?? false;
+    message.steals = object.steals ?? false;
     return message;
   },
 };

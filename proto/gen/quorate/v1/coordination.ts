@@ -38,8 +38,9 @@ export const GrantMode = {
   /** SHARED - Several holders at a time, as for a read lock or a semaphore, up to the request's `capacity`. */
   SHARED: 1,
   /**
-   * STEAL - Only in a request for one lock: an exclusive lock that evicts the holders, and goes ahead of all waiters. Members
-   * before 0.4.0 reject it.
+   * STEAL - Only in a request for one lock: an exclusive lock that evicts the holders, and goes ahead of all waiters. It waits
+   * for their lock-delay, and excludes `no_wait` and `priority`. A holder of several locks loses all of them, so the
+   * caller needs write permission for those too. Requires feature level 7.
    */
   STEAL: 2,
   UNRECOGNIZED: -1,
@@ -98,7 +99,10 @@ export namespace GrantOrder {
 export interface GrantAcquireRequest {
   /** A unique, client-chosen ID of at most 64 bytes. A retry with the same ID resumes the existing request. */
   attempt: string;
-  /** The names of the locks: 1 to 16, of at most 1,024 bytes each. They are granted together or not at all. */
+  /**
+   * The names of the locks: 1 to 128, of at most 1,024 bytes each. They are granted together or not at all. More than
+   * 16 names require feature level 7.
+   */
   names: Buffer[];
   /**
    * An optional owner ID of at most 128 bytes. To prevent self-deadlock, an owner's second request for the same lock is
@@ -333,7 +337,10 @@ export interface GrantQueue {
 export interface GrantEntry {
   /** The client-chosen ID of the acquire request. */
   attempt: string;
-  /** The names of the requested locks, except those for which the caller has no read permission. */
+  /**
+   * The names of the requested locks, except those for which the caller has no read permission. A request for more than
+   * 16 locks has only the name of the lock under which it is listed.
+   */
   names: Buffer[];
   /** The owner ID of the request, if any. */
   owner: string;
@@ -345,7 +352,7 @@ export interface GrantEntry {
   weight: number;
   /** The semaphore's number of permits, which limits the total `weight` of its holders, or 0 for no limit. */
   capacity: number;
-  /** The request's priority. Higher priorities are granted first. */
+  /** The request's priority. Higher priorities are granted first. A steal has 2,147,483,647. */
   priority: number;
   /** Free-form information for operators, from the acquire request. */
   metadata: Buffer;

@@ -271,7 +271,7 @@ export interface ClusterEvent {
    *   snapshot-installed  this member installed a snapshot from a peer
    *   grant-expired       a lock, permit or leadership ended, because its lease expired or its client disconnected
    *   grant-revoked       a lock, permit or leadership ended, because its lease was revoked
-   *   grant-forced        an operator forcibly released a lock, permit or leadership
+   *   grant-forced        an operator forcibly released a lock, permit or leadership, or a client stole a lock
    *   grants-lost         the number of such losses that exceeded the rate limit of the three kinds above
    *   leases-expired      many leases expired within seconds
    *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm

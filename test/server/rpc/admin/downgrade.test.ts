@@ -28,6 +28,7 @@ it.each([
   ['0.1.0+febb792a', 4],
   ['0.2', 5],
   ['v0.2.0', 5],
+  ['0.3', 6],
 ])(
   'Maintenance.Downgrade rejects a release that cannot read the data format (%s reads up to version %i)',
   async (release, level) => {

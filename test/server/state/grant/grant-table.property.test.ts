@@ -1,6 +1,6 @@
 /**
  * Compares the state machine's grants with grant-model.ts over random commands: all modes, multiple names, priorities,
- * retries, handovers, forced releases, every way a lease ends, lock-delays, and restarts from the stored records.
+ * retries, handovers, steals, forced releases, every way a lease ends, lock-delays, and restarts from stored records.
  * QUORATE_SEED repeats a run, and QUORATE_RUNS sets the number of runs.
  */
 import { deepStrictEqual, ok } from 'node:assert/strict';
@@ -12,7 +12,7 @@ import { GrantTable } from '../../../../server/state/grant/grant-table.js';
 import type { Applied, StateWrite } from '../../../../server/state/model/result.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { clusterTime, expire, grant, revoke } from '../commands.js';
-import { GrantModel, plain } from '../../../verification/checkers/grant-model.js';
+import { GrantModel, type ModelRequest, plain } from '../../../verification/checkers/grant-model.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 
 const RUNS = runs({ always: 100, exploring: 1_000 });
@@ -39,6 +39,7 @@ const REQUIRED_COVERAGE = [
   'proclaimed',
   'released',
   'retry',
+  'stolen',
   'taken',
   'time',
   'waits',
@@ -72,8 +73,11 @@ class Run {
   }
 
   #acquire(): void {
-    const request = this.#randomRequest();
-    const mayWait = this.#random.below(4) > 0;
+    const drawn = this.#randomRequest();
+    const steals = drawn.mode === 'exclusive' && drawn.names.length === 1 && this.#random.below(5) === 0;
+    const request: ModelRequest = steals ? { ...drawn, priority: 0, steals } : drawn;
+    const mayWait = steals || this.#random.below(4) > 0;
+    if (steals) this.#count('stolen');
     const { outcome } = this.#apply({ kind: 'grantAcquire', ...request, mayWait });
     if (!outcome.ok) {
       this.#count(outcome.code);
@@ -236,7 +240,8 @@ class Run {
     };
   }
 
-  #mustBeRefused({ names, owner, mode }: AcquireRequest): string | undefined {
+  #mustBeRefused({ names, owner, mode, steals }: ModelRequest): string | undefined {
+    if (steals === true) return undefined;
     const own = this.model.entries.filter(
       ({ request, barsUntilMs }) =>
         request.owner === owner && barsUntilMs === 0 && request.names.some((name) => names.includes(name)),

@@ -2,7 +2,7 @@
  * Bounds the work of a log entry that frees many lock names at once. It counts queue checks instead of measuring time.
  */
 import { afterAll, expect, it } from 'vitest';
-import type { GrantEntry, AcquireRequest } from '../../../../server/state/model/grant-entry.js';
+import type { GrantEntry, NewRequest } from '../../../../server/state/model/grant-entry.js';
 import { ENTRIES_PER_LEASE_MAX, NAMES_PER_ENTRY_MAX } from '../../../../server/state/grant/grant-limits.js';
 import { GrantQueue } from '../../../../server/state/grant/grant-queue.js';
 import { GrantTable } from '../../../../server/state/grant/grant-table.js';
@@ -35,14 +35,14 @@ afterAll(() => {
   Object.defineProperties(GrantQueue.prototype, { first, hasRoom });
 });
 
-function tableOf(requests: readonly AcquireRequest[]): GrantTable {
+function tableOf(requests: readonly NewRequest[]): GrantTable {
   const table = new GrantTable();
-  for (const one of requests) table.acquire(one, true, 0);
+  for (const one of requests) table.acquire(one, 0);
   return table;
 }
 
 /** Ends the holder's lease, and returns the number of queue checks needed to grant all waiters. */
-function stepsOf(table: GrantTable, waiting: readonly AcquireRequest[]): number {
+function stepsOf(table: GrantTable, waiting: readonly NewRequest[]): number {
   checks = 0;
   table.endLeases([HOLDER], 'leaseRevoked', 1);
   const steps = checks;
@@ -62,13 +62,12 @@ it('revoking a lease that holds the maximum number of locks hands them to their 
   expect(steps).toBeLessThan(8 * ENTRIES_PER_LEASE_MAX);
 });
 
-it('handing several locks to one waiter takes at most quadratic time in the number of locks it requested', () => {
+it('handing several locks to one waiter takes linear time in the number of locks it requested', () => {
   const namesOf = (at: number): string[] =>
-    Array.from({ length: NAMES_PER_ENTRY_MAX }, (_, place) => `n${at}-${String(place).padStart(2, '0')}`);
+    Array.from({ length: NAMES_PER_ENTRY_MAX }, (_, place) => `n${at}-${String(place).padStart(3, '0')}`);
   const count = 100;
   const held = Array.from({ length: count }, (_, at) => acquire(`a${at}`, HOLDER, { names: namesOf(at) }));
   const waiting = held.map(({ names }, at) => acquire(`b${at}`, WAITER, { names }));
   const steps = stepsOf(tableOf([...held, ...waiting]), waiting);
-  // A waiter is found once under each of its names, and each time all of its names are checked.
-  expect(steps).toBeLessThan(2 * count * NAMES_PER_ENTRY_MAX ** 2);
+  expect(steps).toBeLessThan(4 * count * NAMES_PER_ENTRY_MAX);
 });

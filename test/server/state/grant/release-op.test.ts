@@ -72,7 +72,7 @@ describe('the Txn operation that releases a lock', () => {
     ['n0', false],
     ['o0', true],
   ])(
-    "requires write permission on all locks that were acquired as a group (the permission's range end: %s)",
+    "requires, like a steal, write permission on all locks that were acquired as a group (the permission's range end: %s)",
     (rangeEnd, ok) => {
       const changes: readonly AuthChange[] = [
         { kind: 'addUser', name: 'root', password: '' },
@@ -83,8 +83,8 @@ describe('the Txn operation that releases a lock', () => {
         { kind: 'grantRole', user: 'u', role: 'r' },
         { kind: 'enable', tokenKey: 'key' },
       ];
-      for (const command of [release('a'), txn([releaseOp('a')])]) {
-        const machine = contended(...changes.map((change): Command => ({ kind: 'changeAuth', change })));
+      for (const command of [release('a'), txn([releaseOp('a')]), acquire('c', 2n, { steals: true })]) {
+        const machine = contended(grant(2n), ...changes.map((change): Command => ({ kind: 'changeAuth', change })));
         expect(machine.apply(command, 0, 0, undefined, machine.auth.user('u')?.login).outcome.ok).toBe(ok);
       }
     },

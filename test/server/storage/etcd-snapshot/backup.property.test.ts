@@ -6,7 +6,7 @@ import { type Random, seededRandom } from '../../../../server/lib/random.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, getAll, put, txn } from '../../node/requests.js';
-import { acquire } from '../../state/grant-commands.js';
+import { acquire, lockNames } from '../../state/grant-commands.js';
 import { readerOf, restoredFrom } from './backup-kit.js';
 
 const HISTORIES = runs({ always: 10, exploring: 3_000 });
@@ -84,4 +84,22 @@ it(`backup and restore preserve keys, leases and locks in ${HISTORIES} random hi
     }
     expect(cluster.fatals).toEqual([]);
   }
+});
+
+it.each([
+  [16, 4],
+  [128, 7],
+])('a restored holder of %i locks keeps them, at feature level %i', async (count, level) => {
+  const cluster = new NodeCluster(1);
+  await cluster.startAll();
+  const { kv, leases, grants } = await cluster.untilLeader();
+  await cluster.run(leases.grant({ id: 1n, ttl: 600n }));
+  await cluster.run(grants.acquire(acquire('large', 1n, { names: lockNames(count) })));
+  await cluster.run(grants.acquire(acquire('stolen', 1n, { steals: true })));
+  const reader = await cluster.run(kv.admin.openBackup());
+  const file: Buffer[] = [];
+  for await (const piece of reader.pieces) file.push(piece);
+  await reader.close();
+  const { machine } = await restoredFrom(readerOf(Buffer.concat(file)));
+  expect([machine.grants.nameCount, machine.level]).toEqual([count + 1, level]);
 });

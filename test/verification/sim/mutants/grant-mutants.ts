@@ -128,8 +128,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: QUEUE,
-        find: '    return capacity === 0 || taken + weight <= capacity;',
-        replace: '    return capacity === 0 || (weight > 0 && taken < capacity);',
+        find: '    return capacity === 0 || this.#taken + weight <= capacity;',
+        replace: '    return capacity === 0 || (weight > 0 && this.#taken < capacity);',
       },
     ],
   },
@@ -231,6 +231,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
         find: 'isHeld(entry) && hasToken(entry, token) ? entry',
         replace: 'isHeld(entry) ? entry',
       },
+      { file: QUEUE, find: '[this.#holderIndex(token)];', replace: '[this.#holderIndex(token)] ?? this.firstHolder;' },
       {
         file: TABLE,
         find: 'return this.#queues.get(name)?.held(token) !== undefined;',
@@ -252,7 +253,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
       {
         file: TABLE,
         find: '  #end(entry: GrantEntry, end: GrantEnd): void {',
-        replace: '  #end(entry: GrantEntry, end: GrantEnd, timeMs: number): void {',
+        replace: '  #end(entry: GrantEntry, end: GrantEnd, timeMs = 0): void {',
       },
       { file: TABLE, find: "    this.#end(entry, 'released');", replace: "    this.#end(entry, 'released', timeMs);" },
       { file: TABLE, find: "    this.#end(entry, 'forced');", replace: "    this.#end(entry, 'forced', timeMs);" },
@@ -366,7 +367,14 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     name: 'holders listed in update order',
     focus: NARROW.READERS_AT_RESTART,
     hazard: 'The order of holders depends on which one proclaimed last, and changes after a restart.',
-    replacements: [{ file: QUEUE, find: '.sort((a, b) => a.token - b.token);', replace: ';' }],
+    replacements: [
+      { file: QUEUE, find: '.splice(this.#holderIndex(entry.token) + 1, 0, entry);', replace: '.push(entry);' },
+      {
+        file: QUEUE,
+        find: 'countLeading(this.#granted.length, (at) => (this.#granted[at] as GrantEntry).token <= token) - 1;',
+        replace: 'this.#granted.findIndex((holder) => hasToken(holder, token));',
+      },
+    ],
   },
   {
     name: 'queue entry reported as a grant',
