@@ -131,14 +131,13 @@ export class Client implements AsyncDisposable {
 
   /** @internal Use `connect`. */
   constructor(deps: ClientDeps) {
-    const { caller, requests, timeoutMs } = deps;
     this.#deps = deps;
     this.admin = deps.admin;
     const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;
     this.kv = new Kv(kvDeps);
-    this.lease = new Leases(caller, requests.namespace, deps.leaseKeeper, deps, deps.onLeaseEvent);
-    this.#pool = new LeasePool(this.lease, deps, timeoutMs);
+    this.lease = new Leases(deps);
+    this.#pool = new LeasePool(this.lease, deps, deps.timeoutMs);
     this.#grants = {
       ...deps,
       pool: this.#pool,
@@ -376,7 +375,8 @@ export class Client implements AsyncDisposable {
 
   /**
    * Closes the client. It revokes the client's leases, which releases its locks, and closes the session. Watch,
-   * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED.
+   * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED. A lock that
+   * is still held stays unavailable for its `lockDelay`.
    *
    * Running callbacks get their `stopSignal` and `timeout` ms (default 5,000) to finish, and can use the client
    * meanwhile. If they use all of that time, revoking the leases takes at most one more second. `close` is idempotent and

@@ -5,17 +5,17 @@ import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import { type LeaseState, momentOf } from '../core/lease-deadline.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { Caller, CallOptions } from '../calls/caller.js';
+import { QuorateError } from '../core/quorate-error.js';
+import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
 import { waitAtMost } from '../calls/waiting.js';
-import type { Clock } from '../lib/clock.js';
 import { warnOnce } from '../lib/logger.js';
+import { onAbort } from '../lib/on-abort.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
-import type { Namespace } from '../wire/key-range.js';
-import { leaseGrant, type LeaseInfo, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
+import { leaseGrant, type LeaseInfo, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { LeaseEvent } from './lease-event.js';
+import { type EndedLease, LeaseLocks, LeaseRevoker, type RevokerDeps } from './lease-revoker.js';
 
 /** Options of {@link Leases.grant}. */
 export interface GrantOptions extends CallOptions, DisconnectOptions {
@@ -29,8 +29,20 @@ const UNBOUND_WARNING =
   'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
   'the member runs in this process, or it has reached its limit of such leases';
 
-interface LeaseDeps extends OptionPolicy {
-  readonly clock: Clock;
+const GRACE_EXPIRED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
+
+interface LeaseDeps extends OptionPolicy, RevokerDeps {
+  readonly leaseKeeper: Keeper;
+  readonly onLeaseEvent: (event: LeaseEvent) => void;
+  readonly state: () => ClientState;
+}
+
+interface LeaseArgs {
+  readonly deps: LeaseDeps;
+  readonly revoker: LeaseRevoker;
+  readonly kept: HeldLease;
+  readonly revision: Revision;
+  readonly graceMs: number | undefined;
 }
 
 /** A lease that the client keeps alive until it is revoked or lost, or the client closes. */
@@ -40,31 +52,21 @@ export class Lease implements AsyncDisposable {
   readonly revision: Revision;
   /** @internal */
   readonly [LEASE_REVISION]: Revision;
-  readonly #graceMs: number | undefined;
+  readonly #args: LeaseArgs;
   readonly #kept: HeldLease;
-  readonly #ended: AbortController;
-  readonly #verify: () => void;
-  readonly #revoke: (options: CallOptions) => Promise<void>;
+  readonly #locks = new LeaseLocks();
+  readonly #ended = new AbortController();
+  #end: (EndedLease & { readonly cause: string }) | undefined;
 
   /** @internal */
-  constructor(
-    kept: HeldLease,
-    revision: Revision,
-    ended: AbortController,
-    hooks: {
-      readonly verify: () => void;
-      readonly revoke: (options: CallOptions) => Promise<void>;
-      readonly graceMs?: number | undefined;
-    },
-  ) {
-    this.#graceMs = hooks.graceMs;
-    this.id = kept.id;
-    this.revision = revision;
+  constructor(args: LeaseArgs) {
+    this.#args = args;
+    this.#kept = args.kept;
+    this.id = args.kept.id;
+    this.revision = args.revision;
     this[LEASE_REVISION] = this.revision;
-    this.#kept = kept;
-    this.#ended = ended;
-    this.#verify = hooks.verify;
-    this.#revoke = hooks.revoke;
+    // Many tasks may share a lease, so Node's listener leak warning would be a false alarm.
+    setMaxListeners(0, this.signal);
   }
 
   /** Aborts with LEASE_LOST when the lease ends. A blocked event loop delays it: see {@link Lease.assertAlive}. */
@@ -84,7 +86,17 @@ export class Lease implements AsyncDisposable {
 
   /** @internal The grace period of `releaseOnDisconnect`, or undefined without that option. */
   get graceMs(): number | undefined {
-    return this.#graceMs;
+    return this.#args.graceMs;
+  }
+
+  /** @internal */
+  get locks(): LeaseLocks {
+    return this.#locks;
+  }
+
+  /** @internal Why the lease has ended, for error messages. */
+  get endCause(): string {
+    return this.#end?.cause ?? 'it has expired';
   }
 
   /** @internal Whether the grace period is running. */
@@ -104,14 +116,34 @@ export class Lease implements AsyncDisposable {
   assertAlive(): void {
     const { state } = this;
     if (state === 'held') return;
-    if (state === 'lost') throw lost(this.id);
-    this.#verify();
+    if (state === 'lost') throw lost(this);
+    this.#args.deps.leaseKeeper.verify(this.#kept);
     throw new QuorateError('LEASE_AT_RISK', { detail: `lease ${this.id}` });
   }
 
-  /** Revokes the lease, which deletes its keys. Also resolves if the lease has already ended. */
+  /**
+   * Revokes the lease, which deletes its keys and frees its locks. A lock with a `lockDelay` that was not released stays
+   * unavailable for that delay. Also resolves if the lease has already ended.
+   */
   async revoke(options: CallOptions = {}): Promise<void> {
-    return this.#revoke(options);
+    checkOptions(this.#args.deps, 'lease.revoke', options, CALL_OPTIONS);
+    await this.#args.revoker.revoke(this.end('it was revoked'), options);
+  }
+
+  /** @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects. */
+  giveUp(): Promise<void> {
+    return this.#args.revoker.giveUp(this.end('it was revoked'));
+  }
+
+  /** @internal Stops the keepalives and aborts `signal`, without a request. Idempotent. */
+  end(cause: string): EndedLease {
+    if (this.#end !== undefined) return this.#end;
+    const { leaseKeeper, clock } = this.#args.deps;
+    // The locks leave the lease when `signal` aborts, so their delays are recorded first.
+    this.#end = { ...this.#locks.toEnded(this.id, clock.now()), cause };
+    leaseKeeper.release(this.#kept);
+    this.#ended.abort(lost(this));
+    return this.#end;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -130,28 +162,20 @@ export class Lease implements AsyncDisposable {
 
 /** Grants, revokes and inspects leases. */
 export class Leases {
-  readonly #caller: Caller;
-  readonly #namespace: Namespace;
+  readonly #revoker: LeaseRevoker;
   readonly #keeper: Keeper;
   readonly #deps: LeaseDeps;
   readonly #onEvent: (event: LeaseEvent) => void;
-  readonly #held = new Set<Lease>();
+  readonly #held = new Map<LeaseId, Lease>();
   #isClosed = false;
   #marginMsMin = Infinity;
 
   /** @internal */
-  constructor(
-    caller: Caller,
-    namespace: Namespace,
-    keeper: Keeper,
-    deps: LeaseDeps,
-    onEvent: (event: LeaseEvent) => void,
-  ) {
-    this.#caller = caller;
-    this.#namespace = namespace;
-    this.#keeper = keeper;
+  constructor(deps: LeaseDeps) {
+    this.#revoker = new LeaseRevoker(deps);
+    this.#keeper = deps.leaseKeeper;
     this.#deps = deps;
-    this.#onEvent = onEvent;
+    this.#onEvent = deps.onLeaseEvent;
   }
 
   /**
@@ -173,13 +197,10 @@ export class Leases {
     const graceMs = graceOf({ releaseOnDisconnect });
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#deps.clock);
-    const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent, graceMs };
+    const granted = { ...(await this.#deps.caller.call(leaseGrant(ttl), options)), sent, graceMs };
     const { id, ttlMs, revision } = granted;
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
-    const ended = new AbortController();
-    // Every lock on the lease adds an abort listener, so Node's listener leak warning would be a false alarm.
-    setMaxListeners(0, ended.signal);
     const bound = createDeferred<void>();
     const kept: HeldLease = this.#keeper.keep(granted, {
       onBinding: (isBound) => {
@@ -191,29 +212,24 @@ export class Leases {
       onRenewed: (marginMs) => this.#onRenewed(kept, marginMs),
       onRisk: (remainingMs) => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs }),
       onLost: () => {
-        this.#held.delete(lease);
         this.#onEvent({ kind: 'leaseLost', lease: id });
-        ended.abort(lost(id));
+        const hasLocks = !lease.locks.isEmpty;
+        lease.end(kept.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
+        // After an outage, the cluster would keep the lost locks for another TTL.
+        if (hasLocks) void lease.giveUp();
       },
     });
-    const lease: Lease = new Lease(kept, revision, ended, {
-      graceMs,
-      verify: () => this.#keeper.verify(kept),
-      revoke: async (revokeOptions) => {
-        checkOptions(this.#deps, 'lease.revoke', revokeOptions, CALL_OPTIONS);
-        this.#keeper.release(kept);
-        this.#held.delete(lease);
-        ended.abort(lost(id));
-        await this.revoke(id, revokeOptions);
-      },
+    const lease: Lease = new Lease({ deps: this.#deps, revoker: this.#revoker, kept, revision, graceMs });
+    this.#held.set(id, lease);
+    onAbort(lease.signal, () => {
+      this.#held.delete(id);
+      bound.resolve();
     });
-    this.#held.add(lease);
     this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl, askedMs: ttl });
     if (graceMs !== undefined) {
       // Without this wait, a process that dies right after it has acquired a lock would keep the lock for the whole TTL.
       const { clock } = this.#deps;
       const leftMs = Math.max(0, sent.now + (options.timeout ?? Infinity) - clock.now());
-      ended.signal.addEventListener('abort', () => bound.resolve(), { once: true });
       await waitAtMost(clock, Math.min(BINDING_WAIT_MS_MAX, leftMs), bound.promise, options.signal);
       if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     }
@@ -224,7 +240,7 @@ export class Leases {
       lease.assertAlive();
     } catch (error) {
       // Revoke the lease here: this call throws, so the caller never receives the lease and cannot revoke it.
-      lease.revoke().catch(() => undefined);
+      void lease.giveUp();
       throw error;
     }
     return lease;
@@ -233,17 +249,17 @@ export class Leases {
   /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
     checkOptions(this.#deps, 'client.lease.revoke', options, CALL_OPTIONS);
-    try {
-      await this.#caller.call(leaseRevoke(id), options);
-    } catch (error) {
-      if (!isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
-    }
+    const held = this.#held.get(id);
+    if (held !== undefined && held.locks.longestDelayMs > 0) return held.revoke(options);
+    const ended = this.#revoker.find(id);
+    await (ended === undefined ? this.#revoker.revokeNow(id, options) : this.#revoker.revoke(ended, options));
   }
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
     checkOptions(this.#deps, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
-    const info = await this.#caller.call(leaseTimeToLive(this.#namespace, id, options.keys ?? false), options);
+    const { caller, requests } = this.#deps;
+    const info = await caller.call(leaseTimeToLive(requests.namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));
   }
 
@@ -260,7 +276,11 @@ export class Leases {
   /** @internal Revokes all leases of this client, ignoring failures, and stops the keepalives. */
   async revokeAll(timeoutMs: number): Promise<void> {
     this.#isClosed = true;
-    await Promise.allSettled([...this.#held].map((lease) => lease.revoke({ timeout: timeoutMs })));
+    const pending = this.#revoker.close();
+    const held = [...this.#held.values()].map((lease) => lease.end('the client was closed'));
+    // During an outage, leases that were already given up must not delay `close`.
+    const ended = this.#deps.state() === 'connected' ? [...pending, ...held] : held;
+    await Promise.allSettled(ended.map((lease) => this.#revoker.revoke(lease, { timeout: timeoutMs })));
     this.#keeper.close();
   }
 
@@ -270,6 +290,6 @@ export class Leases {
   }
 }
 
-function lost(id: LeaseId): QuorateError {
-  return new QuorateError('LEASE_LOST', { detail: `lease ${id} has ended` });
+function lost({ id, endCause }: Lease): QuorateError {
+  return new QuorateError('LEASE_LOST', { detail: `lease ${id} has ended: ${endCause}` });
 }

@@ -27,6 +27,8 @@ export interface Releasable {
   /** Whether a release may cache the lock in the client. */
   readonly isCacheable: boolean;
   assertHeld(): void;
+  /** See `Required.onFenced`. */
+  onFenced(guards: readonly Guard[] | undefined): void;
   /** Stops reporting the lock as held, until `endTxn`. */
   beginTxn(): void;
   /** Applies the transaction's outcome to the lock. Never rejects. `options` limit the wait for a separate release. */
@@ -58,7 +60,7 @@ export class TxnReleases {
 
   /** Sends a transaction through `send`, and reports its outcome to each lock that one of its branches releases. */
   async commit(
-    { success, failure }: Branches<{ readonly releases: Releasable | undefined }>,
+    { success, failure }: Branches<{ readonly wire: TxnOp; readonly releases: Releasable | undefined }>,
     { signal, timeout = this.#timeoutMs }: CallOptions,
     encode: EncodeTxn,
     send: (encode: EncodeTxn) => Promise<TxnResponse>,
@@ -79,6 +81,13 @@ export class TxnReleases {
     } catch (error) {
       const hadNoEffect = isQuorateError(error) && error.outcome === 'notApplied';
       await end(() => (hadNoEffect ? 'notReleased' : 'unknown'));
+      if (isQuorateError(error, 'FENCED')) {
+        const hasOtherFence = [...success, ...failure].some(
+          ({ wire }) => wire.kind === 'fence' || wire.kind === 'claim',
+        );
+        const guards = hasOtherFence ? undefined : locks.flatMap((lock) => lock.guards);
+        for (const lock of locks) lock.onFenced(guards);
+      }
       throw error;
     }
     const ran = response === undefined ? [] : response.succeeded ? success : failure;

@@ -298,6 +298,8 @@ export interface Required {
   assertHeld(): void;
   /** @internal */
   readonly guards: readonly Guard[];
+  /** @internal Reports that one of `guards` is no longer held. Undefined: an operation may have been fenced instead. */
+  onFenced?(guards: readonly Guard[] | undefined): void;
 }
 
 interface Parts {
@@ -365,6 +367,9 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
     const wired = conditions.map(({ wire }) => wire);
     const answer = await sendTxn(this.#deps, { guards, conditions: wired, success, failure }, options);
     if (answer === undefined) {
+      const owners = [...required, ...[...success, ...failure].flatMap(({ releases }) => releases ?? [])];
+      const checked = owners.flatMap((owner) => owner.guards);
+      for (const owner of owners) owner.onFenced?.(checked);
       throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
     const { succeeded, revision, results } = answer;

@@ -88,7 +88,7 @@ const lease: Rows<Leases> & Rows<Pick<Lease, 'revoke'>> = {
   },
   revokeAll: nothing,
 };
-const ofLease: Rows<Lease> = { revoke: lease.revoke, assertAlive: nothing };
+const ofLease: Rows<Lease> = { revoke: lease.revoke, assertAlive: nothing, end: nothing, giveUp: nothing };
 
 const txn: Rows<Txn> = {
   require: nothing,
@@ -123,10 +123,8 @@ const grant: Rows<Grant> = {
   endTxn: nothing,
   whenOver: nothing,
   requestStop: nothing,
-  forfeit: async (client) => {
-    const held = await client.mutex(fresh()).acquire();
-    return () => held.forfeit('test', 60_000);
-  },
+  forfeit: nothing,
+  onFenced: nothing,
   handOver: async (client) => {
     const held = await grantOf(client);
     return () => held.handOver('nobody', {});
@@ -192,6 +190,7 @@ const election: Rows<Election> & Rows<Term> = {
   assertHeld: nothing,
   stop: nothing,
   releaseOp: nothing,
+  onFenced: nothing,
   requestStop: nothing,
   proclaim: (client) => inTerm(client, (term) => term.proclaim('x')),
   resign: (client) => inTerm(client, (term) => term.resign()),

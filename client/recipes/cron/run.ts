@@ -53,6 +53,10 @@ export class CronRun {
     printAsJson(CronRun);
   }
   /** @internal */
+  onFenced(guards: readonly Guard[] | undefined): void {
+    this.#grant.onFenced(guards);
+  }
+  /** @internal */
   get guards(): readonly Guard[] {
     return this.#grant.guards;
   }

@@ -4,7 +4,7 @@ import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft } from '../../calls/waiting.js';
+import { timeLeft, withLinkedSignal } from '../../calls/waiting.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -22,6 +22,7 @@ import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { throwWithTimeoutReason } from '../locks/timeout-reason.js';
 import type { Mutex } from '../locks/mutex.js';
+import { type RunDeps, runUnder } from '../locks/run-under.js';
 import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result. */
@@ -51,7 +52,7 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
 };
 
 export async function runOnce<Result>(
-  deps: RecipeDeps,
+  deps: RecipeDeps & RunDeps,
   { key, mutex }: { readonly key: string; readonly mutex: Mutex },
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
@@ -63,13 +64,15 @@ export async function runOnce<Result>(
   const ttl = ttlOf(options);
   const values = new TypedValues(schema, codec);
   const left = timeLeft(deps.clock, options);
-  const read = (): Promise<KeyValue | null> => withRetries(deps, left(), (attempt) => deps.kv.get(key, attempt));
+  const read = (until = signal): Promise<KeyValue | null> =>
+    withRetries(deps, { ...left(), signal: until }, (attempt) => deps.kv.get(key, attempt));
   let stored = (await read().catch(throwWithTimeoutReason))?.value;
   let returned: Result | undefined;
-  const runLocked = async (grant: Grant): Promise<void> => {
-    stored = (await read())?.value;
+  const prepare = async (grant: Grant): Promise<void> => {
+    stored = (await withLinkedSignal([signal, grant.signal], read).catch(throwWithTimeoutReason))?.value;
+  };
+  const body = async (grant: Grant): Promise<void> => {
     if (stored !== undefined) return;
-    grant.assertHeld();
     grant.releaseOp = (): never => {
       throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
     };
@@ -89,7 +92,8 @@ export async function runOnce<Result>(
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
     };
-    if (stored === undefined) await mutex.run(runLocked, acquiring);
+    const call = { keys: mutex.keys, prepare, body, options: acquiring };
+    if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));
   } catch (error) {
     // The result may have been stored just before the lock was lost, or by the next runner.
     if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;

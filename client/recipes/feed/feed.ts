@@ -223,6 +223,7 @@ class FeedConsumer {
     }
     const sink = this.#destination;
     if (typeof sink === 'function') return stored.synced ? stored.revision : 0;
+    this.#worker.signal.throwIfAborted();
     const cursor = await this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
     if (stored.pending !== undefined && cursor >= stored.pending) {
       this.#worker.warn(`a snapshot follows, because the sink stored revision ${cursor} without its batch.commit`);
@@ -309,6 +310,7 @@ class FeedConsumer {
     };
     const owner = { grant, commit, signal: grant.signal, stopSignal: this.#worker.signal };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, ...owner };
+    this.#worker.signal.throwIfAborted();
     grant.assertHeld();
     if (isSink) await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
     else if (given !== undefined) await this.#call(async () => destination(given));

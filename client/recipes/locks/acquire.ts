@@ -14,7 +14,7 @@ import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
-import { releaseAbandoned } from './release.js';
+import { LockLeaseUse, releaseAbandoned } from './release.js';
 import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
@@ -115,11 +115,11 @@ export function tryGrant(
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
     const id = tracedAttempt(randomId(deps.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
-    return attemptOnce(deps, { id, spec, mayWait, options, deadlineAt, tracer }, use);
+    return attemptOnce(deps, { id, spec, mayWait, options, deadlineAt, tracer }, new LockLeaseUse(use, id));
   };
   const grant =
     lease === undefined
-      ? underSharedLease(deps, { ttl, grace, timeout, signal }, attempt)
+      ? underSharedLease(deps, { ttl, grace, lockDelay: options.lockDelay, timeout, signal }, attempt)
       : attempt({ lease, isRetired: false, end: () => undefined }, deps.clock.now() + timeout);
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
@@ -182,12 +182,15 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
       token,
       slots,
       change,
+      lockDelay: options.lockDelay ?? 0,
       tracer: attempt.tracer,
       keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });
   } catch (error) {
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
       void releaseAbandoned(deps, id, use);
+      // A closing client ends its leases, and no new lease would follow.
+      if (isQuorateError(error, 'LEASE_LOST') && options.lease === undefined) deps.tasks.assertMayStart();
       throw error;
     }
     // The lease ended in the cluster before the client noticed. Remove it from the pool, so no new lock uses it.
@@ -223,13 +226,17 @@ async function queued(
   const [name] = spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
   tracer?.waitsFor(place.holder);
-  const response = await awaitEvent(
-    deps,
-    { attempt: id, name, change: place.change, until: 'granted' },
-    { signal, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
-  ).catch((error: unknown) => {
-    throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
-  });
+  const response = await deps.tasks
+    .untilClosing(signal, (either) =>
+      awaitEvent(
+        deps,
+        { attempt: id, name, change: place.change, until: 'granted' },
+        { signal: either, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
+      ),
+    )
+    .catch((error: unknown) => {
+      throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
+    });
   if (response === undefined)
     throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting' });
   tracer?.waitsFor(response.holder);

@@ -94,7 +94,7 @@ export class Barrier {
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
     const own = `${this.#members}${randomId(this.#deps.random, 2)}`;
-    return underSharedLease(this.#deps, { ttl, timeout, signal }, async (use, deadlineAt) => {
+    return underSharedLease(this.#deps, { ttl, timeout, signal, takesOverKeys: true }, async (use, deadlineAt) => {
       try {
         const readyRevision = await underLease(use.lease, signal, async (either) => {
           const { clock } = this.#deps;

@@ -9,6 +9,7 @@
 import { withTimeout } from '../../calls/waiting.js';
 import { graceOf } from '../../core/disconnect-options.js';
 import type { Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { type AcquireOptions, checkAcquireOptions, type GrantDeps, RESERVED_TOKENS } from './acquire.js';
 import { awaitEvent } from './await-event.js';
 import { releaseAbandoned } from './release.js';
@@ -111,12 +112,11 @@ export class CachedLock {
       unknownOutcomes: 0,
     };
     this.#entry = entry;
-    const { signal } = use.lease;
     const onLost = (): void => this.#end(entry);
-    signal.addEventListener('abort', onLost, { once: true });
+    const forgetLease = onAbort(use.lease.signal, onLost);
     const forget = (): void => {
       cachedLocks.count -= 1;
-      signal.removeEventListener('abort', onLost);
+      forgetLease();
     };
     ended.signal.addEventListener('abort', forget, { once: true });
     // Caching also ends when another client waits for the lock. A current use is not interrupted.

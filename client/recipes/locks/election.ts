@@ -18,6 +18,7 @@ import type { Grant, GrantState } from './grant.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
+import { startWhenHeld } from './run-under.js';
 import { enforceStopTimeout } from './stop-timeout.js';
 
 /** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
@@ -120,6 +121,10 @@ export class Term {
     return this.#isStopped;
   }
   /** @internal */
+  onFenced(guards: readonly Guard[] | undefined): void {
+    this.#grant.onFenced(guards);
+  }
+  /** @internal */
   get guards(): readonly Guard[] {
     return this.#grant.guards;
   }
@@ -196,28 +201,32 @@ export class Election {
   async #term<Result>(body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
     const { tasks, timeoutMs } = this.#deps;
     tasks.assertOpen();
-    const grant = await this.#campaign(options);
-    const term = new Term(grant);
-    if (!tasks.stopSignal.aborted) return tasks.run(term, () => this.#work(grant, term, body, options));
-    // The client began closing during the campaign. Resign, because `close` would not wait for a callback started now.
-    await grant.leave(timeoutMs).catch(() => undefined);
-    return { kind: 'lost' };
+    return startWhenHeld<Outcome<Result>, Grant>(this.#deps, options, {
+      acquire: (own) => this.#campaign(own),
+      start: async (grant) => {
+        const term = new Term(grant);
+        if (!tasks.stopSignal.aborted) return tasks.run(term, () => this.#work(grant, term, body, options));
+        // A closing client begins no term, even for a running callback.
+        await grant.leave(timeoutMs).catch(() => undefined);
+        return { kind: 'lost' };
+      },
+    });
   }
 
   async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
-    const forget = onAbort(options.signal, () => term.requestStop(options.signal?.reason));
-    const { forceResign, stopTimeout = STOP_MS, lockDelay } = options;
-    const cancelTimeout = forceResign
-      ? enforceStopTimeout(this.#deps.clock, grant, { stopTimeout, lockDelay })
-      : undefined;
+    const { forceResign, stopTimeout = STOP_MS, signal } = options;
+    const cleanUp = enforceStopTimeout(this.#deps.clock, grant, {
+      signal,
+      stopTimeout: forceResign ? stopTimeout : Infinity,
+    });
     const work = (async () => body(term))();
-    if (cancelTimeout !== undefined) work.then(cancelTimeout, cancelTimeout);
+    work.then(cleanUp, cleanUp);
     try {
       const result = await this.#settled(work, grant, options);
       if (term.state === 'lost') return { kind: 'lost' };
       await grant.leave(this.#deps.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
-      return term.isStopped ? { kind: 'lost' } : { kind: 'done', result };
+      return term.isStopped || grant.wasRemoved ? { kind: 'lost' } : { kind: 'done', result };
     } catch (error) {
       // An error after the loss of the term was most likely caused by that loss, so campaign again.
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
@@ -226,8 +235,6 @@ export class Election {
       await grant.leave(this.#deps.timeoutMs).catch(() => undefined);
       if (term.isStopped && !isQuorateError(error, 'TERM_OVERRUN')) return { kind: 'lost' };
       throw error;
-    } finally {
-      forget();
     }
   }
 

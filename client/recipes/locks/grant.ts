@@ -1,5 +1,6 @@
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { Lease } from '../../api/lease.js';
+import { withDrift } from '../../api/lease-revoker.js';
 import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -8,6 +9,7 @@ import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
@@ -37,6 +39,7 @@ export interface GrantArgs {
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
+  readonly lockDelay: number;
   readonly tracer: GrantTracer | undefined;
   /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantArgs) => boolean) | undefined;
@@ -61,7 +64,7 @@ export class Grant implements AsyncDisposable {
   readonly slots: readonly number[];
   readonly #args: GrantArgs;
   readonly #watchTimer: Timer;
-  readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
+  readonly #forgetLease: (() => void) | undefined;
   readonly #watching = new LazyAbortController();
   #wanted: AbortController | undefined;
   /** The GRANT_LOST error, once the grant is lost. */
@@ -70,6 +73,9 @@ export class Grant implements AsyncDisposable {
   readonly #stopping = new LazyAbortController();
   #onOver: (() => void) | undefined;
   #isReleased = false;
+  #wasRemoved = false;
+  /** True if a transaction was fenced by this lock or by another of its guards. Only a release request shows which. */
+  #isSuspect = false;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
@@ -83,9 +89,8 @@ export class Grant implements AsyncDisposable {
     this.slots = args.slots;
     args.tracer?.granted(args.token);
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
-    const { signal } = this.#lease;
-    if (signal.aborted) this.#onLeaseLost();
-    else signal.addEventListener('abort', this.#onLeaseLost, { once: true });
+    this.#setDelay(args.lockDelay);
+    this.#forgetLease = onAbort(this.#lease.signal, () => this.#lose(this.#leaseLoss));
   }
 
   /** The unique ID of the request that acquired this lock, permit or leadership. */
@@ -143,7 +148,7 @@ export class Grant implements AsyncDisposable {
       this.#lease.assertAlive();
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST')) throw error;
-      throw new QuorateError('GRANT_LOST', { detail: 'the lease of the grant has ended', cause: error });
+      throw new QuorateError('GRANT_LOST', { detail: this.#leaseLoss, cause: error });
     }
   }
 
@@ -165,7 +170,7 @@ export class Grant implements AsyncDisposable {
    *
    * The lock counts as released from the call of `commit`. It is held again if the operation certainly did not run: the
    * other branch ran, or the error has the outcome `notApplied`. After any other error, `signal` aborts and the client
-   * releases the lock in the background.
+   * releases the lock in the background, after its `lockDelay`.
    *
    * On older clusters, and for a lock that `keepFor` may cache, `commit` calls {@link Grant.release} after the writes.
    *
@@ -207,13 +212,22 @@ export class Grant implements AsyncDisposable {
     this.#stopping.abort(() => reason);
   }
 
-  /** @internal Marks the lock as lost, which aborts `signal`, and only then releases it. Never rejects. */
-  async forfeit(detail: string, lockDelay: number): Promise<void> {
-    const { deps, attempt, use } = this.#args;
-    if (!this.#markLost(detail)) return;
-    // The cluster applies no `lockDelay` to a release, but the callback is still running.
-    if (lockDelay > 0) await pause(deps.clock, lockDelay, use.lease.signal).catch(() => undefined);
-    await releaseAbandoned(deps, attempt, use);
+  /** @internal Marks the lock as lost, which aborts `signal`, and only then releases it. */
+  forfeit(detail: string): void {
+    if (this.#markLost(detail)) void this.#releaseAfterDelay();
+  }
+
+  /** @internal Whether the cluster reported the lock as gone, as after a steal, while its lease seemed alive. */
+  get wasRemoved(): boolean {
+    return this.#wasRemoved;
+  }
+
+  /** @internal See `Required.onFenced`. */
+  onFenced(guards: readonly Guard[] | undefined): void {
+    // The holder's own release also fences its transactions.
+    if (this.#isLeaving) return;
+    this.#isSuspect = true;
+    if (guards?.every((guard) => 'name' in guard && guard.token === this.token) === true) this.#onRemoved();
   }
 
   /** @internal */
@@ -234,12 +248,12 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void> {
-    const { deps, attempt, use, tracer } = this.#args;
+    const { deps, use, tracer } = this.#args;
     this.#txn?.resolve(outcome !== 'notReleased');
     this.#txn = undefined;
     if (outcome === 'notReleased') return;
     if (outcome === 'released') use.end(true);
-    else if (outcome === 'unknown') void releaseAbandoned(deps, attempt, use);
+    else if (outcome === 'unknown') void this.#releaseAfterDelay();
     // The writes have succeeded, so a failed release is no error of the transaction. It is retried in the background.
     else this.#releasing ??= this.#release('', options).catch(() => true);
     this.#releasing ??= Promise.resolve(outcome === 'released' || this.#loss === undefined);
@@ -294,8 +308,7 @@ export class Grant implements AsyncDisposable {
         }),
       );
     } catch (error) {
-      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving)
-        this.#lose('the grant was removed in the cluster');
+      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving) this.#onRemoved();
       if (isQuorateError(error, 'LEASE_LOST')) this.assertHeld();
       throw error;
     }
@@ -308,6 +321,24 @@ export class Grant implements AsyncDisposable {
 
   get #lease(): Lease {
     return this.#args.use.lease;
+  }
+
+  get #leaseLoss(): string {
+    return `the lease of the grant has ended: ${this.#lease.endCause}`;
+  }
+
+  /** Sets the lock-delay that is due if the lease ends now. It is 0 once the holder has finished. */
+  #setDelay(ms: number): void {
+    if (this.#args.lockDelay > 0) this.#lease.locks.setDelay(this.attempt, ms);
+  }
+
+  /** Releases a lock whose holder may still be working. The cluster applies no lock-delay to a release. */
+  async #releaseAfterDelay(): Promise<void> {
+    const { deps, attempt, use, lockDelay } = this.#args;
+    // If the lease ends first, no release is sent, and the revocation of the lease observes the delay.
+    if (lockDelay > 0) await pause(deps.clock, withDrift(lockDelay), use.lease.signal).catch(() => undefined);
+    this.#setDelay(0);
+    await releaseAbandoned(deps, attempt, use);
   }
 
   /** Waits for the release that an earlier call has started, within this call's own `timeout` and `signal`. */
@@ -323,7 +354,9 @@ export class Grant implements AsyncDisposable {
     if (this.#loss !== undefined) return false;
     const txn = this.#txn?.promise;
     this.#reportOver();
-    if (to === '' && this.state === 'held' && this.#args.keep?.(this.#args) === true) {
+    // A handover can fail, and then the holder continues.
+    if (to === '') this.#setDelay(0);
+    if (to === '' && !this.#isSuspect && this.state === 'held' && this.#args.keep?.(this.#args) === true) {
       this.#isReleased = true;
       this.#leaveLease();
       this.#args.tracer?.released();
@@ -333,6 +366,7 @@ export class Grant implements AsyncDisposable {
       const wasHeld = (await release(deps, attempt, use, options, to)) || (txn !== undefined && (await txn));
       this.#isReleased = true;
       use.end(true);
+      this.#wasRemoved = !wasHeld;
       if (!wasHeld) this.#args.tracer?.lost();
       return wasHeld;
     } catch (error) {
@@ -354,7 +388,7 @@ export class Grant implements AsyncDisposable {
   /** Waits for the loss of the lock, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
     while ((await this.#await('lost')) === 'lost') {
-      if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
+      if (!this.#isLeaving) return this.#onRemoved();
       // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
       // the loop checks again whether the lock is lost.
       await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
@@ -378,12 +412,17 @@ export class Grant implements AsyncDisposable {
   #leaveLease(): void {
     this.#watchTimer.cancel();
     this.#watching.abort(() => 'ended');
-    this.#lease.signal.removeEventListener('abort', this.#onLeaseLost);
+    this.#forgetLease?.();
   }
 
   #reportOver(): void {
     this.#onOver?.();
     this.#onOver = undefined;
+  }
+
+  #onRemoved(): void {
+    this.#wasRemoved ||= this.#loss === undefined;
+    this.#lose('the grant was removed in the cluster');
   }
 
   #lose(detail: string): void {

@@ -86,7 +86,7 @@ export class Mutex {
    * meanwhile. An error has the outcome `notApplied` only if `body` never started.
    */
   run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
-    return runUnder(this.#deps, { keys: this.#keys, body, options }, (own) => this.acquire(own));
+    return runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own));
   }
 
   /**
@@ -96,14 +96,14 @@ export class Mutex {
    * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
    */
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#deps, { keys: this.#keys, body, options }, (own) => this.tryAcquire(own));
+    return tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own));
   }
 
   #acquireWith<Result extends Grant | null>(
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
-    assertNotHeld(this.#deps, this.#keys);
+    assertNotHeld(this.#deps, this.keys);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
@@ -111,7 +111,8 @@ export class Mutex {
     return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
   }
 
-  get #keys(): readonly string[] {
+  /** @internal */
+  get keys(): readonly string[] {
     return this.#spec.names.map((name) => name.toString('hex'));
   }
 }

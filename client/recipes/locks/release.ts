@@ -1,4 +1,5 @@
 /** Releases acquire requests, whether they hold a lock or still wait for it. */
+import type { Lease } from '../../api/lease.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { grantRelease } from '../../wire/grant-wire.js';
@@ -8,6 +9,29 @@ import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/ret
 
 export interface ReleaseDeps extends RetryDeps {
   readonly caller: Caller;
+}
+
+/** The use of a lease by one acquire request, which is listed in `lease.locks` until the use ends. */
+export class LockLeaseUse implements LeaseUse {
+  readonly lease: Lease;
+  readonly #use: LeaseUse;
+  readonly #attempt: string;
+
+  constructor(use: LeaseUse, attempt: string) {
+    this.lease = use.lease;
+    this.#use = use;
+    this.#attempt = attempt;
+    this.lease.locks.add(attempt);
+  }
+
+  get isRetired(): boolean {
+    return this.#use.isRetired;
+  }
+
+  end(isClean: boolean): void {
+    this.lease.locks.delete(this.#attempt);
+    this.#use.end(isClean);
+  }
 }
 
 /**

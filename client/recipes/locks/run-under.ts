@@ -3,11 +3,11 @@ import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { AcquireOptions, GrantDeps } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
-import { onAbort } from '../../lib/on-abort.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
+import { isLoss } from '../runtime/under-lease.js';
 import { enforceStopTimeout } from './stop-timeout.js';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
@@ -27,12 +27,24 @@ export type TryRunResult<Result> =
   | { readonly acquired: true; readonly result: Result }
   | { readonly acquired: false; readonly result?: undefined };
 
+/** The dependencies of a callback under a lock. */
+export type RunDeps = Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs'>;
+
 /** One call of `run` or `tryRun`. */
 interface RunCall<Result> {
   /** Identify the locks that `assertNotHeld` rejects while `body` runs. */
   readonly keys: readonly string[];
   readonly body: LockCallback<Result>;
   readonly options: RunOptions;
+  readonly prepare?: Start<Result>['prepare'];
+}
+
+/** The steps that lead to the start of a callback. */
+interface Start<Result, Acquired = Grant> {
+  readonly acquire: (options: AcquireOptions) => Promise<Acquired>;
+  /** Runs under the lock, before the callback counts as started. */
+  readonly prepare?: ((grant: Grant) => Promise<void>) | undefined;
+  readonly start: (grant: Acquired) => Promise<Result>;
 }
 
 /** A running callback. `clock` identifies its process, because a test cluster simulates several processes in one. */
@@ -50,24 +62,58 @@ class LockTask implements Task {
 
 /** Calls `acquire`, runs the callback, and then releases the lock. */
 export async function runUnder<Result>(
-  deps: GrantDeps,
+  deps: RunDeps,
   call: RunCall<Result>,
   acquire: (options: AcquireOptions) => Promise<Grant>,
 ): Promise<Result> {
-  return runHolding(deps, call, await acquire(toAcquireOptions(call)));
+  const start = (grant: Grant): Promise<Result> => runHolding(deps, call, grant);
+  return startWhenHeld(deps, toAcquireOptions(call), { acquire, prepare: call.prepare, start });
 }
 
 /** Like `runUnder`, if `acquire` yields a grant. A lock that this process holds counts as taken, not as an error. */
 export async function tryRunUnder<Result>(
-  deps: GrantDeps,
+  deps: RunDeps,
   call: RunCall<Result>,
   acquire: (options: AcquireOptions) => Promise<Grant | null>,
 ): Promise<TryRunResult<Result>> {
-  const grant = await acquire(toAcquireOptions(call)).catch((error: unknown) => {
-    if (isQuorateError(error, 'GRANT_OWNED')) return null;
-    throw error;
+  return startWhenHeld<TryRunResult<Result>, Grant | null>(deps, toAcquireOptions(call), {
+    acquire: (options) =>
+      acquire(options).catch((error: unknown) => {
+        if (isQuorateError(error, 'GRANT_OWNED')) return null;
+        throw error;
+      }),
+    start: async (grant) =>
+      grant === null ? { acquired: false } : { acquired: true, result: await runHolding(deps, call, grant) },
   });
-  return grant === null ? { acquired: false } : { acquired: true, result: await runHolding(deps, call, grant) };
+}
+
+/**
+ * Acquires a lock, and calls `start` at a moment when the lock is held and the call is not stopped. If the lock is lost
+ * before that moment, the call queues again, unless the lease is the application's.
+ */
+export async function startWhenHeld<Result, Acquired extends Grant | null>(
+  { tasks, clock, timeoutMs }: RunDeps,
+  options: AcquireOptions,
+  { acquire, prepare, start }: Start<Result, Acquired>,
+): Promise<Result> {
+  const { signal, lease, timeout = Infinity } = options;
+  const calledAt = clock.now();
+  for (let next = options; ; next = { ...options, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
+    tasks.assertMayStart();
+    const grant = await acquire(next);
+    if (grant === null) return start(grant);
+    try {
+      if (prepare !== undefined) await prepare(grant);
+      tasks.assertMayStart(signal);
+      grant.assertHeld();
+    } catch (error) {
+      const isLost = isLoss(error) || grant.state === 'lost';
+      grant.leave(timeoutMs).catch(() => undefined);
+      if (isLost && lease === undefined) continue;
+      throw error;
+    }
+    return start(grant);
+  }
 }
 
 /** Checks the arguments that only `run` has, and returns the other options. */
@@ -80,18 +126,12 @@ function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
 }
 
 async function runHolding<Result>(
-  { tasks, clock, timeoutMs }: GrantDeps,
+  { tasks, clock, timeoutMs }: RunDeps,
   { keys, body, options }: RunCall<Result>,
   grant: Grant,
 ): Promise<Result> {
-  const { signal } = options;
-  const forgetSignal = onAbort(signal, () => grant.requestStop(signal?.reason));
-  const cancelTimeout = enforceStopTimeout(clock, grant, options);
+  const cleanUp = enforceStopTimeout(clock, grant, options);
   const work = tasks.run(new LockTask(grant, keys, clock), () => body(grant));
-  const cleanUp = (): void => {
-    forgetSignal();
-    cancelTimeout?.();
-  };
   work.then(cleanUp, cleanUp);
   let result: Result;
   try {
@@ -100,14 +140,22 @@ async function runHolding<Result>(
     await grant.leave(timeoutMs).catch(() => undefined);
     throw withUnknownOutcome(error);
   }
-  if (grant.state === 'lost')
-    throw new QuorateError('GRANT_LOST', { detail: 'the lock was lost while the callback ran', outcome: 'unknown' });
+  if (grant.state === 'lost') throw lostWhileRunning(grant);
   try {
     await grant.leave(timeoutMs);
   } catch (error) {
     throw withUnknownOutcome(error);
   }
+  if (grant.wasRemoved) throw lostWhileRunning(grant);
   return result;
+}
+
+function lostWhileRunning({ signal }: Grant): QuorateError {
+  const cause = isQuorateError(signal.reason) ? signal.reason.detail : 'the grant was removed in the cluster';
+  return new QuorateError('GRANT_LOST', {
+    detail: `the lock was lost while the callback ran: ${cause}`,
+    outcome: 'unknown',
+  });
 }
 
 /** Throws GRANT_OWNED if an enclosing `run` call holds one of `keys`, because waiting for it would deadlock. */

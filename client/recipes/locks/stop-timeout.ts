@@ -5,23 +5,27 @@ import type { Grant } from './grant.js';
 
 interface StopLimits {
   readonly stopTimeout?: number | undefined;
-  readonly lockDelay?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Takes `grant` away from its callback `stopTimeout` ms after its `stopSignal` aborts.
- * Returns a function that cancels this, or undefined if there is no timeout.
+ * Aborts the `stopSignal` of `grant` when `signal` aborts, and takes `grant` away from its callback `stopTimeout` ms after
+ * any stop. Returns a function that cancels both.
  */
 export function enforceStopTimeout(
   clock: Clock,
   grant: Grant,
-  { stopTimeout = Infinity, lockDelay }: StopLimits,
-): (() => void) | undefined {
-  if (stopTimeout === Infinity) return undefined;
-  const cancel = afterAbort(clock, grant.stopSignal, stopTimeout, () => {
-    void grant.forfeit(`the callback did not return within the stopTimeout of ${stopTimeout} ms`, lockDelay ?? 0);
-  });
+  { signal, stopTimeout = Infinity }: StopLimits,
+): () => void {
+  const forgetSignal = onAbort(signal, () => grant.requestStop(signal?.reason));
+  if (stopTimeout === Infinity) return forgetSignal;
+  const cancel = afterAbort(clock, grant.stopSignal, stopTimeout, () =>
+    grant.forfeit(`the callback did not return within the stopTimeout of ${stopTimeout} ms`),
+  );
   // A lost lock needs no release, and the timer would keep the process alive after `client.close`.
   onAbort(grant.signal, cancel);
-  return cancel;
+  return () => {
+    forgetSignal();
+    cancel();
+  };
 }

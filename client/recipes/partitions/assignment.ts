@@ -38,7 +38,7 @@ export class Assignment {
     try {
       this.#lease.assertAlive();
     } catch (error) {
-      throw isQuorateError(error, 'LEASE_LOST') ? lost('the lease has ended') : error;
+      throw isQuorateError(error, 'LEASE_LOST') ? lost(`the lease has ended: ${this.#lease.endCause}`) : error;
     }
   }
 

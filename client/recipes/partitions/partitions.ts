@@ -247,7 +247,7 @@ class PartitionWorker {
     const { clock, random } = this.#worker.deps;
     const { index, signal } = partition;
     const stop = (): void => partition.stop('the worker is stopping');
-    for (let failures = 1; !signal.aborted; failures += 1) {
+    for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
       try {
         partition.assertHeld();
         return void (await this.#worker.call(() => this.#body(partition), stop));

@@ -116,6 +116,7 @@ export class Attempt<Value> {
     const { id, failures, losses } = this.#job;
     // The process may have been paused for so long that the job has gone to another consumer.
     assignment.assertHeld();
+    if (worker.stopSignal.aborted) return this.handBack();
     const ackOp = (): Op<unknown> => this.#endOp(true);
     const given = Object.assign(assignment, { id, value, attempt: failures + losses + 1, ackOp });
     try {

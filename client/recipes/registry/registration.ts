@@ -177,10 +177,10 @@ export class Registration implements AsyncDisposable {
   }
 
   async #runChecks(check: (signal: AbortSignal) => unknown, onChecked: () => void): Promise<void> {
-    const { clock, logger } = this.#deps;
+    const { clock, logger, tasks } = this.#deps;
     const { checkInterval: timeout = CHECK_INTERVAL_MS } = this.#options;
     const { signal } = this;
-    while (!signal.aborted && !this.#isDraining) {
+    while (!signal.aborted && !tasks.stopSignal.aborted && !this.#isDraining) {
       const late = new AbortController();
       const checking = (async () => ((await check(late.signal)) === false ? 'it returned false' : undefined))().catch(
         messageOf,

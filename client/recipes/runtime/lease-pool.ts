@@ -1,11 +1,13 @@
 /**
  * Shares leases between the locks of a client, so that acquiring a lock does not also cost a lease request. Up to 900
- * locks with the same TTL and grace period share one lease. A lease that stays unused for its TTL is revoked.
+ * locks with the same TTL and grace period share one lease. A lease that stays unused for its TTL is revoked, and so
+ * is a lost lease. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
 import type { Lease, Leases } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { type RetryDeps, withRetries } from './retry.js';
 
 /** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
@@ -13,8 +15,17 @@ const USERS_MAX = 900;
 /** The maximum number of calls per client that may wait for a lease, for example during an outage. */
 const WAITING_MAX = 65_536;
 
+/** The settings, besides the TTL, in which the users of one lease agree. */
+export interface LeaseKind {
+  /** The grace period of `releaseOnDisconnect`. */
+  readonly grace?: number | undefined;
+  readonly lockDelay?: number | undefined;
+  /** Lets a lost lease expire, so that its users can move their keys to the next lease without a gap. */
+  readonly takesOverKeys?: boolean;
+}
+
 interface Shared {
-  /** Identifies the TTL and the grace period of `releaseOnDisconnect`. */
+  /** Identifies the TTL and the {@link LeaseKind}. */
   readonly key: number | string;
   readonly ttl: number;
   readonly granted: Promise<Lease>;
@@ -23,6 +34,8 @@ interface Shared {
   /** See {@link LeaseUse.isRetired}. */
   isRetired: boolean;
   idle: Timer | undefined;
+  /** True once the lease is given up or left to expire, or if it was never granted. */
+  isDropped?: true;
 }
 
 /** A reference to a shared lease, held by one lock holder, barrier participant or cron run. */
@@ -53,11 +66,11 @@ export class LeasePool {
    * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
    * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, LEASE_LOST, LEASE_AT_RISK, or a permanent error of `Leases.grant`.
    */
-  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, grace?: number): Promise<LeaseUse> {
+  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, kind: LeaseKind = {}): Promise<LeaseUse> {
     if (this.#waiting >= WAITING_MAX) {
       throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
     }
-    const shared = this.#shared(ttl, grace);
+    const shared = this.#shared(ttl, kind);
     shared.users += 1;
     shared.idle?.cancel();
     this.#waiting += 1;
@@ -68,7 +81,10 @@ export class LeasePool {
       return this.#use(shared, lease);
     } catch (error) {
       this.#leave(shared, true);
-      throw error;
+      // The outcome of the lease request does not concern the caller, which has sent nothing yet.
+      throw isQuorateError(error, 'CLOSED')
+        ? new QuorateError('CLOSED', { detail: error.detail, outcome: 'notApplied' })
+        : error;
     } finally {
       this.#waiting -= 1;
     }
@@ -80,8 +96,9 @@ export class LeasePool {
     for (const { idle } of this.#byKey.values()) idle?.cancel();
   }
 
-  #shared(ttl: number, grace: number | undefined): Shared {
-    const key = grace === undefined ? ttl : `${ttl} ${grace}`;
+  #shared(ttl: number, { grace, lockDelay = 0, takesOverKeys = false }: LeaseKind): Shared {
+    const isPlain = grace === undefined && lockDelay === 0 && !takesOverKeys;
+    const key = isPlain ? ttl : `${ttl} ${grace} ${lockDelay > 0} ${takesOverKeys}`;
     const known = this.#byKey.get(key);
     if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
     let isAgain = false;
@@ -98,11 +115,12 @@ export class LeasePool {
     granted.then(
       (lease) => {
         shared.lease = lease;
+        onAbort(lease.signal, () => (takesOverKeys ? this.#drop(shared) : this.#revoke(shared)));
       },
       () => {
         // The LeaseGrant request failed, so there is no lease to revoke and no idle timer is needed.
         shared.isRetired = true;
-        this.#forget(shared);
+        this.#drop(shared);
       },
     );
     return shared;
@@ -153,9 +171,15 @@ export class LeasePool {
   }
 
   #revoke(shared: Shared): void {
+    if (shared.isDropped) return;
+    this.#drop(shared);
+    shared.granted.then((lease) => lease.giveUp()).catch(() => undefined);
+  }
+
+  #drop(shared: Shared): void {
+    shared.isDropped = true;
+    shared.idle?.cancel();
     this.#forget(shared);
-    // If the revocation fails, the lease expires by itself.
-    shared.granted.then((lease) => lease.revoke()).catch(() => undefined);
   }
 
   #forget(shared: Shared): void {

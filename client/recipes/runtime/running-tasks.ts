@@ -1,7 +1,9 @@
 /** Tracks a client's running callbacks and workers, so that `client.close` can stop them and wait for them. */
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
+import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
+import { onAbort } from '../../lib/on-abort.js';
 import { stopReason } from './stopping.js';
 
 /** A callback of the application, or a worker or schedule that starts such callbacks. */
@@ -26,7 +28,9 @@ export function enclosingTasks(): readonly Task[] {
 export class RunningTasks {
   readonly #running = new Set<Task>();
   /** The tasks that have called `close`. They must not wait for each other. */
-  readonly #closers = new WeakSet<Task>();
+  readonly #closers = new Set<Task>();
+  /** The running tasks that have `isCurrent`. */
+  readonly #external = new Set<Task>();
   readonly #stopping = new AbortController();
   #changed: Deferred<void> | undefined;
 
@@ -37,7 +41,35 @@ export class RunningTasks {
 
   /** Throws CLOSED once the client is closing. */
   assertOpen(): void {
-    if (this.stopSignal.aborted) throw new QuorateError('CLOSED');
+    if (this.stopSignal.aborted) throw refusal();
+  }
+
+  /**
+   * Throws, with the outcome `notApplied`, unless a callback may begin: CANCELED if `signal` has
+   * aborted, and CLOSED if the client is closing and the current code is not inside a running callback.
+   */
+  assertMayStart(signal?: AbortSignal): void {
+    if (signal?.aborted === true) throw canceled(signal);
+    if (this.stopSignal.aborted && this.callers().length === 0) throw refusal();
+  }
+
+  /** Runs `wait` with a signal that also aborts when the client starts closing, unless a running callback is waiting. */
+  async untilClosing<Result>(
+    signal: AbortSignal | undefined,
+    wait: (signal: AbortSignal) => Promise<Result>,
+  ): Promise<Result> {
+    const callers = this.callers();
+    const ending = new AbortController();
+    const forgetSignal = onAbort(signal, () => ending.abort(signal?.reason));
+    const forgetStop = onAbort(this.stopSignal, () => this.#isAnyRunning(callers) || ending.abort(refusal()));
+    try {
+      return await wait(ending.signal);
+    } catch (error) {
+      throw ending.signal.aborted && signal?.aborted !== true ? ending.signal.reason : error;
+    } finally {
+      forgetSignal();
+      forgetStop();
+    }
   }
 
   /** Runs and tracks a callback. The code inside it counts as a caller from `task`. */
@@ -56,8 +88,9 @@ export class RunningTasks {
 
   /** Returns the tasks that cannot end before the current code does. */
   callers(): readonly Task[] {
-    const enclosing = enclosingTasks().flatMap((task) => [task, task.parent]);
-    return [...this.#running].filter((task) => enclosing.includes(task) || task.isCurrent?.() === true);
+    const enclosing = enclosingTasks().flatMap((task) => (task.parent === undefined ? task : [task, task.parent]));
+    const external = [...this.#external].filter((task) => task.isCurrent?.() === true);
+    return [...enclosing.filter((task) => this.#running.has(task)), ...external];
   }
 
   /** Stops all current and future tasks, and resolves when all have ended, except those in `skipped`. */
@@ -71,9 +104,13 @@ export class RunningTasks {
 
   /** Resolves when all tasks have ended, except `callers` and the other tasks that have called this method. */
   waitForOthers(callers: readonly Task[]): Promise<void> {
-    for (const task of callers) this.#closers.add(task);
+    for (const task of callers) if (this.#running.has(task)) this.#closers.add(task);
     this.#notify();
-    return this.#until(() => [...this.#running].every((task) => this.#closers.has(task)));
+    return this.#until(() => this.#running.size === this.#closers.size);
+  }
+
+  #isAnyRunning(tasks: readonly Task[]): boolean {
+    return tasks.some((task) => this.#running.has(task));
   }
 
   async #until(isDone: () => boolean): Promise<void> {
@@ -82,11 +119,14 @@ export class RunningTasks {
 
   #add(task: Task): void {
     this.#running.add(task);
+    if (task.isCurrent !== undefined) this.#external.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
   }
 
   #remove(task: Task): void {
     this.#running.delete(task);
+    this.#closers.delete(task);
+    this.#external.delete(task);
     this.#notify();
   }
 
@@ -94,4 +134,8 @@ export class RunningTasks {
     this.#changed?.resolve();
     this.#changed = undefined;
   }
+}
+
+function refusal(): QuorateError {
+  return new QuorateError('CLOSED', { outcome: 'notApplied' });
 }

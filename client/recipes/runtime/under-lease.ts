@@ -4,7 +4,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import type { LeasePool, LeaseUse } from './lease-pool.js';
+import type { LeaseKind, LeasePool, LeaseUse } from './lease-pool.js';
 import type { RetryDeps } from './retry.js';
 
 /** Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. */
@@ -25,10 +25,8 @@ export interface SharedLeaseDeps extends RetryDeps {
   readonly pool: LeasePool;
 }
 
-export interface SharedLeaseOptions extends CallOptions {
+export interface SharedLeaseOptions extends CallOptions, LeaseKind {
   readonly ttl: number;
-  /** The grace period of `releaseOnDisconnect`. */
-  readonly grace?: number | undefined;
 }
 
 /**
@@ -38,11 +36,12 @@ export interface SharedLeaseOptions extends CallOptions {
  */
 export function underSharedLease<Result>(
   deps: SharedLeaseDeps,
-  { ttl, grace, timeout, signal }: SharedLeaseOptions,
+  options: SharedLeaseOptions,
   work: (use: LeaseUse, deadlineAt: number) => Promise<Result>,
 ): Promise<Result> {
+  const { ttl, timeout, signal } = options;
   return retryLoop(deps, { timeout, signal, retryIf: isLoss }, async (deadlineAt) =>
-    work(await deps.pool.take(ttl, deadlineAt - deps.clock.now(), signal, grace), deadlineAt),
+    work(await deps.pool.take(ttl, deadlineAt - deps.clock.now(), signal, options), deadlineAt),
   );
 }
 

@@ -55,7 +55,7 @@ export const WORKER_OPTIONS: NamesOf<WorkerOptions> = {
 interface WorkerSpec extends WorkerOptions {
   /** Identifies the worker in log messages. */
   readonly name: string;
-  /** Lets a lost lease expire instead of revoking it, so that the next lease can take over its keys without a gap. */
+  /** Keeps a lost lease until the work ends, so that the next lease can take over its keys without a gap. */
   readonly takesOverKeys?: boolean;
 }
 
@@ -196,30 +196,27 @@ async function runPeriods(
   const { clock, leases, logger, random } = deps;
   const signal = task.stopSignal;
   const timeout = Math.min(deps.timeoutMs, ttl);
-  // If the revocation fails, the lease expires by itself.
-  const revoke = async (ended: Lease | undefined): Promise<void> => ended?.revoke({ timeout }).catch(() => undefined);
   let lease: Lease | undefined;
-  for (let losses = 1; !signal.aborted; losses += 1) {
-    try {
-      const lost = lease;
-      lease = await sendUntilDone(deps, name, signal, () =>
-        leases.grant({ ttl, releaseOnDisconnect, timeout, signal }),
-      );
-      // The cluster is reachable again. It may have kept the lost lease, whose keys would delay the new period.
-      if (takesOverKeys !== true) await revoke(lost);
-      await runPeriod(new Worker(deps, lease, name, task), work);
-    } catch (error) {
-      if (signal.aborted) break;
-      if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) {
-        await revoke(lease);
-        throw error;
+  let replaced: Lease | undefined;
+  try {
+    for (let losses = 1; !signal.aborted; losses += 1) {
+      try {
+        lease = await sendUntilDone(deps, name, signal, () =>
+          leases.grant({ ttl, releaseOnDisconnect, timeout, signal }),
+        );
+        await runPeriod(new Worker(deps, lease, name, task), work);
+      } catch (error) {
+        if (signal.aborted) break;
+        if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
+        logger.warn(`${name} starts again: ${messageOf(error)}`);
+        if (takesOverKeys === true && lease?.signal.aborted === true) replaced = lease;
+        else void lease?.giveUp();
+        await pause(clock, backoffMs(losses, random), signal).catch(() => undefined);
       }
-      logger.warn(`${name} starts again: ${messageOf(error)}`);
-      if (lease?.signal.aborted === false) await revoke(lease);
-      await pause(clock, backoffMs(losses, random), signal).catch(() => undefined);
     }
+  } finally {
+    await waitAtMost(clock, timeout, Promise.all([replaced?.giveUp(), lease?.giveUp()]));
   }
-  await revoke(lease);
 }
 
 /** Rejects with the first reason for the end of the period. */

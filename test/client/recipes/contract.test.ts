@@ -1,5 +1,7 @@
 /** Checks docs/concepts/recipe-contract.md against every recipe. The rows of the table are in `contract/`. */
 import { readFileSync } from 'node:fs';
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SUBSCRIBERS_MAX } from '../../../client/core/capacity.js';
 import { Client, QuorateError, type Required as Fence } from '../../../client/index.js';
@@ -58,6 +60,19 @@ function observe(work: () => unknown): { isSettled: boolean; error?: QuorateErro
   return seen;
 }
 
+/** Returns the timers that `client` starts from now on, for as long as they are pending. */
+function trackTimers(): ReadonlySet<unknown> {
+  const pending = new Set<unknown>();
+  const setTimer = client.clock.setTimer.bind(client.clock);
+  client.clock.setTimer = (callback, ms) => {
+    const entry = { ms, source: String(callback) };
+    pending.add(entry);
+    const timer = setTimer(() => (pending.delete(entry), callback()), ms);
+    return { cancel: () => (pending.delete(entry), timer.cancel()) };
+  };
+  return pending;
+}
+
 /** Checks that `use` rejects or logs `option`, and that it rejects the option with `strictOptions`. */
 async function expectReported(option: string, use: (client: Client) => unknown): Promise<void> {
   const strictClient = await cluster.connect('strict', { strictOptions: true, namespace: 'strict/' });
@@ -114,6 +129,16 @@ describe.each(calls)('client.%s: %s', (_, name, prepare) => {
     canceling.abort();
     await cluster.advance(1);
     expect(call.error?.code).toBe('CANCELED');
+  });
+
+  it('ends when the client closes during an outage', async () => {
+    const call = await startInOutage({});
+    await cluster.advance(500);
+    await within(1_000, client.close({ timeout: 200 }));
+    await cluster.advance(1);
+    expect(call.isSettled).toBe(true);
+    if (/acquire|run$|read|write|lead|once/i.test(name))
+      expect(call.error).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
   });
 
   it('has the documented default timeout during an outage', async () => {
@@ -267,6 +292,110 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
     await cluster.advance(500);
     await expect(write('stale')).rejects.toThrow(/FENCED|GRANT_LOST/);
     expect((await client.kv.get('fenced'))?.text()).toBe('owner');
+  });
+
+  it('gives up a lost lease when the cluster is back, so that the next owner need not wait for its TTL', async () => {
+    const { owner } = await start(({ signal }) => aborted(signal));
+    const takeovers = await startStandby(owner);
+    const { leases } = (await client.admin.rpc.read(LeaseDefinition, 'leaseLeases', {})).response;
+    await cluster.members[0]?.crash();
+    await cluster.advance(70_000);
+    expect([owner.signal.aborted, takeovers]).toEqual([true, []]);
+    await cluster.recover();
+    await cluster.advance(4_000);
+    const after = (await client.admin.rpc.read(LeaseDefinition, 'leaseLeases', {})).response;
+    expect(leases).not.toEqual([]);
+    expect(after.leases.filter(({ ID }) => leases.some((old) => old.ID === ID))).toEqual([]);
+  });
+
+  it('leaves no timer when the client closes in the outage that ended its lease', async () => {
+    const timers = trackTimers();
+    await start(({ signal }) => aborted(signal), recipe in lockRows ? { lockDelay: 60_000 } : {});
+    await cluster.members[0]?.crash();
+    await cluster.advance(17_000);
+    await within(7_000, client.close());
+    await cluster.advance(1);
+    expect([...timers]).toEqual([]);
+  });
+
+  it.each(['CLOSED', 'CANCELED'])('starts no callback after a stop with %s, and ends a waiting call', async (code) => {
+    const holder = await cluster.connect('holder');
+    const hold = ({ stopSignal }: Owner) => aborted(stopSignal).then(() => stopSignal.throwIfAborted());
+    observe(() => run(holder, hold, {}));
+    await cluster.advance(2_000);
+    const stopping = new AbortController();
+    const started: Owner[] = [];
+    const call = observe(() => run(client, async (owner) => void started.push(owner), { signal: stopping.signal }));
+    // This callback keeps the closing client open while the ownership becomes free.
+    void client.mutex('other').run(() => sleep(6_000));
+    await cluster.advance(2_000);
+    if (code === 'CLOSED') void client.close();
+    else stopping.abort();
+    await cluster.advance(100);
+    expect(call.error && [call.error.code, call.error.outcome]).toEqual(
+      recipe in workerRows ? undefined : [code, 'notApplied'],
+    );
+    void holder.close();
+    await cluster.advance(5_000);
+    expect(started).toEqual([]);
+  });
+
+  // Workers have no result and no `lockDelay`.
+  if (recipe in workerRows) return;
+
+  it('does not report the success of a callback whose lock was removed just before it returned', async () => {
+    let runs = 0;
+    const { call } = await start(async (owner) => {
+      if (++runs > 1) return never();
+      const { name, token } = (owner as unknown as Fence).guards[0] as { name: Buffer; token: number };
+      await client.admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token) });
+    });
+    await cluster.advance(500);
+    if (recipe === 'election') expect([runs, call.isSettled]).toEqual([2, false]);
+    else expect(call.error).toMatchObject({ outcome: 'unknown' });
+  });
+
+  if (recipe === 'once') return;
+
+  const endings: Record<string, (stop: () => void) => Promise<unknown>> = {
+    'client.close times out': () => within(1_000, client.close({ timeout: 500 })),
+    'its stopTimeout passes': async (stop) => stop(),
+    'the client closes after the stopTimeout': (stop) => {
+      stop();
+      return cluster.advance(1_500).then(() => within(1_000, client.close({ timeout: 500 })));
+    },
+    'an outage ends its lease': async () => {
+      await cluster.members[0]?.crash();
+      await cluster.advance(10_000);
+      await cluster.recover();
+    },
+    'the callback closes the client': () => cluster.advance(1_000),
+  };
+
+  it.each(Object.entries(endings))('applies the lockDelay of a running callback if %s', async (how, end) => {
+    const closeInside = () =>
+      sleep(1_000)
+        .then(() => client.close())
+        .then(never);
+    const { owner, stop } = await start(how.startsWith('the callback') ? closeInside : never, {
+      lockDelay: 20_000,
+      stopTimeout: 1_000,
+    });
+    const takeovers = await startStandby(owner);
+    const lostAt = aborted(owner.signal).then(() => cluster.now);
+    await end(stop);
+    await cluster.advance((await within(2_000, lostAt)) + 20_000 - cluster.now);
+    expect(takeovers).toEqual([]);
+    await cluster.advance(18_000);
+    expect(takeovers).toEqual([true]);
+  });
+
+  it('applies no lockDelay if the callback returns while client.close waits for it', async () => {
+    const { owner } = await start(({ stopSignal }) => aborted(stopSignal), { lockDelay: 20_000 });
+    const takeovers = await startStandby(owner);
+    await client.close();
+    await cluster.advance(200);
+    expect(takeovers).toHaveLength(1);
   });
 });
 

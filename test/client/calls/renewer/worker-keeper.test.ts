@@ -21,13 +21,16 @@ describe('lease renewal in a worker thread', () => {
       while (performance.now() < end);
       return { id: 7n, ttlMs: 20, revision: 1, clusterId: '' };
     };
-    const leases = new Leases(
-      { call } as unknown as Caller,
-      undefined as never,
-      keeper,
-      { clock: systemClock, logger: silentLogger },
-      () => undefined,
-    );
+    const leases = new Leases({
+      caller: { call } as unknown as Caller,
+      requests: undefined as never,
+      random: { below: () => 0 },
+      leaseKeeper: keeper,
+      clock: systemClock,
+      logger: silentLogger,
+      state: () => 'connected',
+      onLeaseEvent: () => undefined,
+    });
     await expect(leases.grant({ ttl: 20 })).rejects.toMatchObject({ code: 'LEASE_LOST' });
   });
 });

@@ -12,6 +12,8 @@ export interface Owner {
 export interface StopOptions {
   readonly signal?: AbortSignal;
   readonly stopTimeout?: number;
+  /** Passed only to the recipes of `lockRows`. */
+  readonly lockDelay?: number;
 }
 
 export type Call = (options: { readonly timeout?: number; readonly signal?: AbortSignal }) => Promise<unknown>;

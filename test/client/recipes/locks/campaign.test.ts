@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import type { Lease } from '../../../../client/api/lease.js';
+import { LeaseLocks } from '../../../../client/api/lease-revoker.js';
 import type { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
 import type { Caller } from '../../../../client/calls/caller.js';
 import { BACKOFF_CAP_MS } from '../../../../client/core/backoff.js';
@@ -82,8 +83,9 @@ function lease(): Lease {
     id: 1n,
     signal,
     state: 'held',
+    locks: new LeaseLocks(),
     assertAlive: () => undefined,
-    revoke: async () => undefined,
+    giveUp: async () => undefined,
   } as unknown as Lease;
 }
 

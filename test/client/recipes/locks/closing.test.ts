@@ -57,7 +57,7 @@ it('client.close takes about one timeout in total if a lock callback hangs and t
   expect(cluster.now - beganAt).toBeLessThanOrEqual(4_000);
 });
 
-it('client.close also waits for queued lock callbacks that start while it is waiting', async () => {
+it('client.close rejects the calls in the queue of a mutex instead of starting their callbacks', async () => {
   const { cluster, client, other, sleep } = await startWithClients();
   const seen: string[] = [];
   const work = (name: string, ms: number) => async (): Promise<void> => {
@@ -69,14 +69,14 @@ it('client.close also waits for queued lock callbacks that start while it is wai
   const running = [
     client.mutex('n').run(work('other', 2_000)),
     queue.run(work('a', 1_000)),
-    queue.run(work('b', 2_000)),
+    queue.run(work('b', 2_000)).catch(({ code, outcome }) => void seen.push(`b ${code} ${outcome}`)),
   ];
   await cluster.advance(500);
   running.push(client.close());
   await cluster.advance(1_000);
   running.push(other.mutex('m').run(work('c', 100)));
   await cluster.advanceUntil(Promise.all(running));
-  expect(seen.slice(-4)).toEqual(['other ends', 'b ends', 'c begins', 'c ends']);
+  expect(seen.slice(2)).toEqual(['a ends', 'b CLOSED notApplied', 'c begins', 'c ends', 'other ends']);
 });
 
 it('client.close lets the callback of an election leader finish before the next leader starts', async () => {

@@ -30,8 +30,8 @@ class Setup {
   }
 
   readonly lease = (number: number): Lease => {
-    const revoke = async (): Promise<void> => void this.revoked.push(number);
-    return { state: 'held', assertAlive: () => undefined, revoke } as unknown as Lease;
+    const giveUp = async (): Promise<void> => void this.revoked.push(number);
+    return { state: 'held', assertAlive: () => undefined, giveUp } as unknown as Lease;
   };
 }
 

@@ -81,8 +81,8 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: "'unknown') void releaseAbandoned(deps, attempt, use);",
-        replace: "'unknown') void attempt;",
+        find: "'unknown') void this.#releaseAfterDelay();",
+        replace: "'unknown') void use;",
       },
     ],
   },

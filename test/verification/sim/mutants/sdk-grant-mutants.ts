@@ -137,8 +137,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: 'if (!this.#isLeaving) return this.#lose(',
-        replace: 'if (!this.#isReleased) return this.#lose(',
+        find: 'if (!this.#isLeaving) return this.#onRemoved(',
+        replace: 'if (!this.#isReleased) return this.#onRemoved(',
       },
     ],
   },

@@ -1,0 +1,143 @@
+/**
+ * Removes a client's ended leases from the cluster. A revocation can skip the lock-delay, so a lease that ends under the
+ * holder of such a lock is only emptied of everything else. It then expires, or is revoked after the delay.
+ */
+import type { Caller, CallOptions } from '../calls/caller.js';
+import { retryLoop } from '../calls/retry-loop.js';
+import { pause } from '../calls/waiting.js';
+import type { LeaseId } from '../core/ids.js';
+import { CLOCK_DRIFT } from '../core/lease-deadline.js';
+import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import type { Random } from '../lib/random.js';
+import { grantRelease } from '../wire/grant-wire.js';
+import { leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
+import type { Requests } from './requests.js';
+
+export interface RevokerDeps {
+  readonly caller: Caller;
+  readonly requests: Requests;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** A lease that the client no longer renews. */
+export interface EndedLease {
+  readonly id: LeaseId;
+  /** The end of the longest lock-delay, on the client's clock. */
+  readonly revocableAt: number;
+  /** The IDs of the acquire requests that need no lock-delay. */
+  readonly undelayed: readonly string[];
+}
+
+/** The acquire requests on one lease, each with the lock-delay that is due if the lease ends now. */
+export class LeaseLocks {
+  readonly #delays = new Map<string, number>();
+
+  get isEmpty(): boolean {
+    return this.#delays.size === 0;
+  }
+
+  get longestDelayMs(): number {
+    return [...this.#delays.values()].reduce((longest, ms) => Math.max(longest, ms), 0);
+  }
+
+  add(attempt: string): void {
+    this.#delays.set(attempt, 0);
+  }
+
+  setDelay(attempt: string, ms: number): void {
+    if (this.#delays.has(attempt)) this.#delays.set(attempt, ms);
+  }
+
+  delete(attempt: string): void {
+    this.#delays.delete(attempt);
+  }
+
+  toEnded(id: LeaseId, now: number): EndedLease {
+    const undelayed = [...this.#delays].flatMap(([attempt, ms]) => (ms === 0 ? attempt : []));
+    return { id, revocableAt: now + withDrift(this.longestDelayMs), undelayed };
+  }
+}
+
+/** Returns how long the client must wait so that `ms` have certainly passed on other clocks. */
+export function withDrift(ms: number): number {
+  return Math.ceil(ms * (1 + CLOCK_DRIFT));
+}
+
+export class LeaseRevoker {
+  readonly #deps: RevokerDeps;
+  /** The leases that are being given up. An outage adds only leases that the client held before it. */
+  readonly #pending = new Map<EndedLease, Promise<void>>();
+  readonly #closing = new AbortController();
+
+  constructor(deps: RevokerDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns the lease with this ID, if it is being given up. */
+  find(id: LeaseId): EndedLease | undefined {
+    return [...this.#pending.keys()].find((lease) => lease.id === id);
+  }
+
+  /** Makes one attempt to revoke `lease`, or during a lock-delay to empty it. */
+  revoke(lease: EndedLease, options: CallOptions): Promise<void> {
+    if (this.#delayLeft(lease) <= 0) return this.revokeNow(lease.id, options);
+    void this.giveUp(lease);
+    return this.#empty(lease, options);
+  }
+
+  /** Revokes a lease regardless of its locks. Also resolves if the lease does not exist. */
+  async revokeNow(id: LeaseId, options: CallOptions): Promise<void> {
+    try {
+      await this.#deps.caller.call(leaseRevoke(id), options);
+    } catch (error) {
+      if (!isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
+    }
+  }
+
+  /** Revokes `lease` as soon as that is safe, through an outage of any length. Never rejects. */
+  giveUp(lease: EndedLease): Promise<void> {
+    if (this.#closing.signal.aborted) return Promise.resolve();
+    const forget = (): void => void this.#pending.delete(lease);
+    // After a permanent error, the lease expires by itself.
+    const work = this.#pending.get(lease) ?? this.#revokeWhenSafe(lease).then(forget, forget);
+    this.#pending.set(lease, work);
+    return work;
+  }
+
+  /** Cancels all retries and timers, and returns the leases that are not revoked yet. */
+  close(): readonly EndedLease[] {
+    this.#closing.abort();
+    return [...this.#pending.keys()];
+  }
+
+  async #revokeWhenSafe(lease: EndedLease): Promise<void> {
+    const { signal } = this.#closing;
+    const policy = { signal, retryIf: (error: QuorateError): boolean => error.retryable || isUnavailable(error) };
+    if (this.#delayLeft(lease) > 0) {
+      await retryLoop(this.#deps, policy, () => this.#empty(lease, { signal }));
+      await pause(this.#deps.clock, Math.max(0, this.#delayLeft(lease)), signal);
+    }
+    await retryLoop(this.#deps, policy, () => this.revokeNow(lease.id, { signal }));
+  }
+
+  #delayLeft({ revocableAt }: EndedLease): number {
+    return revocableAt - this.#deps.clock.now();
+  }
+
+  async #empty({ id, undelayed }: EndedLease, options: CallOptions): Promise<void> {
+    const releases = undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, ''), options));
+    await Promise.all([...releases, this.#deleteKeys(id, options)]);
+  }
+
+  async #deleteKeys(id: LeaseId, options: CallOptions): Promise<void> {
+    const { caller, requests } = this.#deps;
+    const { keys } = await caller.call(leaseTimeToLive(requests.namespace, id, true), options);
+    const deletes = keys.map((key) => {
+      const isAttached = { key, target: 'lease', is: 'equal', operand: id } as const;
+      return caller.call(requests.txn([isAttached], [{ kind: 'delete', range: key, prevKv: false }], []), options);
+    });
+    await Promise.all(deletes);
+  }
+}

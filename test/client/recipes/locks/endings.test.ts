@@ -1,0 +1,182 @@
+/** Tests the ways in which a lock can end, beyond the rules that `contract.test.ts` checks for every recipe. */
+import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { describe, expect, it } from 'vitest';
+import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
+import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
+
+const lockDelay = 20_000;
+const ignore = (): void => undefined;
+
+function force({ admin }: Client, { guards: [guard], token }: Grant): Promise<unknown> {
+  const { name } = guard as { readonly name: Buffer };
+  return admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token) });
+}
+
+type Scene = Awaited<ReturnType<typeof startWithClients>> & { readonly lease: Lease; readonly lock: Grant };
+
+describe('an unreleased lock with a lockDelay', () => {
+  const endings: Record<string, (scene: Scene) => Promise<unknown>> = {
+    'client.close': ({ client }) => client.close(),
+    'lease.revoke': ({ lease }) => lease.revoke(),
+    'two revocations by ID': ({ client, lease }) =>
+      client.lease.revoke(lease.id).then(() => client.lease.revoke(lease.id)),
+    'a failed handover and client.close': ({ client, lock }) => lock.handOver('absent', {}).catch(() => client.close()),
+    'an unknown outcome of releaseOp': ({ cluster, client, lock }) => {
+      cluster.dropNextReply(client, { isolateFor: 500 });
+      return errorOf(cluster, client.txn().if(cmp('k').exists()).then(lock.releaseOp()).commit({ timeout: 200 }));
+    },
+  };
+
+  it.each(Object.entries(endings))('stays unavailable for the delay after %s', async (_, end) => {
+    const scene = await startWithClients();
+    const { cluster, client, other } = scene;
+    const lease = await client.lease.grant({ ttl: 5_000 });
+    const lock = await client.mutex('m').acquire({ lease, lockDelay });
+    const lostAt = aborted(lock.signal).then(() => cluster.now);
+    await end({ ...scene, lease, lock });
+    await cluster.advanceUntil(other.mutex('m').acquire());
+    expect(cluster.now - (await lostAt)).toBeGreaterThanOrEqual(lockDelay);
+  });
+
+  it('does not keep the keys and other locks of a revoked lease', async () => {
+    const { client, other } = await startWithClients();
+    const lease = await client.lease.grant({ ttl: 5_000 });
+    await client.mutex('m').acquire({ lease, lockDelay });
+    await client.mutex('plain').acquire({ lease });
+    await client.kv.put('k', 'v', { lease });
+    await lease.revoke();
+    expect(await other.kv.get('k')).toBeNull();
+    expect(await other.mutex('plain').tryAcquire()).not.toBeNull();
+    expect(await other.mutex('m').tryAcquire()).toBeNull();
+  });
+
+  it('does not keep the plain locks, idle cached locks, waiters and keys of a closed client', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const reused = client.mutex('reused', { keepFor: 5_000 });
+    await reused.run(ignore, { lockDelay });
+    await reused.acquire({ lockDelay });
+    await client.mutex('idle', { keepFor: 5_000 }).run(ignore, { lockDelay });
+    await client.mutex('plain').acquire();
+    await client.barrier('b').enter({ count: 1 });
+    const busy = await other.mutex('busy').acquire();
+    client
+      .mutex('outer')
+      .run(() => client.mutex('busy').run(never, { lockDelay }))
+      .catch(ignore);
+    await cluster.advance(200);
+    await cluster.advanceUntil(client.close({ timeout: 500 }));
+    await busy.release();
+    for (const name of ['idle', 'plain', 'busy']) expect(await other.mutex(name).tryAcquire(), name).not.toBeNull();
+    expect(await other.mutex('reused').tryAcquire()).toBeNull();
+    expect((await other.kv.list({ prefix: '' })).entries.filter(({ lease }) => lease !== undefined)).toEqual([]);
+  });
+});
+
+describe('a lost lease', () => {
+  it('frees its locks after a long outage, even if the application has supplied it', async () => {
+    const { cluster, client } = await startWithClients();
+    await client.mutex('m').acquire({ lease: await client.lease.grant({ ttl: 30_000 }) });
+    await cluster.members[0]?.crash();
+    await cluster.advance(OUTAGE_MS);
+    await cluster.recover();
+    expect((await cluster.advanceUntil(client.mutex('m').acquire(), { timeLimit: 5_000 })).state).toBe('held');
+  });
+
+  it('names client.close or the grace period of releaseOnDisconnect as the cause', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const closed = await other.mutex('a').acquire();
+    await other.close();
+    const bound = await cluster.advanceUntil(client.mutex('b').acquire({ releaseOnDisconnect: true }));
+    await cluster.members[0]?.crash();
+    await cluster.advanceUntil(aborted(bound.signal));
+    expect(() => closed.signal.throwIfAborted()).toThrow('the client was closed');
+    expect(() => bound.signal.throwIfAborted()).toThrow('grace period of releaseOnDisconnect');
+    expect([closed.wasRemoved, bound.wasRemoved]).toEqual([false, false]);
+  });
+});
+
+describe('mutex.run whose callback catches FENCED', () => {
+  it.each(['require', 'releaseOp'])('rejects after a fenced %s, even if the release gets no response', async (way) => {
+    const { cluster, client, other } = await startWithClients();
+    const running = client.mutex('m').run(async (lock) => {
+      await force(other, lock);
+      const txn = way === 'require' ? client.txn().require(lock) : client.txn().then(lock.releaseOp());
+      await txn.commit().catch(ignore);
+      cluster.isolate(client);
+    });
+    expect(await errorOf(cluster, running)).toMatchObject({ code: 'GRANT_LOST', outcome: 'unknown' });
+  });
+
+  it.each([
+    ['own', 'GRANT_LOST'],
+    ['second', 'resolved'],
+  ])('with keepFor and two guards, of which the %s lock is gone, ends as %s', async (gone, expected) => {
+    const { client, other } = await startWithClients();
+    const second = await client.mutex('second').acquire();
+    const running = client.mutex('m', { keepFor: 5_000 }).run(async (lock) => {
+      await force(other, gone === 'own' ? lock : second);
+      await client.txn().require(lock, second).then(put('k', 'v')).commit().catch(ignore);
+      return 'resolved';
+    });
+    expect(await running.catch(({ code }) => code)).toBe(expected);
+  });
+});
+
+describe('client.once between its grant and the start of its function', () => {
+  /** Calls `fault` just before the read under the lock. */
+  function beforeSecondRead({ kv }: Client, fault: () => unknown): void {
+    const get = kv.get.bind(kv);
+    let reads = 0;
+    kv.get = (...args) => {
+      if (++reads === 2) fault();
+      return get(...args);
+    };
+  }
+
+  it('queues again after a loss', async () => {
+    const { cluster, client } = await startWithClients();
+    beforeSecondRead(client, () => cluster.isolate(client));
+    const result = client.once('k', ({ state }) => state);
+    await cluster.advance(15_000);
+    await cluster.recover();
+    expect(await cluster.advanceUntil(result)).toBe('held');
+  });
+
+  it('rejects as notApplied when the client closes', async () => {
+    const { cluster, client, sleep } = await startWithClients();
+    await new Promise((started) => void client.mutex('m').run((lock) => (started(lock), sleep(1_000))));
+    beforeSecondRead(client, () => client.close());
+    expect(await errorOf(cluster, client.once('k', never))).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
+  });
+});
+
+describe('a closing client', () => {
+  it('lets a running callback continue its wait for a lock, and rejects the other waiters', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const busy = await other.mutex('busy').acquire();
+    const outside = client
+      .mutex('busy')
+      .acquire()
+      .catch((error: unknown) => error);
+    const nested = client.mutex('outer').run(() => client.mutex('busy').run(() => 'ran'));
+    await cluster.advance(200);
+    void client.close();
+    expect(await outside).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
+    await busy.release();
+    expect(await nested).toBe('ran');
+  });
+
+  it('hands back a job whose validation was still running', async () => {
+    const { cluster, client, other, sleep } = await startWithClients();
+    const validate = (value: unknown) => sleep(500).then(() => ({ value }));
+    const options = { value: { '~standard': { version: 1, vendor: 'test', validate } } } as const;
+    const runs: string[] = [];
+    await cluster.advanceUntil(other.queue('q', options).add(1));
+    void client.queue('q', options).process(() => runs.push('closing client'));
+    await cluster.advance(250);
+    await cluster.advanceUntil(client.close());
+    void other.queue('q', options).process(({ attempt }) => runs.push(`attempt ${attempt}`));
+    await waitFor(cluster, () => runs.length > 0);
+    expect(runs).toEqual(['attempt 1']);
+  });
+});
