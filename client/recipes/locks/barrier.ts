@@ -1,7 +1,9 @@
 /**
  * Each participant of a barrier has a key on its lease. Any participant that sees `count` such keys writes the `ready`
- * key, so the others proceed even if the last one to arrive dies. Every transaction is idempotent, and so is retried.
+ * key, so the others proceed even if the last one to arrive dies. The last participant to leave deletes that key, or else
+ * the first of the next group. Every transaction is idempotent, and so is retried.
  */
+import { assert } from '#common/assert.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
@@ -13,7 +15,7 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { randomId } from '../../lib/random.js';
 import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { commitWithRetries } from '../runtime/retry.js';
+import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.js';
 import { type RecipeDeps, untilRange } from '../runtime/range-mirror.js';
 import { checkStringName } from '../runtime/arguments.js';
 
@@ -86,7 +88,7 @@ export class Barrier {
 
   /**
    * Waits until `count` participants have entered. A rejected call withdraws the participant: with BARRIER_FULL if
-   * `count` others entered first or the previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED.
+   * `count` others entered first or the previous group is still present, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async enter(options: EnterOptions): Promise<Presence> {
     checkOptions(this.#deps, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
@@ -111,8 +113,10 @@ export class Barrier {
     });
   }
 
+  /** Deletes the participant's key, retrying through an outage, because a lock may keep the shared lease alive. */
   async #withdraw(own: string, use: LeaseUse): Promise<void> {
-    const isGone = await this.#deps.kv.delete(own).then(
+    const retrying = { signal: use.lease.signal, retryIf: isUnavailableOrBusy };
+    const isGone = await commitWithRetries(this.#deps, retrying, this.#deps.txn().then(del(own))).then(
       () => true,
       () => false,
     );
@@ -123,13 +127,24 @@ export class Barrier {
   async #register(own: string, use: LeaseUse, left: TimeLeft): Promise<void> {
     const present = put(own, '', { lease: use.lease });
     const begun = this.#deps.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
-    const first = await commitWithRetries(this.#deps, left(), begun);
-    if (first.ok) return;
-    checkMarker(first.results[0]);
-    // The barrier has already opened. If this participant's key exists, the participant is in the group that passed,
-    // and is only registering again after a lost response or a lost lease. Otherwise the barrier is full.
-    const again = this.#deps.txn().if(cmp(own).exists()).then(present);
-    if (!(await commitWithRetries(this.#deps, left(), again)).ok) throw full();
+    const again = this.#deps
+      .txn()
+      .if(cmp(own).exists())
+      .then(present)
+      .else(get({ prefix: this.#members }));
+    for (;;) {
+      const first = await commitWithRetries(this.#deps, left(), begun);
+      if (first.ok) return;
+      const [ready] = first.results;
+      assert(ready !== null, 'the condition found the ready key');
+      checkMarker(ready);
+      // The barrier has already opened. If this participant's key exists, the participant is in the group that passed,
+      // and is only registering again after a lost response or a lost lease.
+      const second = await commitWithRetries(this.#deps, left(), again);
+      if (second.ok) return;
+      if (!this.#hasGroupLeft(second.results[0].entries, ready.createRevision)) throw full();
+      await this.#reset(ready.createRevision, left);
+    }
   }
 
   /** Waits until `count` participants have arrived. Returns the revision at which the `ready` key was created. */
@@ -154,7 +169,7 @@ export class Barrier {
   #checkGroup(keys: ReadonlyMap<string, KeyValue>, own: string, count: number): Revision | 'enough' | undefined {
     const mine = keys.get(own);
     if (mine === undefined) throw gone();
-    const members = this.#participants(keys);
+    const members = this.#participants(keys.values());
     checkMarker(keys.get(this.#ready));
     const before = members.filter((kv) => kv.createRevision < mine.createRevision).length;
     if (before >= count) throw full();
@@ -171,14 +186,22 @@ export class Barrier {
       await commitWithRetries(this.#deps, left(), this.#deps.txn().then(del(own)));
       use.end(true);
     } catch (error) {
-      // The participant's key may still exist. Stop reusing its lease, so that the key is deleted when the lease ends.
-      use.end(false);
+      void this.#withdraw(own, use);
       throw error;
     }
-    // Ignore participants that entered after the barrier opened, because they belong to the next group.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
-      this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision) || undefined;
+      this.#hasGroupLeft(keys.values(), readyRevision) || undefined;
     await untilRange(this.#deps, { prefix: this.#members }, left(), isOver);
+    await this.#reset(readyRevision, left);
+  }
+
+  /** Ignores participants that entered after the barrier opened, because they belong to the next group. */
+  #hasGroupLeft(keys: Iterable<KeyValue>, readyRevision: Revision): boolean {
+    return this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision);
+  }
+
+  /** Deletes the `ready` key, unless a later group has created it anew. */
+  async #reset(readyRevision: Revision, left: TimeLeft): Promise<void> {
     const over = this.#deps
       .txn()
       .if(cmp(this.#ready).createRevision.equals(readyRevision), cmp(this.#ready).value.equals(''))
@@ -187,8 +210,8 @@ export class Barrier {
   }
 
   /** Returns the participants' keys, without application keys and those of barriers whose names extend this one. */
-  #participants(keys: ReadonlyMap<string, KeyValue>): readonly KeyValue[] {
-    return [...keys.values()].filter(
+  #participants(keys: Iterable<KeyValue>): readonly KeyValue[] {
+    return [...keys].filter(
       ({ key, lease }) =>
         lease !== undefined && key.startsWith(this.#members) && PARTICIPANT_ID.test(key.slice(this.#members.length)),
     );

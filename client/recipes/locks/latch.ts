@@ -111,7 +111,9 @@ export class Latch {
       const [root] = outcome.results;
       if (root?.text() === list) return;
       if (root !== null && !isParticipantList(root.text())) throw occupied(root);
-      if (root !== null) throw invalidArgument('the latch exists with different participants');
+      if (root !== null) {
+        throw invalidArgument('the latch exists with different participants: call remove() first, or use another name');
+      }
       const read = this.#deps.txn().then(...this.#keys.map((key) => get(key)));
       seen = (await commitWithRetries(this.#deps, left(), read)).results;
       // Participant keys have empty values, so an empty key is left over from an earlier latch and may be reused. A key
