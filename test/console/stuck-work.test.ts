@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import type { Client } from '../../client/index.js';
+import { aborted } from '../client/fixture.js';
 import { requirePeer } from '../harness/etcd.js';
 import { everyTenSeconds, failWith, stageDeadWorker, stageStuckWork } from './incidents.js';
 import { hang, inBackground, startTimedMember } from './timed-member.js';
@@ -203,6 +204,22 @@ describe.runIf(requirePeer('quorate'))('stuck work', () => {
     await clock.advance(45_000);
     expect(await findings()).toMatchObject([{ code: 'run-hung', what: expect.stringMatching(/ on app$/) }]);
     expect(await json('cron', 'ls')).toMatchObject([{ currentRun: { by: 'app' } }]);
+  });
+
+  it('includes a hung run of a catch-up, but not the runs that a stopped instance has returned', async () => {
+    const { client, clock, findings } = await startTimedMember();
+    const app = await client('app');
+    const options = { ...everyTenSeconds, missed: { all: 5 } };
+    for (const downMs of [55_000, 0]) {
+      const schedule = await app.cron('sync', options, ({ stopSignal }) => aborted(stopSignal));
+      await clock.advance(2_000);
+      await schedule.close();
+      await clock.advance(downMs);
+    }
+    expect(await findings()).toEqual([]);
+    await app.cron('sync', options, hang);
+    await clock.advance(90_000);
+    expect(await findings()).toMatchObject([{ code: 'run-hung' }]);
   });
 
   it('is cut to 50 problems of a kind, with a hint', async () => {

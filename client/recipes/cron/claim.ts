@@ -10,7 +10,7 @@ import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
 import type { CronDeps } from './cron-deps.js';
-import { DELETES_MAX, selectRanges } from './ownership.js';
+import { selectRanges } from './ownership.js';
 import { lastFrom, lastText, type RunRecord } from './records.js';
 import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 
@@ -29,9 +29,11 @@ export interface ClaimArgs {
   readonly next: number | undefined;
 }
 
-export type RunEnd = Pick<RunRecord, 'state' | 'startedAt' | 'endedAt' | 'token' | 'error'>;
+export type RunEnd = Pick<RunRecord, 'state' | 'pending' | 'startedAt' | 'endedAt' | 'token' | 'error'>;
 
 const ID_WORDS = 4;
+/** Range deletes when a run ends. Returning runs can take 100 more of the transaction's 128 operations. */
+const TRIMS_MAX = 16;
 
 export class Claim {
   readonly id: string;
@@ -87,16 +89,46 @@ export class Claim {
     await this.#commit([isNewer, ...conditions], [put(keys.last, this.#last), ...records], signal);
   }
 
-  /** Records the result of a run and deletes expired run records, unless another instance has taken over the run. */
-  async settle(attempt: Attempt, end: RunEnd, keep: number, signal: AbortSignal): Promise<void> {
-    const { deps, keys } = this.#args;
+  /**
+   * Records the result of a run and deletes expired run records, unless another instance has taken over the run. The
+   * same transaction returns the runs in `unstarted`, so that a crash cannot make the first of them appear started.
+   */
+  async settle(
+    attempt: Attempt,
+    end: RunEnd,
+    { keep, unstarted }: { readonly keep: number; readonly unstarted: readonly Attempt[] },
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { keys } = this.#args;
     const run = keys.runAt(attempt.slot);
     const old = (await this.#expiredRuns(run, keep, signal)).map((range) => del(range));
-    const txn = deps
-      .txn()
-      .if(cmp(run).value.equals(this.#record(attempt)))
-      .then(put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old);
-    await commitWithRetries(deps, { signal, retryIf: isUnavailableOrBusy }, txn);
+    const ops = [put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old];
+    const { ok } = await this.#commit(
+      this.#owns([attempt, ...unstarted]),
+      [...ops, ...this.#returns(unstarted)],
+      signal,
+    );
+    if (!ok && unstarted.length > 0) await this.#commit(this.#owns([attempt]), ops, signal);
+  }
+
+  /** Returns runs that have not started, so that any instance can claim them without counting an attempt. */
+  async returnRuns(unstarted: readonly Attempt[], signal: AbortSignal): Promise<void> {
+    await this.#commit(this.#owns(unstarted), this.#returns(unstarted), signal);
+  }
+
+  #owns(attempts: readonly Attempt[]): readonly Condition[] {
+    return attempts.map((attempt) => cmp(this.#args.keys.runAt(attempt.slot)).value.equals(this.#record(attempt)));
+  }
+
+  #returns(unstarted: readonly Attempt[]): readonly Op<unknown>[] {
+    const { keys } = this.#args;
+    return unstarted.flatMap(({ slot, attempt: pending }, index) => {
+      const record = this.#record(
+        { slot, attempt: index === 0 ? pending - 1 : pending },
+        { state: 'running', pending },
+      );
+      return [put(keys.runAt(slot), record), del(keys.liveAt(slot))];
+    });
   }
 
   /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
@@ -116,7 +148,7 @@ export class Claim {
     const keptFrom = living !== undefined && living < kept ? living : kept;
     // Delete nothing if the ending run's record has expired too: one transaction cannot both write and delete it.
     if (keptFrom > settled) return [];
-    return selectRanges(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
+    return selectRanges(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, TRIMS_MAX);
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {

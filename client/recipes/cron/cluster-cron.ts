@@ -4,7 +4,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { createDeferred } from '#common/deferred.js';
-import { get } from '../../api/txn.js';
+import { cmp, get } from '../../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
 import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
@@ -14,13 +14,13 @@ import { LATE_MS } from './calendar.js';
 import type { CronDeps } from './cron-deps.js';
 import { checkUnoccupied } from './ownership.js';
 import { perform } from './perform.js';
-import { lastFrom } from './records.js';
+import { lastFrom, runFrom } from './records.js';
 import type { CronRun } from './run.js';
 import { ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
-import { claimDelayMs } from './claim.js';
+import { type ClaimArgs, claimDelayMs } from './claim.js';
 import { stopReason } from '../runtime/stopping.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
@@ -32,6 +32,10 @@ export interface RunCoordinator {
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'> & {
   readonly stopTimeout: number | undefined;
 };
+
+type ClaimConditions = Pick<ClaimArgs, 'conditions' | 'after'>;
+
+const UNCLAIMED: ClaimConditions = { conditions: [], after: undefined };
 
 /** Identifies the cron run that the calling code belongs to, so that `close` can detect a call from inside a job. */
 const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
@@ -155,10 +159,8 @@ export class ClusterCron implements AsyncDisposable {
       this.#slot = slot;
       this.#waiting.abort();
       this.#waiting = waiting;
-      return (
-        (await withLinkedSignal([closing, waiting.signal], (signal) => this.#shouldClaim(slot, signal))) &&
-        (await this.#take(slot))
-      );
+      const claim = await withLinkedSignal([closing, waiting.signal], (signal) => this.#planClaim(slot, signal));
+      return claim !== undefined && (await this.#take(slot, claim));
     } catch (error) {
       if (closing.aborted || waiting.signal.aborted) return false;
       throw error;
@@ -178,25 +180,27 @@ export class ClusterCron implements AsyncDisposable {
   }
 
   /**
-   * Returns whether this instance should compete for the run scheduled at `slot`. The instance that won the previous
-   * run competes at once. Others wait a random delay, and compete only if no instance has taken the run meanwhile.
+   * Returns the conditions for claiming the run at `slot`, or undefined if another instance has it. The instance that
+   * won the previous run competes at once. Others wait a random delay, and compete if the run is unclaimed or returned.
    */
-  async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
+  async #planClaim(slot: number, signal: AbortSignal): Promise<ClaimConditions | undefined> {
     const { txn, clock, random } = this.#deps;
     // Let the previous claim finish. If canceled, it could still succeed, and no instance would start that run.
     await orAborted(this.#decided, signal);
-    if (this.#isFirst) return true;
+    if (this.#isFirst) return UNCLAIMED;
     await pause(clock, claimDelayMs(random), signal);
-    const read = txn().then(get(this.#keys.spec), get(this.#keys.last));
+    const read = txn().then(get(this.#keys.spec), get(this.#keys.last), get(this.#keys.runAt(slot)));
     const { results } = await commitWithRetries(this.#deps, { signal }, read);
-    const [spec, entry] = results;
+    const [spec, entry, record] = results;
     checkUnoccupied(spec, entry, undefined);
     const last = lastFrom(entry?.text() ?? '');
-    return last === undefined || last.slot < slot;
+    if (last === undefined || last.slot < slot) return UNCLAIMED;
+    if (last.slot > slot || !record || runFrom(record.text())?.pending !== 1) return undefined;
+    return { conditions: [cmp(record.key).modRevision.equals(record.modRevision)], after: entry?.text() };
   }
 
   /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
-  #take(slot: number): Promise<boolean> {
+  #take(slot: number, claim: ClaimConditions): Promise<boolean> {
     const { startWithin, stopTimeout } = this.#policy;
     const decided = createDeferred<void>();
     this.#decided = decided.promise;
@@ -205,12 +209,11 @@ export class ClusterCron implements AsyncDisposable {
         deps: this.#deps,
         keys: this.#keys,
         name: this.name,
-        policy: this.#policy,
+        policy: { ...this.#policy, retries: 0 },
         stopTimeout,
         attempts: [{ slot, attempt: 1 }],
         slot,
-        conditions: [],
-        after: undefined,
+        ...claim,
         next: undefined,
         now: () => this.#time.now(),
         isInTime: () => {
@@ -218,8 +221,8 @@ export class ClusterCron implements AsyncDisposable {
           return lateMs <= startWithin && (lateMs <= LATE_MS || slot === this.#slot);
         },
         signal: this.#closing.signal,
-        onDecided: (claim) => {
-          this.#isFirst = claim !== undefined;
+        onDecided: (id) => {
+          this.#isFirst = id !== undefined;
           decided.resolve();
         },
         job: (started) => {

@@ -18,7 +18,7 @@ import type { Spec } from './spec.js';
 
 export interface RunArgs extends ClaimArgs {
   readonly name: string;
-  readonly policy: Pick<Spec, 'overlap' | 'keep'>;
+  readonly policy: Pick<Spec, 'overlap' | 'keep' | 'retries'>;
   /** Returns the current time as used for scheduling, in epoch milliseconds. */
   readonly now: () => number;
   /** Returns whether the run may still start, or is too late. */
@@ -29,7 +29,7 @@ export interface RunArgs extends ClaimArgs {
    * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
   readonly onDecided: (claim: string | undefined) => void;
-  /** Stops this instance from claiming runs. Runs that it has claimed get a grace period to finish and be recorded. */
+  /** Stops the running job. No further run starts: the claimed runs are returned, for another instance. */
   readonly signal: AbortSignal;
 }
 
@@ -47,13 +47,17 @@ export async function perform(args: RunArgs): Promise<void> {
     try {
       const isTaken = await underLease(use.lease, late, (either) => claim.take(pending, use.lease, either));
       onDecided(isTaken ? claim.id : undefined);
-      let isRecorded = true;
-      for (let next = pending[0]; isTaken && isRecorded && next !== undefined; next = pending[0]) {
-        isRecorded = await performOne(args, claim, next, use, late);
+      let mayContinue = true;
+      for (let next = pending[0]; isTaken && mayContinue && next !== undefined; next = pending[0]) {
+        mayContinue = await performOne(args, claim, next, pending.slice(1), use);
         pending.shift();
       }
-      isClean = isRecorded;
+      isClean = mayContinue;
     } catch (error) {
+      if (signal.aborted) {
+        await withGrace(deps, signal, (either) => claim.returnRuns(pending, either));
+        return;
+      }
       // The lease ended in the cluster before the client noticed. LEASE_LOST causes a retry with a new lease.
       throw isQuorateError(error, 'LEASE_NOT_FOUND') ? new QuorateError('LEASE_LOST', { cause: error }) : error;
     } finally {
@@ -66,19 +70,19 @@ export async function perform(args: RunArgs): Promise<void> {
 }
 
 /**
- * Executes one scheduled run and records its result. Rejects only before the job starts. Returns false if the result
- * could not be recorded. The caller must then start no further run: while this run has no recorded end, other instances
- * assume that the next run has not started.
+ * Executes one scheduled run and records its result. Rejects only before the job starts. Returns false if the caller
+ * must not start the `later` runs. Either they were returned, after a stop or to follow this run's retry, or the result
+ * could not be recorded: while this run has no recorded end, other instances assume that the next has not started.
  */
 async function performOne(
   args: RunArgs,
   claim: Claim,
   attempt: Attempt,
+  later: readonly Attempt[],
   use: LeaseUse,
-  late: AbortSignal,
 ): Promise<boolean> {
   const { deps, slot: newestSlot, policy, signal, isInTime } = args;
-  const grant = await underLease(use.lease, late, (either) =>
+  const grant = await underLease(use.lease, signal, (either) =>
     acquireRunLock({ ...args, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
   );
   let end: RunEnd;
@@ -91,24 +95,27 @@ async function performOne(
       throw error;
     }
   }
+  const needsRetry = end.state === 'failed' && attempt.attempt <= policy.retries;
+  const unstarted = needsRetry || signal.aborted ? later : [];
   let isRecorded = false;
   try {
-    await withGrace(deps, signal, (either) => claim.settle(attempt, end, policy.keep, either));
+    await withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either));
     isRecorded = true;
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(args, attempt, 'could not record the result', error);
   }
   if (typeof grant !== 'string') await grant.leave(deps.timeoutMs).catch(() => undefined);
-  return isRecorded;
+  return isRecorded && unstarted.length === 0;
 }
 
 /** Runs the job and returns its result record. Rejects only before the job starts. */
 async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<RunEnd> {
-  const { now } = args;
+  const { now, signal } = args;
   const { token } = grant;
   const startedAt = now();
   const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
-  // There is no await between this check and the job, so the job starts while the run's lock is held.
+  // There is no await between these checks and the job, so the job starts before a stop and while its lock is held.
+  if (signal.aborted) throw canceled(signal);
   grant.assertHeld();
   try {
     await runJob(args, attempt, grant);
@@ -147,7 +154,7 @@ function firstLine(error: unknown): string {
 
 /**
  * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has.
- * Aborting at once would lose runs that this instance has claimed and no other instance will start.
+ * Aborting at once would lose runs that this instance has claimed and not yet returned.
  */
 async function withGrace<Result>(
   { clock, timeoutMs }: CronDeps,

@@ -29,6 +29,12 @@ export interface RunRecord {
   readonly claim: string;
   /** The attempt number, starting at 1. */
   readonly attempt: number;
+  /**
+   * Set if the instance returned the run without starting it: the attempt that is still to start. Clients before 0.4.0
+   * ignore this field, and take over a `running` record as if its instance had died. They count an attempt for the first
+   * such run, so `attempt` is one lower in that record.
+   */
+  readonly pending?: number;
   /** The name of the instance that claimed the run, for display. */
   readonly by: string;
   readonly startedAt?: number;
@@ -73,8 +79,8 @@ export function runFrom(text: string): RunRecord | undefined {
   if (record === undefined || !STATES.has(record['state']) || !Number.isSafeInteger(record['attempt']))
     return undefined;
   // Any client with write permission can store a record, so fields of the wrong type are dropped.
-  const { state, attempt, claim, by, startedAt, endedAt, token, error } = record;
-  const numbers = Object.entries({ startedAt, endedAt, token }).filter(([, value]) => Number.isFinite(value));
+  const { state, attempt, pending, claim, by, startedAt, endedAt, token, error } = record;
+  const numbers = Object.entries({ pending, startedAt, endedAt, token }).filter(([, value]) => Number.isFinite(value));
   return {
     ...({ state, attempt } as Pick<RunRecord, 'state' | 'attempt'>),
     claim: typeof claim === 'string' ? claim : '',

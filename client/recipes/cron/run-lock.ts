@@ -86,8 +86,8 @@ async function hasNewerRun({ deps, keys, newestSlot, signal }: RunLockArgs): Pro
   return (runs?.entries ?? []).some((entry) => {
     const slot = slotOfKey(keys.runs, entry.key);
     if (slot === undefined) return false;
-    const state = runFrom(entry.text())?.state;
-    if (state === 'running') return !living.has(slot);
+    const { state, pending } = runFrom(entry.text()) ?? {};
+    if (state === 'running') return !living.has(slot) && pending !== 1;
     return state === 'succeeded' || state === 'failed';
   });
 }

@@ -28,11 +28,18 @@ export interface ScheduleState {
   readonly last: (Last & { readonly text: string }) | undefined;
   /** The scheduled time of the latest manually triggered run, or undefined if there has been none. */
   readonly triggered: number | undefined;
-  /**
-   * The runs that need a retry or never started, oldest first. It includes only the runs of the newest claim (the runs
-   * that one instance took together).
-   */
+  /** The runs of one claim (the runs that an instance took together) that need a retry or never started, oldest first. */
   readonly retries: readonly Retry[];
+  /** Whether a live instance is working through a claim of several runs. */
+  readonly isCatchingUp: boolean;
+}
+
+interface StoredRun {
+  readonly slot: number;
+  readonly run: RunRecord;
+  readonly recordRevision: Revision;
+  /** Whether the instance that claimed the run still owns it. */
+  readonly isLive: boolean;
 }
 
 const RETRY_MS = 1_000;
@@ -44,46 +51,53 @@ export function readScheduleState(keys: ReadonlyMap<string, KeyValue>, names: Sc
   const spec = stored && specEntry && { ...stored, revision: specEntry.modRevision };
   const text = keys.get(names.last)?.text() ?? '';
   const last = lastFrom(text);
-  const retries = spec === undefined || last === undefined ? [] : retriesOf(keys, names, spec.retries);
+  const runs = newestRuns(keys, names);
+  const retries = spec === undefined || last === undefined ? [] : retriesOf(runs, spec);
+  const isCatchingUp = runs.some(
+    ({ isLive, run }, index) =>
+      isLive && [runs[index - 1], runs[index + 1]].some((other) => other?.run.claim === run.claim),
+  );
   const triggered = slotIn(keys.get(names.triggered)?.text() ?? '');
-  return { spec, last: last && { ...last, text }, triggered, retries };
+  return { spec, last: last && { ...last, text }, triggered, retries, isCatchingUp };
 }
 
 /**
  * Returns the runs to retry. Runs must start in order, so only the newest claim (the runs that one instance took
  * together) can be retried. Runs that were skipped because the previous run had not ended do not count as the newest.
- * An instance starts each run only after recording the end of the previous one, so only the first unfinished run of a
- * claim can have started.
+ * If runs may overlap, their order does not matter, so returned runs are resumed even after a newer claim.
  */
-function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, retriesMax: number): readonly Retry[] {
-  const open: Retry[] = [];
-  const runs = newestRuns(keys, names);
-  const newest = runs.findIndex(({ run }) => run.state !== 'overlapped');
-  const claim = runs[newest]?.run.claim;
-  for (const { slot, run, recordRevision } of runs.slice(newest)) {
-    if (run.claim !== claim || keys.has(names.liveAt(slot))) break;
-    if (run.state === 'running') {
-      open.unshift({ slot, attempt: run.attempt, at: 0, recordRevision });
-      continue;
-    }
-    if (run.state !== 'failed' || open.length > 0 || run.attempt > retriesMax) break;
-    const at = (run.endedAt ?? 0) + Math.min(RETRY_MS * 2 ** (run.attempt - 1), RETRY_MS_MAX);
-    return [{ slot, attempt: run.attempt + 1, at, recordRevision }];
-  }
-  const [first, ...others] = open;
-  if (first === undefined || first.attempt > retriesMax) return others;
-  return [{ ...first, attempt: first.attempt + 1 }, ...others];
+function retriesOf(runs: readonly StoredRun[], { retries, overlap }: StoredSpec): readonly Retry[] {
+  const returned = overlap === 'allow' ? runs.find(({ run }) => run.pending !== undefined) : undefined;
+  const claim = (returned ?? runs.find(({ run }) => run.state !== 'overlapped'))?.run.claim;
+  const own = runs.filter(({ run }) => run.claim === claim && run.state !== 'overlapped').reverse();
+  if (own.some(({ isLive }) => isLive)) return [];
+  const ended = own.findLastIndex(({ run }) => run.state !== 'running');
+  // An instance starts each run only after recording the end of the previous one. So the last run that can have started
+  // is the first without an end, unless the instance returned that run.
+  const next = own[ended + 1];
+  const started = next !== undefined && next.run.pending === undefined ? ended + 1 : ended;
+  const unstarted = own
+    .slice(started + 1)
+    .map(({ slot, run, recordRevision }) => ({ slot, attempt: run.pending ?? run.attempt, at: 0, recordRevision }));
+  return [...retryOf(own[started], retries), ...unstarted];
+}
+
+/** Returns the next attempt of a run that failed or whose instance died, if it has a retry left. */
+function retryOf(stored: StoredRun | undefined, retriesMax: number): readonly Retry[] {
+  if (stored === undefined) return [];
+  const { slot, run, recordRevision } = stored;
+  if ((run.state !== 'failed' && run.state !== 'running') || run.attempt > retriesMax) return [];
+  const at = run.endedAt === undefined ? 0 : run.endedAt + Math.min(RETRY_MS * 2 ** (run.attempt - 1), RETRY_MS_MAX);
+  return [{ slot, attempt: run.attempt + 1, at, recordRevision }];
 }
 
 /** Returns the readable run records of a schedule, newest first. */
-export function newestRuns(
-  keys: ReadonlyMap<string, KeyValue>,
-  names: ScheduleKeys,
-): readonly { readonly slot: number; readonly run: RunRecord; readonly recordRevision: Revision }[] {
+export function newestRuns(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys): readonly StoredRun[] {
   const runs = [...keys].flatMap(([key, kv]) => {
     const slot = slotOfKey(names.runs, key);
     const run = runFrom(kv.text());
-    return slot === undefined || run === undefined ? [] : [{ slot, run, recordRevision: kv.modRevision }];
+    if (slot === undefined || run === undefined) return [];
+    return [{ slot, run, recordRevision: kv.modRevision, isLive: keys.has(names.liveAt(slot)) }];
   });
   return runs.sort((a, b) => b.slot - a.slot);
 }

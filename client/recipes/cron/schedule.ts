@@ -8,7 +8,7 @@ import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
-import { type Attempt, readScheduleState, type CurrentSpec } from './schedule-state.js';
+import { type Attempt, readScheduleState, type CurrentSpec, type Retry } from './schedule-state.js';
 import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
 import type { CronDeps } from './cron-deps.js';
@@ -19,7 +19,7 @@ import { nextStep, type Step } from './plan.js';
 import { isSame, register } from './registration.js';
 import { slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
-import type { CronJob } from './run.js';
+import type { CronJob, CronRun } from './run.js';
 import { ScheduleKeys } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
@@ -33,6 +33,8 @@ export interface ScheduleArgs {
   readonly parse: ParseRule;
   readonly job: CronJob;
   readonly stopTimeout: number | undefined;
+  /** The record keys of the runs whose job has not returned in this client, including the jobs of closed schedules. */
+  readonly executing: Set<string>;
   readonly onClosed: () => void;
 }
 
@@ -49,6 +51,8 @@ interface ClaimBasis {
 const SLEEP_MS_MAX = 60_000;
 /** How long an instance waits for the watch event of its own write before it checks for due runs again. */
 const OWN_EVENT_MS = 1_000;
+/** How often an instance checks whether its own earlier attempt of a run has returned. */
+const OWN_ATTEMPT_MS = 1_000;
 /** The base of the exponential backoff after an error. */
 const BACKOFF_BASE_MS = 1_000;
 
@@ -102,7 +106,7 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Stops claiming runs on this instance, aborts the `stopSignal` of its running jobs, and waits up to `timeout` ms
+   * Stops starting runs on this instance, aborts the `stopSignal` of its running jobs, and waits up to `timeout` ms
    * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close(options: { readonly timeout?: number } = {}): Promise<void> {
@@ -164,7 +168,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
-    const { deps, spec: own, parse } = this.#args;
+    const { deps, spec: own, parse, executing } = this.#args;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
     // A client from `createClient` can start a schedule before it detects etcd.
     if (!deps.isExactlyOnce()) {
@@ -172,7 +176,7 @@ export class Schedule implements AsyncDisposable {
       void this.close();
       return 0;
     }
-    const { spec, last, triggered, retries } = readScheduleState(this.#mirror.keys, this.#keys);
+    const { spec, last, triggered, retries, isCatchingUp } = readScheduleState(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
       const memberNow = (): number => deps.memberTime() ?? deps.clock.wallTime();
       await register(deps, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
@@ -182,8 +186,10 @@ export class Schedule implements AsyncDisposable {
     }
     const calendar = this.#calendar(spec).withTriggered(triggered);
     const now = this.#time.now();
-    const step = nextStep({ calendar, decided: last.slot, retries, now });
+    const step = nextStep({ calendar, decided: last.slot, retries, isCatchingUp, spec, now });
     if (step.kind === 'wait') return step.until - now;
+    // A job can outlive its lock. Until it returns, only other instances may retry its run.
+    if (step.attempts.some(({ slot }) => executing.has(this.#keys.runAt(slot)))) return OWN_ATTEMPT_MS;
     const delayMs = last.claim === this.#claim ? 0 : this.#claimDelayMs(step.attempts);
     if (delayMs > 0) return delayMs;
     await this.#take(step, { spec, calendar, last: last.text, decided: last.slot });
@@ -215,7 +221,8 @@ export class Schedule implements AsyncDisposable {
 
   /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
-    const { deps, name, job, stopTimeout } = this.#args;
+    const { deps, name, stopTimeout } = this.#args;
+    const retries = step.kind === 'run' ? step.retries : [];
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
     // The `last` key holds the newest scheduled time that was handled, and must never go back. A retried run can be
@@ -226,14 +233,15 @@ export class Schedule implements AsyncDisposable {
       keys: this.#keys,
       attempts: [first, ...others],
       slot,
-      conditions: [cmp(this.#keys.spec).modRevision.equals(spec.revision), ...this.#retryConditions(step)],
-      after: step.kind === 'retry' ? last : undefined,
+      conditions: [cmp(this.#keys.spec).modRevision.equals(spec.revision), ...this.#retryConditions(retries)],
+      after: retries.length > 0 ? last : undefined,
       next: calendar.next(slot),
     };
     const { signal } = this.#closing;
     if (step.kind === 'miss') return new Claim(claim).miss(signal);
     const now = (): number => this.#time.now();
     const isInTime = (one: Attempt): boolean => calendar.isInTime(one.slot, now(), one.attempt > 1 ? slot : undefined);
+    const job: CronJob = (run) => this.#execute(run);
     await new Promise<void>((resolve, reject) => {
       let isDecided = false;
       const onDecided = (id: string | undefined): void => {
@@ -250,15 +258,26 @@ export class Schedule implements AsyncDisposable {
           perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided }),
         )
         .catch(onFailed)
+        .finally(resolve)
         .finally(() => this.#runs.delete(run));
       this.#runs.add(run);
     });
   }
 
+  async #execute(run: CronRun): Promise<void> {
+    const { job, executing } = this.#args;
+    const key = this.#keys.runAt(run.scheduledAt.getTime());
+    executing.add(key);
+    try {
+      await job(run);
+    } finally {
+      executing.delete(key);
+    }
+  }
+
   /** Returns the conditions for retrying runs: no instance is executing them, and their records are unchanged. */
-  #retryConditions(step: Step): readonly Condition[] {
-    if (step.kind !== 'retry') return [];
-    return step.attempts.flatMap(({ slot, recordRevision }) => [
+  #retryConditions(retries: readonly Retry[]): readonly Condition[] {
+    return retries.flatMap(({ slot, recordRevision }) => [
       cmp(this.#keys.liveAt(slot)).absent(),
       cmp(this.#keys.runAt(slot)).modRevision.equals(recordRevision),
     ]);

@@ -22,7 +22,10 @@ import { checkStopTimeout } from '../runtime/stopping.js';
 export interface PastRun {
   /** The scheduled time of the run, or the time at which it was triggered. */
   readonly scheduledAt: Date;
-  /** The recorded state, or `lost` if the instance died or failed to record the end of the run. */
+  /**
+   * The recorded state, or `lost` if the instance died or failed to record the end of the run. A run that an instance
+   * returned without starting it is `missed` until an instance claims it again.
+   */
   readonly state: RunState | 'lost';
   /** The number of the latest attempt, starting at 1. */
   readonly attempt: number;
@@ -74,6 +77,7 @@ export class Schedules {
   readonly #deps: CronDeps;
   /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();
+  readonly #executing = new Set<string>();
 
   /** @internal */
   constructor(deps: CronDeps) {
@@ -169,10 +173,8 @@ export class Schedules {
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     checkOptions(this.#deps, 'client.cron', options, CRON_OPTIONS);
     if (replace) void this.#open.get(name)?.close({ timeout: Infinity });
-    return this.#admit(
-      name,
-      (onClosed) => new Schedule({ deps: this.#deps, name, spec, parse, job, stopTimeout, onClosed }),
-    );
+    const args = { deps: this.#deps, name, spec, parse, job, stopTimeout, executing: this.#executing };
+    return this.#admit(name, (onClosed) => new Schedule({ ...args, onClosed }));
   }
 
   /** @internal */
@@ -240,10 +242,10 @@ export class Schedules {
 }
 
 function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): readonly PastRun[] {
-  return newestRuns(byKey, keys).map(({ slot, run }) => ({
+  return newestRuns(byKey, keys).map(({ slot, run, isLive }) => ({
     scheduledAt: new Date(slot),
-    state: run.state === 'running' && !byKey.has(keys.liveAt(slot)) ? 'lost' : run.state,
-    attempt: run.attempt,
+    state: run.state !== 'running' || isLive ? run.state : run.pending === 1 ? 'missed' : 'lost',
+    attempt: Math.max(1, run.attempt),
     by: run.by,
     startedAt: run.startedAt === undefined ? undefined : new Date(run.startedAt),
     endedAt: run.endedAt === undefined ? undefined : new Date(run.endedAt),

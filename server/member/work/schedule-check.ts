@@ -20,25 +20,30 @@ const RUNS_MAX = 1_100;
 export function checkSchedule(state: WorkState, schedule: RecipeObject, now: number): readonly Problem[] {
   const { prefix } = schedule;
   const runs = keysUnder(state, `${prefix}runs/`, RUNS_MAX);
-  return [...failing(state, prefix, runs), ...hung(state, schedule, runs), ...overdue(state, prefix, now)];
+  return [...failing(state, prefix, runs), ...hung(state, schedule, runs, now), ...overdue(state, prefix, now)];
 }
 
 /** The key `last` holds `SLOT {"next":…}`. An instance moves `next` on even if it skips a run. */
-function overdue(state: WorkState, prefix: ByteString, now: number): readonly Problem[] {
+function nextDueAt(state: WorkState, prefix: ByteString): number {
   const { keyIndex } = state.machine;
   const last = keyIndex.live(`${prefix}last`)?.value ?? '';
   const { next } = fieldsOf(last.slice(last.indexOf(' ') + 1));
   const { spread } = fieldsOf(keyIndex.live(`${prefix}spec`)?.value);
-  const dueAt = (typeof next === 'string' ? Date.parse(next) : NaN) + Math.max(0, Number(spread) || 0);
+  return (typeof next === 'string' ? Date.parse(next) : NaN) + Math.max(0, Number(spread) || 0);
+}
+
+function overdue(state: WorkState, prefix: ByteString, now: number): readonly Problem[] {
+  const dueAt = nextDueAt(state, prefix);
   if (!(now - dueAt >= OVERDUE_MS) || keysUnder(state, `${prefix}live/`, 1).length > 0) return [];
   return [{ code: 'schedule-overdue', count: 1, ageMs: now - dueAt }];
 }
 
-/** Skipped runs and those in progress neither count as failures nor end a series of them. */
+/** Skipped runs, unstarted runs and those in progress neither count as failures nor end a series of them. */
 function failing(state: WorkState, prefix: ByteString, runs: readonly KeyValue[]): readonly Problem[] {
   const failed: KeyValue[] = [];
   for (const kv of runs.toReversed()) {
-    const outcome = fieldsOf(kv.value)['state'];
+    const { state: outcome, pending } = fieldsOf(kv.value);
+    if (pending === 1) continue;
     if (outcome === 'succeeded') break;
     const isLost =
       outcome === 'running' && !state.machine.keyIndex.live(`${prefix}live/${slotOf(kv, `${prefix}runs/`)}`);
@@ -55,6 +60,7 @@ function hung(
   state: WorkState,
   { namespace, name, prefix }: RecipeObject,
   runs: readonly KeyValue[],
+  now: number,
 ): readonly Problem[] {
   const { keyIndex } = state.machine;
   const [live] = keysUnder(state, `${prefix}live/`, 1);
@@ -72,7 +78,9 @@ function hung(
     if (!mayOverlap && kv.key < ownKey) startRevision = Math.max(startRevision, kv.modRevision);
   }
   const ageMs = state.ageOf(startRevision);
-  const count = runs.filter(({ key, modRevision }) => key > ownKey && modRevision > startRevision).length;
+  const claimed = runs.filter(({ key, modRevision }) => key > ownKey && modRevision > startRevision).length;
+  // A run that comes due during a catch-up has no record yet.
+  const count = Math.max(claimed, now - nextDueAt(state, prefix) >= OVERDUE_MS ? 1 : 0);
   const isBlocking = count > 0 && !mayOverlap;
   if (!isBlocking && longestMs === undefined) return [];
   if (ageMs < Math.max(isBlocking ? STUCK_MS : HUNG_ALONE_MS, HUNG_FACTOR * (longestMs ?? 0))) return [];

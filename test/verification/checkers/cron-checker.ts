@@ -43,6 +43,7 @@ export function checkSchedule(
       history.claims.flatMap((claim) => checkClaim(claim, history, context)),
     ),
     ...said('cron-given-up', droppedByRuleChange(history)),
+    ...said('cron-given-up', skippedRetries(history, starts)),
     ...said('cron-once', startsWithoutClaim(history, starts)),
     ...said('cron-order', startsOutOfOrder(history, starts)),
     ...said('cron-overlap', startsBesideOthers(history, starts)),
@@ -74,12 +75,13 @@ function checkClaim(claim: CronClaim, history: CronHistory, context: CronContext
   return earlyMs === undefined ? wrong : [...wrong, ...wrongTime(claim, at + earlyMs)];
 }
 
-/** Returns whether the previous claim had this attempt queued behind an unfinished slot, so that it never started. */
+/** Returns whether the previous claim never started this attempt: it returned it, or had it behind an unfinished slot. */
 function isUntouched(each: CronAttempt, claim: CronClaim, history: CronHistory): boolean {
-  const { ends } = history;
-  const before = attemptsBefore(claim, history);
-  const place = before.findIndex((one) => isSame(one, each));
-  return before.slice(0, Math.max(0, place)).some((one) => !ends.some((end) => isSame(end, one) && end.at <= claim.at));
+  const { id, attempts = [] } = claimBefore(each, claim, history) ?? {};
+  const ends = history.ends.filter((end) => end.claim === id && end.at <= claim.at);
+  if (ends.some((end) => isSame(end, each) && end.state === 'returned')) return true;
+  const place = attempts.findIndex((one) => isSame(one, each));
+  return attempts.slice(0, Math.max(0, place)).some((one) => !ends.some((end) => isSame(end, one)));
 }
 
 function wrongSlot(slot: number, { spec, decided }: CronClaim): readonly string[] {
@@ -90,17 +92,32 @@ function wrongSlot(slot: number, { spec, decided }: CronClaim): readonly string[
   ];
 }
 
-function attemptsBefore(claim: CronClaim, history: CronHistory): readonly CronAttempt[] {
-  const before = history.claims[history.claims.indexOf(claim) - 1];
-  return (before && lastRunClaim(history, before).claim?.attempts) ?? [];
+/** Returns the claim from which `claim` may take over a slot: the newest one, unless runs may overlap. */
+function claimBefore({ slot }: CronAttempt, claim: CronClaim, history: CronHistory): CronClaim | undefined {
+  const earlier = history.claims.slice(0, history.claims.indexOf(claim));
+  if (claim.spec.overlap === 'allow')
+    return earlier.findLast(({ attempts }) => attempts.some((one) => one.slot === slot));
+  const before = earlier.at(-1);
+  return before && lastRunClaim(history, before).claim;
+}
+
+/** An instance must not go on to the next run of its claim while a failed run has retries left. */
+function skippedRetries({ claims, ends }: CronHistory, starts: readonly CronStart[]): readonly string[] {
+  return ends.flatMap((end) => {
+    const claim = claims.find(({ id }) => id === end.claim);
+    if (claim === undefined || end.state !== 'failed' || end.attempt > claim.spec.retries) return [];
+    const next = starts.find((start) => start.slot > end.slot && claimOf(claims, start) === claim);
+    return next === undefined ? [] : [`${describeStart(next)} started before the retry of ${describe(end)}`];
+  });
 }
 
 /** Checks a retry. A slot that has started may be retried even if the current rule no longer includes it. */
 function wrongRetry({ slot, attempt }: CronAttempt, claim: CronClaim, history: CronHistory): readonly string[] {
   const { ends } = history;
   const first = { slot, attempt: attempt - 1 };
-  const isNext = attemptsBefore(claim, history).some((one) => isSame(one, first));
-  const end = ends.find((one) => isSame(one, first) && one.at <= claim.at);
+  const before = claimBefore(first, claim, history);
+  const isNext = before?.attempts.some((one) => isSame(one, first)) === true;
+  const end = ends.find((one) => one.claim === before?.id && isSame(one, first) && one.at <= claim.at);
   return [
     ...(attempt > 1 + claim.spec.retries ? [`only ${claim.spec.retries} retries`] : []),
     ...(isNext ? [] : ['the attempt before it is not the newest claim']),

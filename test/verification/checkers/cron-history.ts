@@ -48,6 +48,7 @@ export interface CronClaim {
 
 export interface CronEnd extends CronAttempt {
   readonly claim: string;
+  /** The recorded state, or `returned` if the instance gave the attempt up without starting it. */
   readonly state: string;
   readonly at: number;
 }
@@ -165,8 +166,9 @@ function* byRevision(writes: readonly CronWrite[]): Generator<readonly [CronWrit
 }
 
 function run(key: string, value: string): Omit<CronEnd, 'at'> & { readonly by: string } {
-  const record = JSON.parse(value) as { claim: string; attempt: number; state: string; by: string };
-  return { ...record, slot: Date.parse(key.slice('runs/'.length)) };
+  const record = JSON.parse(value) as { claim: string; attempt: number; pending?: number; state: string; by: string };
+  const returned = record.pending !== undefined && { state: 'returned', attempt: record.pending };
+  return { ...record, ...returned, slot: Date.parse(key.slice('runs/'.length)) };
 }
 
 function specFrom(text: string): Omit<CronSpec, 'asked' | 'carried'> {

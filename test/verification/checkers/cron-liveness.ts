@@ -30,7 +30,7 @@ export function checkCronLiveness(
     if (spec === undefined || claim === undefined) continue;
     const ran = lastRunClaim(history, claim);
     const againAt = ran.claim === undefined ? Infinity : Math.max(ran.since, retryDueAt(spec, ran.claim));
-    const dueAt = Math.min(slotDueAt(spec, claim), againAt);
+    const dueAt = Math.max(Math.min(slotDueAt(spec, claim), againAt), caughtUpAt(spec, from));
     const waitedMs = until - Math.max(from, dueAt);
     if (waitedMs <= calm.takenUpMs) continue;
     idle.push(`${schedule}: due at ${text(dueAt)}, but no instance had claimed it by ${text(until)}`);
@@ -42,21 +42,32 @@ export function checkCronLiveness(
   }
   return idle;
 
+  /** Returns until when the catch-ups that were claimed by `time` delay further claims. */
+  function caughtUpAt({ missed, overlap }: CronSpec, time: number): number {
+    if (typeof missed !== 'object' || overlap === 'allow') return 0;
+    const catchUps = claims.filter(({ at, attempts }) => at <= time && attempts.length > 1);
+    const endTimes = catchUps.map(({ id, attempts, by }) => {
+      const last = ends.filter(({ claim }) => claim === id)[attempts.length - 1];
+      return last?.at ?? expiredAt(by);
+    });
+    return Math.max(0, ...endTimes);
+  }
+
+  function expiredAt(instance: string | undefined): number {
+    return Math.max(calm.from, instances.find(({ name }) => name === instance)?.until ?? Infinity) + DEAD_MS;
+  }
+
   function retryDueAt({ retries }: CronSpec, { kind, attempts, id, by }: CronClaim): number {
     if (kind !== 'run') return Infinity;
     const ended = ends.filter(({ claim }) => claim === id);
     const open = attempts.filter(({ slot }) => !ended.some((end) => end.slot === slot));
-    const [first = attempts[0]] = open;
-    if (first === undefined) return Infinity;
+    const [first] = open;
     // Of the attempts without an end, only the first can have started.
-    if (open.length < 2 && first.attempt > retries) return Infinity;
-    if (open.length > 0) {
-      const diedAt = instances.find(({ name }) => name === by)?.until ?? Infinity;
-      return Math.max(calm.from, diedAt) + DEAD_MS;
-    }
-    const [end] = ended;
-    if (attempts.length > 1 || end?.state !== 'failed') return Infinity;
-    return end.at + RETRY_MS * 2 ** (first.attempt - 1);
+    if (first !== undefined) return open.length < 2 && first.attempt > retries ? Infinity : expiredAt(by);
+    const returnedAt = ended.find(({ state }) => state === 'returned')?.at;
+    const end = ended.findLast(({ state }) => state !== 'returned');
+    if (end?.state !== 'failed' || end.attempt > retries) return returnedAt ?? Infinity;
+    return Math.max(returnedAt ?? 0, end.at + RETRY_MS * 2 ** (end.attempt - 1));
   }
 }
 

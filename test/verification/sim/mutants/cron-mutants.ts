@@ -3,6 +3,7 @@ import type { Mutant } from './mutant.js';
 import * as NARROW from './narrow-focus.js';
 
 const CLAIM = 'client/recipes/cron/claim.ts';
+const PERFORM = 'client/recipes/cron/perform.ts';
 const SCHEDULE = 'client/recipes/cron/schedule.ts';
 
 export const CRON_MUTANTS: readonly Mutant[] = [
@@ -69,6 +70,27 @@ export const CRON_MUTANTS: readonly Mutant[] = [
         replace: 'return [{ slot, attempt: run.attempt, at, recordRevision }];',
       },
     ],
+  },
+  {
+    name: 'cron run starts after a stop',
+    hazard: 'A closing instance starts the runs that it has claimed with an aborted stopSignal, so they fail.',
+    replacements: [
+      { file: PERFORM, find: 'underLease(use.lease, signal,', replace: 'underLease(use.lease, undefined,' },
+      { file: PERFORM, find: 'needsRetry || signal.aborted', replace: 'needsRetry' },
+      { file: PERFORM, find: 'if (signal.aborted) throw canceled(signal);\n  grant.', replace: 'grant.' },
+    ],
+  },
+  {
+    name: 'cron run of a catch-up gets no retry',
+    focus: NARROW.RETRIED_CATCH_UP,
+    hazard: 'An instance goes on to the next run of a catch-up, after which the failed run cannot be retried.',
+    replacements: [{ file: PERFORM, find: 'attempt.attempt <= policy.retries', replace: 'false' }],
+  },
+  {
+    name: 'cron run is retried beside its own attempt',
+    focus: NARROW.RETRIED_LONG_JOBS,
+    hazard: 'A process that lost its lease runs the same job twice at once.',
+    replacements: [{ file: SCHEDULE, find: 'executing.add(key);', replace: '' }],
   },
   {
     name: 'manual run stays due',

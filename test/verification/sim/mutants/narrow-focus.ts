@@ -296,6 +296,21 @@ const pausedCron = within(CRON, is.strong('pause'));
 export const MISSED_SLOTS = pausedCron(
   is.cronMix(({ schedules }) => schedules.some(({ releases }) => typeof releases[0].options.missed === 'object')),
 );
+export const RETRIED_CATCH_UP = pausedCron(
+  is.cronMix(({ schedules }) =>
+    schedules.some(
+      ({ releases: [{ options, failedPercent }] }) =>
+        typeof options.missed === 'object' && options.retries !== 0 && failedPercent > 0,
+    ),
+  ),
+);
+export const RETRIED_LONG_JOBS = pausedCron(
+  is.cronMix(
+    ({ schedules, lifeMs }) =>
+      lifeMs === Infinity &&
+      schedules.some(({ releases: [{ options, jobMsMax }] }) => options.retries !== 0 && jobMsMax > 10_000),
+  ),
+);
 export const QUEUED_SLOTS = pausedCron(
   is.cronMix(({ schedules }) => schedules.some(({ releases }) => releases[0].options.overlap === 'queue')),
 );

@@ -99,7 +99,7 @@ export class CronClient {
   async #endOf(instance: CronProcess, isDying = chance(this.#random, this.#args.mix.deathPercent)): Promise<void> {
     const { tally } = this.#args;
     tally.add(isDying ? 'cron processes died' : 'cron processes closed');
-    if (!isDying) await instance.client.close();
+    if (!isDying) await instance.close();
     instance.end();
   }
 

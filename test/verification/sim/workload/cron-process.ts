@@ -32,6 +32,9 @@ export class CronProcess {
   readonly #args: CronArgs;
   readonly #random: Random;
   readonly #quieted = new AbortController();
+  /** The runs whose job has not returned. */
+  readonly #executing = new Set<string>();
+  #isClosing = false;
   #schedules: readonly Schedule[] = [];
   #death: { readonly at: DeathAtWork; readonly die: () => void } | undefined;
 
@@ -76,6 +79,11 @@ export class CronProcess {
     });
   }
 
+  close(): Promise<void> {
+    this.#isClosing = true;
+    return this.client.close();
+  }
+
   end(): void {
     const { deps, recorder } = this.#args;
     recorder.ends(this.process.name, WALL_START + deps.clock.now());
@@ -84,12 +92,16 @@ export class CronProcess {
   }
 
   async #run(schedule: string, { jobMsMax, failedPercent }: CronRelease, run: CronRun): Promise<void> {
-    const { deps, tally, recorder } = this.#args;
+    const { deps, tally, recorder, findings } = this.#args;
     const { name: by } = this.process;
     const { token, attempt, scheduledAt } = run;
     const holding = this.#holdingOf(schedule, run);
     const at = WALL_START + deps.clock.now();
-    deps.trace(`${by} runs ${schedule} of ${scheduledAt.toISOString()}, attempt ${attempt}, token ${token}`);
+    const what = `${schedule} of ${scheduledAt.toISOString()}`;
+    if (this.#isClosing) findings.add('cron', `${by} starts ${what} after it began to close`);
+    if (this.#executing.has(what)) findings.add('cron-overlap', `${by} retries ${what} beside its own attempt`);
+    this.#executing.add(what);
+    deps.trace(`${by} runs ${what}, attempt ${attempt}, token ${token}`);
     tally.add('cron runs');
     if (attempt > 1) tally.add('cron runs again');
     const running = recorder.starts(
@@ -105,6 +117,7 @@ export class CronProcess {
     holding.isBusy = false;
     deps.held.untrack(holding);
     recorder.over(running);
+    this.#executing.delete(what);
     if (!chance(this.#random, failedPercent)) return;
     tally.add('cron runs failed');
     throw new Error('no luck');
