@@ -71,7 +71,7 @@ export async function perform(args: RunArgs): Promise<void> {
 
 /**
  * Executes one scheduled run and records its result. Rejects only before the job starts. Returns false if the caller
- * must not start the `later` runs. Either they were returned, after a stop or to follow this run's retry, or the result
+ * must not start the `later` runs. Either they were returned, after a stop, a loss or a failure, or the result
  * could not be recorded: while this run has no recorded end, other instances assume that the next has not started.
  */
 async function performOne(
@@ -96,7 +96,7 @@ async function performOne(
     }
   }
   const needsRetry = end.state === 'failed' && attempt.attempt <= policy.retries;
-  const unstarted = needsRetry || signal.aborted ? later : [];
+  const unstarted = needsRetry || signal.aborted || use.lease.signal.aborted ? later : [];
   let isRecorded = false;
   try {
     await withGrace(deps, signal, (either) => claim.settle(attempt, end, { keep: policy.keep, unstarted }, either));
@@ -131,15 +131,14 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
 async function runJob({ deps, job, signal, stopTimeout }: RunArgs, attempt: Attempt, grant: Grant): Promise<void> {
   const timedOut = createDeferred<void>();
   const forget = onAbort(signal, () => {
-    grant.requestStop(signal.reason);
     if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
   });
-  const cancelTimeout = enforceStopTimeout(deps.clock, grant, { stopTimeout });
+  const cancelTimeout = enforceStopTimeout(deps.clock, grant, { signal, stopTimeout });
   try {
     await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise.then(() => grant.signal.throwIfAborted())]);
   } finally {
     forget();
-    cancelTimeout?.();
+    cancelTimeout();
   }
 }
 

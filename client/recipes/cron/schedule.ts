@@ -65,7 +65,8 @@ export class Schedule implements AsyncDisposable {
   #mirror = new RangeMirror();
   readonly #changes: ChangeSignal;
   readonly #closing = new AbortController();
-  readonly #runs = new Set<Promise<void>>();
+  /** The claims that this instance is working on, and their runs. */
+  readonly #runs = new Map<Promise<void>, readonly Attempt[]>();
   readonly #task: Task = {};
   /** Settles when the schedule is closed and its runs have ended. */
   readonly #work: Promise<unknown>;
@@ -87,7 +88,7 @@ export class Schedule implements AsyncDisposable {
     const loops = Promise.allSettled([this.#watch(), this.#follow()]);
     this.#work = args.deps.tasks.track(
       this.#task,
-      loops.then(() => Promise.allSettled(this.#runs)),
+      loops.then(() => Promise.allSettled(this.#runs.keys())),
     );
   }
 
@@ -168,7 +169,7 @@ export class Schedule implements AsyncDisposable {
 
   /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
-    const { deps, spec: own, parse, executing } = this.#args;
+    const { deps, spec: own, parse } = this.#args;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
     // A client from `createClient` can start a schedule before it detects etcd.
     if (!deps.isExactlyOnce()) {
@@ -188,12 +189,17 @@ export class Schedule implements AsyncDisposable {
     const now = this.#time.now();
     const step = nextStep({ calendar, decided: last.slot, retries, isCatchingUp, spec, now });
     if (step.kind === 'wait') return step.until - now;
-    // A job can outlive its lock. Until it returns, only other instances may retry its run.
-    if (step.attempts.some(({ slot }) => executing.has(this.#keys.runAt(slot)))) return OWN_ATTEMPT_MS;
+    if (step.attempts.some(({ slot }) => this.#isWorkingOn(slot))) return OWN_ATTEMPT_MS;
     const delayMs = last.claim === this.#claim ? 0 : this.#claimDelayMs(step.attempts);
     if (delayMs > 0) return delayMs;
     await this.#take(step, { spec, calendar, last: last.text, decided: last.slot });
     return OWN_EVENT_MS;
+  }
+
+  /** A job can outlive its lock. Until it returns, only other instances may take over the runs of its claim. */
+  #isWorkingOn(slot: number): boolean {
+    const isClaimed = [...this.#runs.values()].flat().some((own) => own.slot === slot);
+    return isClaimed || this.#args.executing.has(this.#keys.runAt(slot));
   }
 
   /** Returns the Calendar for the schedule's stored options, cached by revision. Warns if this instance's differ. */
@@ -244,8 +250,10 @@ export class Schedule implements AsyncDisposable {
     const job: CronJob = (run) => this.#execute(run);
     await new Promise<void>((resolve, reject) => {
       let isDecided = false;
+      let isOwned = false;
       const onDecided = (id: string | undefined): void => {
         isDecided = true;
+        isOwned ||= id !== undefined;
         this.#claim = id ?? this.#claim;
         resolve();
       };
@@ -258,9 +266,12 @@ export class Schedule implements AsyncDisposable {
           perform({ ...claim, name, policy: spec, now, isInTime, job, stopTimeout, signal, onDecided }),
         )
         .catch(onFailed)
-        .finally(resolve)
-        .finally(() => this.#runs.delete(run));
-      this.#runs.add(run);
+        .finally(() => {
+          this.#runs.delete(run);
+          if (isOwned) this.#changes.notify();
+          resolve();
+        });
+      this.#runs.set(run, step.attempts);
     });
   }
 

@@ -82,6 +82,21 @@ describe('a cron catch-up', () => {
     expect(starts()).toEqual(['a 00:10 #1', 'b 00:10 #2', 'b 00:11 #1', 'b 00:12 #1', 'b 00:30 #1']);
   });
 
+  it.each([2_000, 40_000])('continues in order after an outage that begins during a job of %i ms', async (ms) => {
+    const options = await missRuns({ rule: '10-12 0 * * * *' });
+    const ended: number[] = [];
+    await all.start('a', options, async ({ scheduledAt }) => {
+      if (all.starts.length === 1) await all.sleep(ms);
+      ended.push(scheduledAt.getUTCSeconds());
+    });
+    await all.until(21.5);
+    for (const member of all.cluster.members) all.cluster.kill(member);
+    await all.until(45);
+    for (const member of all.cluster.members) all.cluster.restart(member);
+    await all.until(70);
+    expect(ended).toEqual([10, 11, 12]);
+  });
+
   it('drops a run that keeps failing once `missed.all` newer runs wait', async () => {
     await all.start('a', await missRuns({ retries: 100, missed: { all: 3 } }), ({ scheduledAt }) => {
       if (scheduledAt.getTime() === 10_000) throw new Error('broken');

@@ -90,7 +90,7 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     name: 'cron run is retried beside its own attempt',
     focus: NARROW.RETRIED_LONG_JOBS,
     hazard: 'A process that lost its lease runs the same job twice at once.',
-    replacements: [{ file: SCHEDULE, find: 'executing.add(key);', replace: '' }],
+    replacements: [{ file: SCHEDULE, find: 'this.#isWorkingOn(slot)', replace: 'slot < 0' }],
   },
   {
     name: 'manual run stays due',
