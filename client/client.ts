@@ -1,5 +1,6 @@
 import { createDeferred } from '#common/deferred.js';
 import type { Admin } from './admin/admin.js';
+import type { AdminRpc } from './admin/rpc.js';
 import type { Caller, CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { GrantNotices } from './calls/session/grant-notices.js';
@@ -21,7 +22,9 @@ import { type OnceFunction, type OnceOptions, runOnce } from './recipes/data/onc
 import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/data/rate-limiter.js';
 import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction } from './recipes/data/transact.js';
-import type { GrantDeps } from './recipes/locks/acquire.js';
+import type { LockDeps } from './recipes/locks/own-locks.js';
+import { RequestOrder } from './recipes/locks/request-order.js';
+import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
 import { RunningTasks, type Task } from './recipes/runtime/running-tasks.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
@@ -58,6 +61,9 @@ import type { WorkDeps } from './recipes/runtime/worker.js';
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientDeps extends OptionPolicy {
   readonly admin: Admin;
+  /** Sends the calls that the session does not offer. Unlike `admin.rpc`, it stays on the client's cluster. */
+  readonly rpc: AdminRpc;
+  readonly waitForOwnLocks?: boolean | undefined;
   readonly caller: Caller;
   readonly notices: GrantNotices;
   readonly requests: Requests;
@@ -112,6 +118,8 @@ export class Client implements AsyncDisposable {
   readonly kv: Kv;
   /** Grants leases, which the client keeps alive until they are revoked. */
   readonly lease: Leases;
+  /** Distributed locks with the Web Locks API, the interface of `navigator.locks`. */
+  readonly locks: WebLocks;
   /** Members, users, roles, alarms, backups and diagnosis. */
   readonly admin: Admin;
   /** Lists, triggers and removes the schedules that `cron` creates, and returns their run history. */
@@ -119,7 +127,7 @@ export class Client implements AsyncDisposable {
   readonly #deps: ClientDeps;
   readonly #txnDeps: TxnDeps;
   readonly #pool: LeasePool;
-  readonly #grants: GrantDeps;
+  readonly #grants: LockDeps;
   readonly #recipeDeps: WorkDeps & ClientDeps;
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
@@ -141,10 +149,13 @@ export class Client implements AsyncDisposable {
     this.#grants = {
       ...deps,
       pool: this.#pool,
+      order: new RequestOrder(deps.clock),
       cachedLocks: { count: 0 },
       observers: { count: 0 },
       tasks: this.#tasks,
     };
+    const storedName = (name: string): Buffer => this.#inNamespace(`mutex/${name}`);
+    this.locks = new WebLocks({ ...this.#grants, rpc: deps.rpc, storedName });
     this.#recipeDeps = {
       ...deps,
       kv: this.kv,
@@ -193,7 +204,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Returns a distributed mutex. Nothing is sent until you acquire it. While the object holds or awaits the lock, a
-   * second acquire through it fails with GRANT_OWNED unless `options.queue` is set.
+   * second acquire through it fails with GRANT_OWNED unless `options.queue` or `waitForOwnLocks` is set.
    */
   mutex(name: string, options?: MutexOptions): Mutex {
     return new Mutex(this.#grants, [this.#nameOf('mutex', name)], options);
@@ -415,8 +426,12 @@ export class Client implements AsyncDisposable {
 
   /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
   #nameOf(kind: GrantKind, name: string): Buffer {
+    return this.#inNamespace(keyOf(kind, name));
+  }
+
+  #inNamespace(key: string): Buffer {
     const { namespace = Buffer.alloc(0) } = this.#deps.requests;
-    return Buffer.concat([namespace, Buffer.from(keyOf(kind, name))]);
+    return Buffer.concat([namespace, Buffer.from(key)]);
   }
 
   #openWatch(range: KeyRange, options: WatchOptions, reader: WatchReader): Watch {

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { Admin, type AdminClient } from './admin/admin.js';
-import type { AdminRpcDeps } from './admin/rpc.js';
+import { AdminRpc, type AdminRpcDeps } from './admin/rpc.js';
 import { retryLoop } from './calls/retry-loop.js';
 import { Client, type ClientDeps } from './client.js';
 import {
@@ -228,7 +228,7 @@ function readPasswordFile(path: string): string {
 export interface SharedDeps
   extends Omit<SessionCallerOptions, 'clientName'>,
     AdminRpcDeps,
-    Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
+    Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions' | 'waitForOwnLocks'> {
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
   readonly leaseConnectionTo: (address: string) => MemberConnection;
@@ -271,7 +271,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   checkTypes({ ...options, logger });
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
-  const policy = { logger, strictOptions: options.strictOptions };
+  const policy = { logger, strictOptions: options.strictOptions, waitForOwnLocks: options.waitForOwnLocks };
   checkOptionNames(policy, options);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
@@ -414,6 +414,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
   return new Client({
     ...deps,
     admin: new Admin({ ...deps, connectionTo: deps.adminConnectionTo ?? deps.connectionTo }),
+    rpc: new AdminRpc(deps),
     caller: new TracedCaller(caller),
     isExactlyOnce,
     leaseKeeper:

@@ -41,6 +41,7 @@ const CLIENT_OPTIONS: NamesOf<TestClientOptions> = {
   timeout: true,
   connectTimeout: true,
   strictOptions: true,
+  waitForOwnLocks: true,
   logger: true,
 };
 const MEMBERS_MAX = 7;

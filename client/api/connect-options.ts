@@ -31,6 +31,11 @@ export interface ConnectOptions {
    * with one warning per name. Options of `put`, `get` and `del` are checked by `commit`. Default: false.
    */
   readonly strictOptions?: boolean;
+  /**
+   * Makes mutexes, read-write locks and `@WithLock` wait for a lock that this process holds, as `client.locks` does,
+   * instead of rejecting with GRANT_OWNED. A suspected self-deadlock logs a warning after 3 seconds. Default: false.
+   */
+  readonly waitForOwnLocks?: boolean;
   /** Aborts `connect`, which then rejects with CANCELED. It has no effect once the client is connected. */
   readonly signal?: AbortSignal;
   /**
@@ -76,15 +81,23 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
   name: true,
   random: true,
   strictOptions: true,
+  waitForOwnLocks: true,
 };
 export const AUTH_OPTIONS: NamesOf<Login> = { user: true, password: true, fallback: true };
 
 /** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
-export function checkTypes({ logger, name, signal, strictOptions = false }: ConnectOptions): void {
+export function checkTypes({
+  logger,
+  name,
+  signal,
+  strictOptions = false,
+  waitForOwnLocks = false,
+}: ConnectOptions): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
   if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
   if (typeof strictOptions !== 'boolean') throw invalidArgument('strictOptions must be true or false');
+  if (typeof waitForOwnLocks !== 'boolean') throw invalidArgument('waitForOwnLocks must be true or false');
   if (signal === undefined || typeof signal?.addEventListener === 'function') return;
   throw invalidArgument('signal must be an AbortSignal: pass controller.signal, not the controller');
 }

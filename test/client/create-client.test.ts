@@ -80,6 +80,8 @@ const RECIPES: Readonly<Record<string, (client: Client, started: () => void) => 
   lead: (client, started) => client.election('e').lead((term) => (started(), aborted(term.stopSignal))),
   observe: (client, started) => first(client.election('e').observe()).then(started),
   mutex: (client, started) => client.mutex('m').run(started),
+  locks: (client, started) => client.locks.request('l', started),
+  query: (client, started) => client.locks.query({ timeout: Infinity }).then(started),
   once: (client, started) => client.once('o', () => (started(), 1)),
   barrier: (client, started) => client.barrier('b').enter({ count: 1 }).then(started),
   latch: (client, started) => client.latch('l', ['a']).countDown('a').then(started),
@@ -300,6 +302,7 @@ describe('a client from createClient that finds etcd', () => {
     const codes = Object.fromEntries([...failed].map(([name, error]) => [name, (error as { code: string }).code]));
     expect(codes).toEqual({
       ...{ lead: 'UNSUPPORTED', mutex: 'UNSUPPORTED', once: 'UNSUPPORTED', queue: 'UNSUPPORTED' },
+      ...{ locks: 'UNSUPPORTED', query: 'UNSUPPORTED' },
       ...{ feed: 'UNSUPPORTED', rateLimiter: 'UNSUPPORTED', observe: 'UNIMPLEMENTED' },
     });
     expect(logged).toEqual(['error schedule "c" is closed: UNSUPPORTED: etcd does not support schedules']);

@@ -21,6 +21,7 @@ const connectOptions: Readonly<Record<OptionName, true>> = {
     name: true,
     logger: true,
     strictOptions: true,
+    waitForOwnLocks: true,
   },
   ...{ leaseRenewer: true, clock: true, random: true, transport: true },
   ...{ tls: true, 'tls.ca': true, 'tls.cert': true, 'tls.key': true, 'tls.serverName': true },

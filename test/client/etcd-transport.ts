@@ -10,6 +10,11 @@ export function asEtcd(network: Transport): Transport {
       const connection = network.connect(address);
       return {
         ...connection,
+        unary(method, request, options, done) {
+          if (!method.startsWith('/quorate.v1.Coordination/')) return connection.unary(method, request, options, done);
+          queueMicrotask(() => done(unknown, undefined));
+          return nothing;
+        },
         stream(method, metadata, handler) {
           if (!method.startsWith('/quorate.')) return connection.stream(method, metadata, handler);
           queueMicrotask(() => handler.onEnd(unknown));

@@ -141,6 +141,7 @@ const expected: Record<string, () => number[]> = {
   Priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
   'Name, instance ID or job ID': () => [constant('recipes/runtime/records', 'NAME_BYTES_MAX', 'client')],
+  'Unsent requests per lock and client': () => [constant('recipes/locks/request-order', 'UNSENT_MAX', 'client')],
   'Listeners per mirror or config': () => [SUBSCRIBERS_MAX],
   'Pending `waitFor` calls per mirror': () => [SUBSCRIBERS_MAX],
   '`election.observe` iterators per client': () => [SUBSCRIBERS_MAX],

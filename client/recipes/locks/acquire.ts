@@ -15,6 +15,7 @@ import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
+import type { Turn } from './request-order.js';
 import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
@@ -62,6 +63,8 @@ export interface GrantSpec
   extends Pick<AcquireFields, 'names' | 'mode' | 'steal'>,
     Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
   readonly target: GrantKind;
+  /** Orders the request after the client's earlier requests for the same lock. */
+  readonly turn?: Turn;
   /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
   readonly keep?: (grant: GrantArgs, options: AcquireOptions) => boolean;
 }
@@ -69,7 +72,7 @@ export interface GrantSpec
 /** How many fencing tokens a cached lock (`keepFor`) reserves, one per reuse. This is the cluster's maximum. */
 export const RESERVED_TOKENS = 256;
 
-const ACQUIRE_OPTIONS: NamesOf<AcquireOptions> = {
+export const ACQUIRE_OPTIONS: NamesOf<AcquireOptions> = {
   ttl: true,
   releaseOnDisconnect: true,
   lease: true,
@@ -187,6 +190,7 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
       keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });
   } catch (error) {
+    spec.turn?.rejoin();
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
       void releaseAbandoned(deps, id, use);
       // A closing client ends its leases, and no new lease would follow.
@@ -213,6 +217,7 @@ async function queued(
 ): Promise<Granted | undefined> {
   const { caller, clock, notices } = deps;
   const { id, spec, tracer, deadlineAt } = attempt;
+  if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
   const fields = acquireFieldsOf(attempt, lease, deps.instance);
   const request = withSpan(
     tracer,
@@ -221,6 +226,7 @@ async function queued(
   const sent = withRetries(deps, { signal, timeout: deadlineAt - clock.now() }, (options) =>
     caller.call(request, options),
   );
+  spec.turn?.pass();
   const place = await (spec.steal === true ? sent.catch(throwAsUnsupportedSteal) : sent);
   if (place.place === 0) return undefined;
   const [name] = spec.names;

@@ -4,16 +4,10 @@ import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type Grant
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
 import { CachedLock } from './cached-lock.js';
+import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
 import { LocalAcquireQueue } from './local-acquire-queue.js';
-import {
-  assertNotHeld,
-  type LockCallback,
-  type RunOptions,
-  runUnder,
-  type TryRunResult,
-  tryRunUnder,
-} from './run-under.js';
+import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -40,23 +34,26 @@ const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
  * ```
  */
 export class Mutex {
-  readonly #deps: GrantDeps;
+  readonly #deps: LockDeps;
   readonly #spec: GrantSpec;
   readonly #reentrancy = new ReentrancyGuard(
     'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
-      'create the object with { queue: true }',
+      `create the object with { queue: true }. ${WAIT_HINT}`,
   );
-  /** Set only with the `queue` option. */
+  readonly #waitsForOwn: boolean;
+  /** Set if concurrent calls wait inside the process. */
   readonly #queue: LocalAcquireQueue | undefined;
   readonly #cache: CachedLock | undefined;
 
   /** @internal */
-  constructor(deps: GrantDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
+  constructor(deps: LockDeps, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
     const { keepFor = 0, queue = false } = options;
     checkOptions(deps, 'client.mutex', options, MUTEX_OPTIONS);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#deps = deps;
-    this.#queue = queue ? new LocalAcquireQueue(deps) : undefined;
+    this.#waitsForOwn = deps.waitForOwnLocks === true && target === 'mutex';
+    // A waiter in the cluster would end the caching.
+    this.#queue = queue || (this.#waitsForOwn && keepFor > 0) ? new LocalAcquireQueue(deps) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
     const spec = { target, names: sorted, mode: 'exclusive' } as const;
     const cache = keepFor > 0 ? new CachedLock(deps, keepFor) : undefined;
@@ -68,8 +65,8 @@ export class Mutex {
    * Waits for the lock, even through an outage of the cluster.
    *
    * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock and
-   * has no `queue`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or
-   * CANCELED.
+   * has no `queue`, unless the client has `waitForOwnLocks`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease`
+   * ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async acquire(options: AcquireOptions = {}): Promise<Grant> {
     return this.#acquireWith(acquireGrant, options);
@@ -103,16 +100,21 @@ export class Mutex {
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
-    assertNotHeld(this.#deps, this.keys);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
       (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, own);
+    if (this.#waitsForOwn) {
+      const acquiring =
+        this.#queue?.take(take, copy) ?? inCallOrder(this.#deps, this.#spec, (spec) => acquire(this.#deps, spec, copy));
+      return warnOfSelfDeadlock(this.#deps, this.#spec, acquiring);
+    }
+    assertNotHeld(this.#deps, this.#spec);
     return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
   }
 
   /** @internal */
   get keys(): readonly string[] {
-    return this.#spec.names.map((name) => name.toString('hex'));
+    return keysOf(this.#spec.names);
   }
 }

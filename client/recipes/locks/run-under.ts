@@ -32,7 +32,7 @@ export type RunDeps = Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs'>;
 
 /** One call of `run` or `tryRun`. */
 interface RunCall<Result> {
-  /** Identify the locks that `assertNotHeld` rejects while `body` runs. */
+  /** Identify the locks that `enclosingGrants` finds while `body` runs. */
   readonly keys: readonly string[];
   readonly body: LockCallback<Result>;
   readonly options: RunOptions;
@@ -158,13 +158,10 @@ function lostWhileRunning({ signal }: Grant): QuorateError {
   });
 }
 
-/** Throws GRANT_OWNED if an enclosing `run` call holds one of `keys`, because waiting for it would deadlock. */
-export function assertNotHeld({ clock }: GrantDeps, keys: readonly string[]): void {
-  const enclosing = enclosingTasks()
+/** Returns the grants of the `run` calls in the current async context that have acquired one of `keys`. */
+export function enclosingGrants({ clock }: GrantDeps, keys: readonly string[]): readonly Grant[] {
+  return enclosingTasks()
     .filter((task) => task instanceof LockTask)
-    .filter((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)));
-  if (enclosing.every(({ grant }) => grant.state === 'released')) return;
-  throw new QuorateError('GRANT_OWNED', {
-    detail: 'the code inside run() already holds this lock: use the grant that run() passes to it',
-  });
+    .filter((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)))
+    .map(({ grant }) => grant);
 }

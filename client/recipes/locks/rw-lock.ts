@@ -1,29 +1,23 @@
 import { invalidArgument } from '../../core/quorate-error.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
+import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
-import {
-  assertNotHeld,
-  type LockCallback,
-  type RunOptions,
-  runUnder,
-  type TryRunResult,
-  tryRunUnder,
-} from './run-under.js';
+import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** How a read-write lock is held: `read` is shared with other readers, and `write` is exclusive. */
 export type RwMode = 'read' | 'write';
 
 /** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
 export class RwLock {
-  readonly #deps: GrantDeps;
+  readonly #deps: LockDeps;
   readonly #name: Buffer;
   readonly #reentrancy = new ReentrancyGuard(
-    'this RwLock object already holds the lock or waits for it: release it first, or use another object of the same name',
+    `this RwLock object already holds the lock or waits for it: release it first, or use another object of the same name. ${WAIT_HINT}`,
   );
 
   /** @internal */
-  constructor(deps: GrantDeps, name: Buffer) {
+  constructor(deps: LockDeps, name: Buffer) {
     this.#deps = deps;
     this.#name = name;
   }
@@ -72,14 +66,18 @@ export class RwLock {
     if (mode !== 'read' && mode !== 'write')
       return Promise.reject(invalidArgument(`mode must be 'read' or 'write', not ${String(mode)}`));
     const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
+    if (this.#deps.waitForOwnLocks === true) {
+      const acquiring = inCallOrder(this.#deps, spec, (ordered) => acquire(this.#deps, ordered, options));
+      return warnOfSelfDeadlock(this.#deps, spec, acquiring);
+    }
     return this.#reentrancy.take(spec.mode, () => {
       // Even a nested read would deadlock if a writer queued in between.
-      assertNotHeld(this.#deps, this.#keys);
+      assertNotHeld(this.#deps, spec);
       return acquire(this.#deps, spec, options);
     });
   }
 
   get #keys(): readonly string[] {
-    return [this.#name.toString('hex')];
+    return keysOf([this.#name]);
   }
 }

@@ -519,6 +519,14 @@ describe('the NestJS decorator @WithLock', () => {
     expect(await other.mutex('accounts/a').tryAcquire()).not.toBeNull();
   });
 
+  it('waits with waitForOwnLocks, although a call has inherited the async context of the holder', async () => {
+    const waiting = await cluster.connect('waiting', { waitForOwnLocks: true });
+    const accounts = (await start({ client: waiting }, Accounts)).get(Accounts);
+    let second = Promise.resolve(0);
+    const first = await cluster.advanceUntil(accounts.change('a', async () => void (second = accounts.change('a'))));
+    expect(await cluster.advanceUntil(second)).toBeGreaterThan(first);
+  });
+
   it('keeps the name, the length and the metadata of the method, whatever the order of the decorators', async () => {
     class Controller {
       @SetMetadata('above', 1)

@@ -38,6 +38,7 @@ type NoRecipe =
   | 'mirror'
   | 'config'
   // The tests of these recipes cover their outages.
+  | 'locks'
   | 'registry'
   | 'partitions'
   | 'queue'

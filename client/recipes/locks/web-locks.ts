@@ -1,0 +1,119 @@
+import { createDeferred } from '#common/deferred.js';
+import { onAbort } from '../../lib/on-abort.js';
+import { withUnknownOutcome } from '../runtime/outcome.js';
+import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
+import type { Grant } from './grant.js';
+import { inCallOrder, keysOf, warnOfSelfDeadlock } from './own-locks.js';
+import { tryRunUnder } from './run-under.js';
+import { type LockQueryOptions, type LockSnapshot, queryLocks, type WebLockDeps } from './web-lock-query.js';
+import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLock } from './web-lock-request.js';
+
+/**
+ * The Web Locks API (`navigator.locks`) across all clients of a cluster. A lock excludes `client.mutex` of the same name.
+ *
+ * @example
+ * ```ts
+ * await client.locks.request('order/42', async (lock) => {
+ *   await client.txn().require(lock).then(put('order/42/state', 'paid')).commit();
+ * });
+ * ```
+ */
+export class WebLocks {
+  readonly #deps: WebLockDeps;
+  /** The grants that arrived in this iteration of the event loop. */
+  readonly #arrived: { readonly token: number; readonly start: () => void }[] = [];
+
+  /** @internal Use `client.locks`. */
+  constructor(deps: WebLockDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Waits for the exclusive lock `name`, runs `callback`, releases the lock, and settles like `callback`. It also waits
+   * through an outage, and for a lock that this process holds: locks are not reentrant.
+   *
+   * @throws A DOMException named AbortError as soon as the lock is stolen or an operator forces its release, GRANT_LOST
+   * after `callback` if the lease ended, CLOSED, or UNSUPPORTED on etcd.
+   */
+  request<Result>(name: string, callback: (lock: WebLock) => Result): Promise<Awaited<Result>>;
+  /**
+   * Waits for the lock `name`, runs `callback`, releases the lock, and settles like `callback`.
+   *
+   * @throws As without options. Also `signal.reason`, DEADLINE_EXCEEDED after `timeout`, and for invalid options a
+   * TypeError, a DOMException named NotSupportedError, or INVALID_ARGUMENT.
+   */
+  request<Result>(
+    name: string,
+    options: LockRequestOptions & { readonly ifAvailable?: false },
+    callback: (lock: WebLock) => Result,
+  ): Promise<Awaited<Result>>;
+  /** With `ifAvailable`, calls `callback` with null if the lock has a conflicting holder or any waiter. */
+  request<Result>(
+    name: string,
+    options: LockRequestOptions,
+    callback: (lock: WebLock | null) => Result,
+  ): Promise<Awaited<Result>>;
+  async request(...args: readonly unknown[]): Promise<unknown> {
+    const request = parseLockRequest(this.#deps, args);
+    const { name, mode, ifAvailable, steal, callback } = request;
+    const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
+    const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;
+    const eviction = createDeferred<never>();
+    let lock: WebLock | undefined;
+    const body = (grant: Grant): unknown => {
+      lock = Object.assign(grant, { name, mode });
+      // The standard rejects at once, because a lock is usually stolen from a callback that hangs.
+      onAbort(grant.signal, () => grant.wasRemoved && eviction.reject(grant.signal.reason));
+      return callback(lock);
+    };
+    const running = tryRunUnder(this.#deps, { keys: keysOf(spec.names), body, options }, (own) =>
+      warnOfSelfDeadlock(this.#deps, spec, this.#acquire(request, spec, own)),
+    );
+    const { acquired, result } = await Promise.race([running, eviction.promise]).catch((cause: unknown) => {
+      if (lock === undefined) options.signal?.throwIfAborted();
+      if (lock?.wasRemoved !== true) throw cause;
+      const message = `the lock ${JSON.stringify(name)} was stolen or forcibly released`;
+      throw Object.assign(new DOMException(message, 'AbortError'), { cause });
+    });
+    if (acquired) return result;
+    this.#deps.tasks.assertMayStart();
+    try {
+      return await callback(null);
+    } catch (error) {
+      throw withUnknownOutcome(error);
+    }
+  }
+
+  /**
+   * Returns the holders and waiters of all clients, including those of `client.mutex`. The result reflects this client's
+   * earlier requests, aborts and releases. The default `timeout` is the client's.
+   *
+   * @throws PERMISSION_DENIED without read permission for all selected names, or UNSUPPORTED on etcd.
+   * @example
+   * const { held, pending } = await client.locks.query({ prefix: 'order/' });
+   */
+  query(options: LockQueryOptions = {}): Promise<LockSnapshot> {
+    return queryLocks(this.#deps, options);
+  }
+
+  async #acquire({ ifAvailable, steal }: LockRequest, spec: GrantSpec, options: AcquireOptions): Promise<Grant | null> {
+    const deps = this.#deps;
+    const grant = await inCallOrder(deps, spec, async (ordered) => {
+      // The result depends on the aborts and releases that were just begun. They reach the session within this tick.
+      if (ifAvailable || steal) await new Promise<void>((resolve) => deps.clock.defer(resolve));
+      return ifAvailable ? tryGrant(deps, ordered, options) : acquireGrant(deps, ordered, options);
+    });
+    if (grant !== null) await this.#inGrantOrder(grant);
+    return grant;
+  }
+
+  /** Sorts grants that arrive together, because their promise chains differ in length, for example with a `signal`. */
+  #inGrantOrder({ token }: Grant): Promise<void> {
+    if (this.#arrived.length === 0) {
+      this.#deps.clock.defer(() => {
+        for (const { start } of this.#arrived.splice(0).toSorted((a, b) => a.token - b.token)) start();
+      });
+    }
+    return new Promise((start) => this.#arrived.push({ token, start }));
+  }
+}
