@@ -253,6 +253,8 @@ describe('the NestJS module', () => {
     await cluster.members[0].restart();
     await until(() => events.length === 4);
     expect(events.slice(2).toSorted()).toEqual(['leads', 'tick']);
+    // The watch stream has its own backoff, and may reconnect after the session.
+    await cluster.advance(1_500);
     expect(health.check()['quorate']?.status).toBe('up');
   });
 
