@@ -58,7 +58,7 @@ export class GrantSubscriptions {
       onEnd(end);
     };
     const stops = [stateListeners.onGrants(place, check), stateListeners.onAuth(check)];
-    if (until === 'wanted') stops.push(...names.map((held) => stateListeners.onGrants(held, check)));
+    if (until === 'wanted') for (const held of names) stops.push(stateListeners.onGrants(held, check));
     if (until === 'granted') stops.push(this.#trackHolder(name));
     const cancel = (): void => {
       for (const stop of stops.splice(0)) stop();
