@@ -72,7 +72,7 @@ export class WebLocks {
     const { acquired, result } = await Promise.race([running, eviction.promise]).catch((cause: unknown) => {
       if (lock === undefined) options.signal?.throwIfAborted();
       if (lock?.wasRemoved !== true) throw cause;
-      const message = `the lock ${JSON.stringify(name)} was stolen or forcibly released`;
+      const message = `the lock ${JSON.stringify(name)} was stolen, or otherwise removed in the cluster`;
       throw Object.assign(new DOMException(message, 'AbortError'), { cause });
     });
     if (acquired) return result;

@@ -1,4 +1,5 @@
-import type { Client, Term } from '../../../../client/index.js';
+import { canceled } from '../../../../client/calls/waiting.js';
+import type { Client, LockCallback, RunOptions, Term } from '../../../../client/index.js';
 import { aborted } from '../../fixture.js';
 import { callUntyped, noop, type RecipeRow } from './row.js';
 
@@ -14,7 +15,25 @@ function becomeLeader(client: Client): Promise<Term> {
 
 const semaphore = (client: Client) => client.semaphore('x', { permits: 1 });
 
+/** Converts the errors that the Web Locks API prescribes to those of the other recipes. */
+function requestLock(client: Client, callback: LockCallback<unknown>, options: RunOptions): Promise<unknown> {
+  return client.locks.request('x', options, callback).catch((error: unknown) => {
+    if (options.signal?.aborted === true && error === options.signal.reason) throw canceled(options.signal);
+    throw error instanceof DOMException ? error.cause : error;
+  });
+}
+
 export const lockRows = {
+  locks: {
+    create: null,
+    calls: {
+      'locks.request': (client) => (options) => requestLock(client, noop, options),
+      'locks.query': (client) => (options) => client.locks.query(options),
+    },
+    run: requestLock,
+    writeDate: null,
+    subscriptions: {},
+  },
   mutex: {
     create: (client, name, extra) => client.mutex(name, extra),
     calls: {
