@@ -10,7 +10,7 @@
  *   5   the transaction operations `add`, `append`, `enqueue` and `claim`, and the comparison `count`
  *   6   writes that use the reserve during a NOSPACE alarm; a closed session is freed at once; the operations `release`
  *       and `rerun`
- *   7   lock requests with more than 16 names, and requests that steal a lock
+ *   7   lock requests with more than 16 names, requests that steal a lock, and revocations that apply the lock-delay
  */
 export const FEATURE_LEVEL = 7;
 

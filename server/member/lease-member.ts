@@ -6,6 +6,7 @@ import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Random } from '../lib/random.js';
 import type { LogIndex } from '../raft/types.js';
+import { FORCED_REVOKE_LEVEL } from '../state/command-level.js';
 import { type Caller, NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand } from '../state/model/command.js';
 import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
@@ -14,12 +15,18 @@ import type { LeaseBinding, LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
 import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
-import { type MemberDeps, Requests, unwrapResult } from './requests.js';
+import { asOfWrite, type MemberDeps, Requests, unwrapResult } from './requests.js';
 
 export interface LeaseGrantReply {
   readonly header: Header;
   readonly id: bigint;
   readonly ttl: bigint;
+}
+
+export interface LeaseRevokeReply {
+  readonly header: Header;
+  /** The reason, if a forced revocation could not apply the lock-delays. */
+  readonly whyNoDelay?: string;
 }
 
 export interface LeaseKeepAliveReply {
@@ -111,12 +118,29 @@ export class NodeLeaseMember {
     return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
   }
 
-  /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */
-  revoke(id: bigint, options?: RequestOptions): Promise<{ header: Header }> {
-    return this.#requests.propose({ kind: 'leaseRevoke', id }, options, (applied) => {
-      unwrapResult(applied, 'leaseRevoke');
-      return { header: this.#requests.header(applied.revision) };
-    });
+  /**
+   * Revokes a lease. With `isForced`, the lock-delays of its holders apply, if the cluster can reach the feature level.
+   * Rejects with LEASE_NOT_FOUND if the lease does not exist.
+   */
+  revoke(id: bigint, options?: RequestOptions, isForced = false): Promise<LeaseRevokeReply> {
+    return isForced
+      ? this.#revokeForced(id, options)
+      : this.#requests.proposeForHeader({ kind: 'leaseRevoke', id }, options);
+  }
+
+  async #revokeForced(id: bigint, options: RequestOptions | undefined): Promise<LeaseRevokeReply> {
+    const { node } = this.#deps;
+    if (node.machine.level < FORCED_REVOKE_LEVEL) {
+      // Only a lock-delay is worth raising the level for, because that prevents a downgrade. Local state could miss one.
+      const read = this.#requests.read(ANY_USER, LINEARIZABLE, options, () => node.machine.grants.hasLockDelay(id));
+      if (!(await read.catch(asOfWrite))) return this.revoke(id, options);
+    }
+    try {
+      return await this.#requests.proposeForHeader({ kind: 'leaseRevoke', id, isForced: true }, options);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== 'UNIMPLEMENTED') throw error;
+      return { ...(await this.revoke(id, options)), whyNoDelay: error.message };
+    }
   }
 
   /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */

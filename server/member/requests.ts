@@ -266,14 +266,12 @@ export function unwrapResult<K extends CommandResult['kind']>({ outcome }: Appli
 }
 
 /**
- * Rethrows an error from authorizing a write. TIMEOUT becomes DEADLINE_EXCEEDED, which tells the client that the write
+ * Rethrows the error of a read before a write. TIMEOUT becomes DEADLINE_EXCEEDED, which tells the client that the write
  * was never proposed.
  */
-function asOfWrite(error: unknown): never {
+export function asOfWrite(error: unknown): never {
   const isLate = error instanceof QuorateError && error.code === 'TIMEOUT';
-  throw isLate
-    ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed the permissions of the caller in time')
-    : error;
+  throw isLate ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed the read before the write in time') : error;
 }
 
 /** Rethrows the error of a write from the reserve. While a member runs an older release, there is no reserve. */

@@ -11,11 +11,13 @@ import { RERUN_LEVEL } from './txn/queue.js';
 const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;
 const STEAL_AND_LARGE_LOCK_LEVEL = 7;
+export const FORCED_REVOKE_LEVEL = 7;
 
 export function levelOf(command: Command): number {
   if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
   if (command.kind === 'txn') return levelOfOp(command);
   if (command.kind === 'grantAcquire') return levelOfAcquire(command);
+  if (command.kind === 'leaseRevoke' && command.isForced === true) return FORCED_REVOKE_LEVEL;
   const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
   return isSecure ? SECURE_PEERS_LEVEL : (commandFacts(command)?.level ?? 0);
 }

@@ -40,13 +40,13 @@ export function grantLease(
 
 export function revokeLease(
   store: Store,
-  { id }: LeaseRevokeCommand,
+  { id, isForced }: LeaseRevokeCommand,
   timeMs: number,
   prepared?: PreparedKeys,
 ): Effects | Refusal {
   if (store.leases.get(id) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${id}`);
   const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);
-  const grants = store.grants.endLeases([id], 'leaseRevoked', timeMs);
+  const grants = store.grants.endLeases([id], isForced === true ? 'forced' : 'leaseRevoked', timeMs);
   return {
     result: { kind: 'leaseRevoke' },
     events,

@@ -117,7 +117,7 @@ function toWire(command: Command): WireCommand {
     case 'leaseGrant':
       return { $case: 'leaseGrant', value: { id: command.id, ttlMs: BigInt(command.ttlMs) } };
     case 'leaseRevoke':
-      return { $case: 'leaseRevoke', value: { id: command.id } };
+      return { $case: 'leaseRevoke', value: { id: command.id, isForced: command.isForced === true } };
     case 'leaseExpire':
       return { $case: 'leaseExpire', value: { term: BigInt(command.term), leases: command.leases.map(grantedToWire) } };
     case 'leaseCheckpoint': {
@@ -180,7 +180,7 @@ function fromWire(command: WireCommand): Command {
     case 'leaseGrant':
       return { kind: 'leaseGrant', id: command.value.id, ttlMs: safeInteger(command.value.ttlMs) };
     case 'leaseRevoke':
-      return { kind: 'leaseRevoke', id: command.value.id };
+      return { kind: 'leaseRevoke', id: command.value.id, ...(command.value.isForced && { isForced: true }) };
     case 'leaseExpire':
       return {
         kind: 'leaseExpire',

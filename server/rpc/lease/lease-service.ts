@@ -23,9 +23,13 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, deps: LeaseD
     leaseGrantToWire(await leases.grant({ id: ID, ttl: TTL }, options)),
   );
 
-  calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) =>
-    headerOnly(await leases.revoke(ID, options)),
-  );
+  calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) => {
+    // The SDK revokes its own leases in its session, so this call comes from outside the process of a lock's holder.
+    const reply = await leases.revoke(ID, options, true);
+    if (reply.whyNoDelay !== undefined)
+      deps.logger.warn('lease revoked without its lock-delay', { lease: ID.toString(16), reason: reply.whyNoDelay });
+    return headerOnly(reply);
+  });
 
   calls.serve(LeaseDefinition, leaseTimeToLive, async ({ ID, keys }, { options }) =>
     encodeTimeToLive(await leases.timeToLive({ id: ID, keys }, options)),

@@ -64,6 +64,7 @@ export type GrantView = Pick<
   | 'isCurrent'
   | 'onLease'
   | 'namesOnLease'
+  | 'hasLockDelay'
 >;
 
 export class GrantTable {
@@ -135,6 +136,11 @@ export class GrantTable {
   /** The number of holders and waiters on a lease. A large request counts as several. */
   onLease(lease: bigint): number {
     return (this.#leases.get(lease)?.size ?? 0) + (this.#extraLoads.get(lease) ?? 0);
+  }
+
+  /** Whether any holder or waiter on the lease has requested a lock-delay. */
+  hasLockDelay(lease: bigint): boolean {
+    return [...(this.#leases.get(lease)?.values() ?? [])].some(({ lockDelayMs }) => lockDelayMs > 0);
   }
 
   namesOnLease(lease: bigint): readonly ByteString[] {
@@ -216,7 +222,7 @@ export class GrantTable {
    * Removes the holders and waiters of all these leases before it passes the freed locks on, so that no lock goes to a
    * waiter whose lease is also ending.
    */
-  endLeases(leases: readonly bigint[], end: 'leaseRevoked' | 'leaseExpired', timeMs: number): GrantChanges {
+  endLeases(leases: readonly bigint[], end: GrantEnd, timeMs: number): GrantChanges {
     const lost = leases.flatMap((lease) => [...(this.#leases.get(lease)?.values() ?? [])].filter(isHeld));
     for (const lease of leases) for (const entry of this.#leases.get(lease)?.values() ?? []) this.#end(entry, end);
     const changes = this.#finish(timeMs);

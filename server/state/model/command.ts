@@ -188,6 +188,8 @@ export interface LeaseGrantCommand {
 export interface LeaseRevokeCommand {
   readonly kind: 'leaseRevoke';
   readonly id: bigint;
+  /** The holders on the lease may still be working, so their lock-delays apply. */
+  readonly isForced?: true;
 }
 
 /** Identifies a lease unambiguously, even if its ID is reused later. */

@@ -1,4 +1,4 @@
-/** Steals and requests for more than 16 locks need feature level 7, which the cluster reaches only when it must. */
+/** The lock commands that need feature level 7, which the cluster reaches only when it must. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { FEATURES } from '../../../server/node/options.js';
 import { acquire, lockNames } from '../state/grant-commands.js';
@@ -55,4 +55,26 @@ it('a listing repeats all names of a small request, and only the listed name of 
   await cluster.run(grants.acquire(acquire('a', 1n, { names: lockNames(128) })));
   const { queues } = await cluster.run(grants.describe({ key: 'n7', rangeEnd: '' }, 1));
   expect(queues).toMatchObject([{ granted: [{ names: lockNames(16) }], waiting: [{ names: ['n7'] }] }]);
+});
+
+describe('a forced revocation of a lease', () => {
+  it('applies the lock-delay, and raises the feature level only for a lease that has one', async () => {
+    const cluster = await start(7);
+    const { leases, node } = cluster.member(2n);
+    await cluster.run(leases.grant({ id: 2n, ttl: 600n }));
+    await cluster.run(leases.revoke(2n, {}, true));
+    expect(node.machine.level).toBe(0);
+    await cluster.run(leases.revoke(1n, {}, true));
+    await cluster.clock.advance(59_000);
+    expect([levels(cluster), node.machine.grants.size]).toEqual([[7, 7, 7], 1]);
+    await cluster.clock.advance(3_000);
+    expect(node.machine.grants.size).toBe(0);
+  });
+
+  it('succeeds without the delay, and gives the reason, while a member runs an older release', async () => {
+    const cluster = await start(6);
+    const { leases, node } = cluster.member(1n);
+    const { whyNoDelay } = await cluster.run(leases.revoke(1n, {}, true));
+    expect([whyNoDelay, node.machine.grants.size]).toEqual([expect.stringContaining('member 3 runs an older'), 0]);
+  });
 });

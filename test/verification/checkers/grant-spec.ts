@@ -150,7 +150,7 @@ export class GrantSpec {
         return true;
       }
       case 'leaseRevoke':
-        if (outcome.ok) this.#endLeases([command.id], false);
+        if (outcome.ok) this.#endLeases([command.id], command.isForced === true);
         return true;
       case 'leaseExpire':
         // A lease can survive the entry if it has too much attached for one entry, or if its ID was reused.

@@ -565,6 +565,8 @@ export interface LeaseGrantCommand {
 export interface LeaseRevokeCommand {
   /** The lease ID. The command fails if the lease does not exist. */
   id: bigint;
+  /** The holders on the lease may still be working, so their lock-delays apply. Requires feature level 7. */
+  isForced: boolean;
 }
 
 /** Deletes leases that have expired by the leader's clock. Each lease's keys are deleted in a separate revision. */
@@ -3399,7 +3401,7 @@ export const LeaseGrantCommand: MessageFns<LeaseGrantCommand> = {
 };
 
 function createBaseLeaseRevokeCommand(): LeaseRevokeCommand {
-  return { id: 0n };
+  return { id: 0n, isForced: false };
 }
 
 export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
@@ -3409,6 +3411,9 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
         throw new globalThis.Error("value provided for field message.id of type int64 too large");
       }
       writer.uint32(8).int64(message.id);
+    }
+    if (message.isForced !== false) {
+      writer.uint32(16).bool(message.isForced);
     }
     return writer;
   },
@@ -3434,6 +3439,14 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
             message.id = reader.int64() as bigint;
             continue;
           }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isForced = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3452,6 +3465,7 @@ export const LeaseRevokeCommand: MessageFns<LeaseRevokeCommand> = {
   fromPartial(object: DeepPartial<LeaseRevokeCommand>): LeaseRevokeCommand {
     const message = createBaseLeaseRevokeCommand();
     message.id = (object.id !== undefined && object.id !== null) ? BigInt(object.id) : 0n;
+    message.isForced = object.isForced ?? false;
     return message;
   },
 };

@@ -60,6 +60,12 @@ describe('Coordination.Acquire', () => {
     expect(await acquireLock('b', 2n)).toMatchObject({ place: 2n, token: 2n });
   });
 
+  it("observes the lock-delay after Lease.LeaseRevoke has ended the holder's lease", async () => {
+    await acquireLock('a', 1n, { lockDelayMs: 600_000 });
+    await callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseRevoke, { ID: 1n });
+    expect(await acquireLock('b', 2n, { noWait: true })).toMatchObject({ token: 0n });
+  });
+
   it('does not queue the caller for a held lock if noWait is set', async () => {
     await acquireLock('a', 1n);
     expect(await acquireLock('b', 2n, { noWait: true })).toMatchObject({ place: 0n, token: 0n });

@@ -87,7 +87,7 @@ export function credentialsOf(metadata: ClientMetadata): MessageStream['credenti
 function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): LeaseMember {
   return {
     grant: (request, options) => leases.grant(request, options),
-    revoke: (id, options) => leases.revoke(id, options),
+    revoke: (...args) => leases.revoke(...args),
     timeToLive: (request, options) => leases.timeToLive(request, options),
     leases: (options) => leases.leases(options),
     boundLeases: (caller, onNewLeader) => leases.boundLeases(caller, onNewLeader),
