@@ -104,7 +104,7 @@ export function tryGrant(
   options: AcquireOptions,
   mayWait = false,
 ): Promise<Grant | null> {
-  const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
+  const { ttl = TTL_MS, lease, lockDelay, timeout = Infinity, signal } = options;
   checkAcquireOptions(deps, spec.target, options);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
@@ -122,7 +122,7 @@ export function tryGrant(
   };
   const grant =
     lease === undefined
-      ? underSharedLease(deps, { ttl, grace, lockDelay: options.lockDelay, timeout, signal }, attempt)
+      ? underSharedLease(deps, { ttl, grace, lockDelay, nameCount: spec.names.length, timeout, signal }, attempt)
       : attempt({ lease, isRetired: false, end: () => undefined }, deps.clock.now() + timeout);
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }

@@ -12,6 +12,8 @@ import { type RetryDeps, withRetries } from './retry.js';
 
 /** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
 const USERS_MAX = 900;
+/** The cluster counts a `multiLock` once for every 16 names. */
+const NAMES_PER_USER = 16;
 /** The maximum number of calls per client that may wait for a lease, for example during an outage. */
 const WAITING_MAX = 65_536;
 
@@ -20,6 +22,8 @@ export interface LeaseKind {
   /** The grace period of `releaseOnDisconnect`. */
   readonly grace?: number | undefined;
   readonly lockDelay?: number | undefined;
+  /** The number of locks that this user acquires together. Users of one lease may differ in it. Default: 1. */
+  readonly nameCount?: number;
   /** Lets a lost lease expire, so that its users can move their keys to the next lease without a gap. */
   readonly takesOverKeys?: boolean;
 }
@@ -71,16 +75,17 @@ export class LeasePool {
       throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
     }
     const shared = this.#shared(ttl, kind);
-    shared.users += 1;
+    const weight = Math.max(1, Math.ceil((kind.nameCount ?? 1) / NAMES_PER_USER));
+    shared.users += weight;
     shared.idle?.cancel();
     this.#waiting += 1;
     try {
       const ready = signal === undefined ? shared.lease : undefined;
       const lease = ready ?? (await withTimeout(this.#deps.clock, { timeout, signal }, shared.granted));
       lease.assertAlive();
-      return this.#use(shared, lease);
+      return this.#use(shared, lease, weight);
     } catch (error) {
-      this.#leave(shared, true);
+      this.#leave(shared, weight, true);
       // The outcome of the lease request does not concern the caller, which has sent nothing yet.
       throw isQuorateError(error, 'CLOSED')
         ? new QuorateError('CLOSED', { detail: error.detail, outcome: 'notApplied' })
@@ -143,7 +148,7 @@ export class LeasePool {
     }
   }
 
-  #use(shared: Shared, lease: Lease): LeaseUse {
+  #use(shared: Shared, lease: Lease, weight: number): LeaseUse {
     let isOver = false;
     return {
       lease,
@@ -153,13 +158,13 @@ export class LeasePool {
       end: (isClean) => {
         if (isOver) return;
         isOver = true;
-        this.#leave(shared, isClean);
+        this.#leave(shared, weight, isClean);
       },
     };
   }
 
-  #leave(shared: Shared, isClean: boolean): void {
-    shared.users -= 1;
+  #leave(shared: Shared, weight: number, isClean: boolean): void {
+    shared.users -= weight;
     if (!isClean) {
       shared.isRetired = true;
       this.#forget(shared);

@@ -22,4 +22,10 @@ describe('a multiLock of 128 names', () => {
     expect((await other.kv.get('item/0/99'))?.text()).toBe('sold');
     expect(await other.multiLock(items(128)).tryAcquire()).not.toBeNull();
   });
+
+  it('can be held more often than one lease allows', async () => {
+    const { client } = await startWithClients();
+    const carts = Array.from({ length: 130 }, (_, cart) => client.multiLock(items(128, cart)).acquire());
+    expect(new Set((await Promise.all(carts)).map(({ state }) => state))).toEqual(new Set(['held']));
+  });
 });
