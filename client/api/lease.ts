@@ -273,6 +273,11 @@ export class Leases {
     return this.#held.size;
   }
 
+  /** @internal Whether a lock-delay would postpone the revocation of any lease of this client. */
+  get hasLockDelays(): boolean {
+    return [...this.#held.values()].some(({ locks }) => locks.longestDelayMs > 0);
+  }
+
   /** @internal Revokes all leases of this client, ignoring failures, and stops the keepalives. */
   async revokeAll(timeoutMs: number): Promise<void> {
     this.#isClosed = true;

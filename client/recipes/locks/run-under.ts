@@ -100,7 +100,12 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
   const calledAt = clock.now();
   for (let next = options; ; next = { ...options, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
     tasks.assertMayStart();
-    const grant = await acquire(next);
+    const grant = await acquire(next).catch((error: unknown) => {
+      // A request in flight has an unknown outcome, but the client withdraws it, and the callback has not started.
+      if (!isQuorateError(error, 'CANCELED') && !isQuorateError(error, 'CLOSED')) throw error;
+      const { code, detail, cause, outcome } = error;
+      throw outcome === 'notApplied' ? error : new QuorateError(code, { detail, cause, outcome: 'notApplied' });
+    });
     if (grant === null) return start(grant);
     try {
       if (prepare !== undefined) await prepare(grant);

@@ -180,3 +180,27 @@ describe('a closing client', () => {
     expect(runs).toEqual(['attempt 1']);
   });
 });
+
+describe('a call that is stopped just before its callback', () => {
+  it('frees its lock without the lockDelay if the client closes', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await client.mutex('lease').run(ignore, { lockDelay });
+    const call = client.locks.request('m', { lockDelay }, never).catch((error: unknown) => error);
+    // Both grants arrive in one frame.
+    void (await client.mutex('beside').acquire({ lockDelay })).release();
+    await cluster.advanceUntil(client.close());
+    expect(await call).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
+    expect(await other.mutex('m').tryAcquire()).not.toBeNull();
+  });
+
+  it('rejects as notApplied if its signal aborts while the acquire request is in flight', async () => {
+    const { cluster, client } = await startWithClients();
+    await client.mutex('m').run(ignore);
+    cluster.isolate(client);
+    const stop = new AbortController();
+    const call = client.mutex('m').run(ignore, { signal: stop.signal });
+    await cluster.advance(10);
+    stop.abort();
+    expect(await errorOf(cluster, call)).toMatchObject({ code: 'CANCELED', outcome: 'notApplied' });
+  });
+});
