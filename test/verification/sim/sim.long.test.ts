@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment, installNode } from '../../harness/node-release.js';
 import { FAILOVER_SEEDS, FAILURES } from './plan/draw-failover.js';
+import { LOCK_DRILL_CYCLE, LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
@@ -34,6 +35,7 @@ const BUSY_SEEDS = [
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
 const FAILOVER_RUNS = FAILURES.map((_, offset) => FAILOVER_SEEDS.from + offset);
+const LOCK_RUNS = Array.from({ length: LOCK_DRILL_CYCLE }, (_, offset) => LOCK_DRILL_SEEDS.from + offset);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
@@ -105,7 +107,9 @@ async function runSeeds(): Promise<void> {
   // Node.js 24 needs a third less CPU time than Node.js 20.
   const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
   await runMany({
-    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS, ...FAILOVER_RUNS])].map(drawPlan),
+    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS, ...FAILOVER_RUNS, ...LOCK_RUNS])].map(
+      drawPlan,
+    ),
     workers: 1,
     program: {
       ...(await simulatorProgram()),
@@ -160,6 +164,12 @@ describe('the simulated cluster', () => {
   it('keeps the leases, writes and watches of applications going through each kind of failure', () => {
     expect(failuresOf(FAILOVER_RUNS)).toBe('');
     expect(FAILOVER_RUNS.filter((seed) => (resultOf(seed).counts['failover puts'] ?? 0) < 50)).toEqual([]);
+  });
+
+  it('keeps locks safe and in use with each fault at each step of a lock', () => {
+    expect(failuresOf(LOCK_RUNS)).toBe('');
+    const withFault = LOCK_RUNS.filter((seed) => resultOf(seed).counts['lock drill faults'] === 1);
+    expect(withFault.length).toBeGreaterThan(0.9 * LOCK_DRILL_CYCLE);
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { FAILOVER_SEEDS } from './plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
+import { LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
 import { failureText } from './runner/report-lines.js';
@@ -35,6 +36,7 @@ it('the simulated cluster passes all checks with many faults, with many clients,
     ...[13, 16, 24, 34, 37, 41, 809, 2_734].map((offset) => 2_000_000_000 + offset),
     ...[0, 5_000_000].map((offset) => RECIPE_SEEDS.from + offset),
     ...[2, 11].map((offset) => FAILOVER_SEEDS.from + offset),
+    ...[65, 98, 103].map((offset) => LOCK_DRILL_SEEDS.from + offset),
   ];
   expect(await passedRuns(seeds)).toHaveLength(seeds.length);
 });

@@ -84,14 +84,15 @@ async function stall(
   }
 }
 
-async function cut(world: World, isCut: (from: NodeId, to: NodeId) => boolean): Promise<void> {
+/** Cuts the selected links between members for `ms`. */
+export async function cut(world: World, isCut: (from: NodeId, to: NodeId) => boolean, ms = FAILURE_MS): Promise<void> {
   const ids = [...world.hosts.keys()];
   const links = ids.flatMap((from) => ids.filter((to) => isCut(from, to)).map((to) => [from, to] as const));
   for (const link of links) {
     world.network.cut(...link);
     world.streams.linkCut(...link);
   }
-  await world.sleep(FAILURE_MS);
+  await world.sleep(ms);
   for (const link of links) world.network.reconnect(...link);
 }
 

@@ -1,6 +1,7 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
+import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
 import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
@@ -74,6 +75,15 @@ export function failoverWith(kind: Failure['kind'], role?: Failure['role']): Foc
     return voters === 3 && first.kind === kind && first.role === role;
   };
   return { from: FAILOVER_SEEDS.from, isNarrow: true, needs };
+}
+
+/** Lock drills whose scenario has these properties. */
+export function lockDrillWith(wanted: Partial<Scenario>): Focus {
+  const needs: Condition = ({ seed }) => {
+    const scenario = drawScenario(seed);
+    return Object.entries(wanted).every(([key, value]) => scenario[key as keyof Scenario] === value);
+  };
+  return { from: LOCK_DRILL_SEEDS.from, isNarrow: true, needs };
 }
 
 export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {

@@ -10,6 +10,7 @@ import { HASH_MUTANTS } from './hash-mutants.js';
 import { HEALTH_MUTANTS } from './health-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';
 import { LEVEL_MUTANTS } from './level-mutants.js';
+import { LOCK_MUTANTS } from './lock-mutants.js';
 import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
 import type { FocusedMutant, Mutant } from './mutant.js';
 import { NODE_MUTANTS } from './node-mutants.js';
@@ -42,6 +43,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(SESSION_MUTANTS, FOCUS.SESSIONS),
   ...focused(GRANT_MUTANTS, FOCUS.GRANTS),
   ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
+  ...LOCK_MUTANTS,
   ...focused(RELEASE_OP_MUTANTS, FOCUS.RELEASE_OPS),
   ...focused(CRON_MUTANTS, FOCUS.CRON),
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),

@@ -1,5 +1,6 @@
 /** Turns the plans of a range of seeds into failover drills: one failure at a time, in a cluster with default timeouts. */
 import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+import { isLockDrillSeed } from './draw-lock-drill.js';
 import type { Plan } from './plan-types.js';
 
 export const FAILOVER_SEEDS = { from: 4_290_000_000, to: 4_291_000_000 } as const;
@@ -40,6 +41,11 @@ export function isFailoverSeed(seed: number): boolean {
   return seed >= FAILOVER_SEEDS.from && seed < FAILOVER_SEEDS.to;
 }
 
+/** A drill injects its own faults into a cluster with default settings. */
+export function isDrillSeed(seed: number): boolean {
+  return isFailoverSeed(seed) || isLockDrillSeed(seed);
+}
+
 /** Returns the failures of a run, in order. Consecutive seeds begin with each failure in turn. */
 export function drawFailures(seed: number): readonly [Failure, ...Failure[]] {
   const first = FAILURES[(seed - FAILOVER_SEEDS.from) % FAILURES.length] as Failure;
@@ -55,11 +61,11 @@ export function describeFailure({ kind, role }: Failure): string {
   return role === undefined ? kind : `${kind} of a ${role}`;
 }
 
-export function withFailover(plan: Plan): Plan {
-  if (!isFailoverSeed(plan.seed)) return plan;
+export function withDrill(plan: Plan): Plan {
+  if (!isDrillSeed(plan.seed)) return plan;
   return {
     ...plan,
-    voters: plan.voters === 5 ? 5 : 3,
+    voters: plan.voters === 5 && isFailoverSeed(plan.seed) ? 5 : 3,
     spares: 0,
     recipeClients: 3,
     faultyMs: 0,

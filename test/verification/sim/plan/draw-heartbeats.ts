@@ -1,7 +1,7 @@
 /** Decides which members send heartbeats on the streams of SDK clients. The others behave like older releases. */
 import { streamOf } from '../../../../testing/virtual/draws.js';
-import { isFailoverSeed } from './draw-failover.js';
+import { isDrillSeed } from './draw-failover.js';
 
 export function sendsHeartbeats(seed: number, id: bigint): boolean {
-  return isFailoverSeed(seed) || streamOf(seed, `heartbeats ${id}`).below(4) > 0;
+  return isDrillSeed(seed) || streamOf(seed, `heartbeats ${id}`).below(4) > 0;
 }

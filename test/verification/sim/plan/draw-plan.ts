@@ -3,7 +3,7 @@
  * that no fault always masks another. Fault strengths, sizes and timeouts are random too.
  */
 import type { Random } from '../../../../server/lib/random.js';
-import { withFailover } from './draw-failover.js';
+import { withDrill } from './draw-failover.js';
 import { withMemberClocks } from './draw-member-clocks.js';
 import { withRecipes } from './draw-recipes.js';
 import { drawQuotaBytes } from './draw-quota.js';
@@ -87,7 +87,7 @@ export function drawPlan(seed: number): Plan {
     appendBytesMax: Math.floor(longTail(random, 64, 64 * 1024)),
     inflightMessagesMax: 1 + Math.floor(longTail(random, 0, 64)),
   });
-  return withFailover(withMemberClocks(plan));
+  return withDrill(withMemberClocks(plan));
 }
 
 function drawFaults(random: Random): Plan['faults'] {

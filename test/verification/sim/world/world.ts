@@ -32,7 +32,7 @@ import { DiskConditions } from './disk-conditions.js';
 import { KvEndpoint } from './kv-endpoint.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { hasSnapshotReplay } from '../plan/draw-snapshot-replay.js';
-import { isFailoverSeed } from '../plan/draw-failover.js';
+import { isDrillSeed } from '../plan/draw-failover.js';
 import { sendsHeartbeats } from '../plan/draw-heartbeats.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
@@ -349,9 +349,9 @@ export class World {
     const random = streamOf(plan.seed, 'options');
     // Virtual time does not advance within a loop iteration, so only a zero budget makes it yield after each Ready.
     const hasBudget = random.below(4) > 0;
-    /** Keeps the default limit in failover drills and half of the other runs, or draws one small enough to be reached. */
+    /** Keeps the default limit in drills and half of the other runs, or draws one small enough to be reached. */
     const small = <K extends string>(key: K, max: number): Partial<Record<K, number>> =>
-      isFailoverSeed(plan.seed) || random.below(2) === 0
+      isDrillSeed(plan.seed) || random.below(2) === 0
         ? {}
         : ({ [key]: 1 + Math.floor(longTail(random, 0, max)) } as Partial<Record<K, number>>);
     return {
