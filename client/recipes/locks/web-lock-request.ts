@@ -41,6 +41,8 @@ const REQUEST_OPTIONS: NamesOf<LockRequestOptions> = { mode: true, ifAvailable: 
 
 /** Throws a TypeError, a NotSupportedError, or the reason of a signal that is already aborted. */
 export function parseLockRequest(policy: OptionPolicy, args: readonly unknown[]): LockRequest {
+  // The standard would join the names into one, which excludes none of them.
+  if (Array.isArray(args[0])) throw new TypeError('locks.request takes one name: use client.multiLock for several');
   const name = `${args[0] as string}`;
   const [dictionary, callback] = args.length > 2 ? [args[1] ?? {}, args[2]] : [{}, args[1]];
   if (Object(dictionary) !== dictionary) throw typeError('the options of a lock must be an object', dictionary);

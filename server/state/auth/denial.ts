@@ -51,6 +51,8 @@ function needsOf(action: Action | TxnOp): readonly Need[] {
       return action.names.flatMap((name) => writing(lockKeysOf(name), false));
     case 'awaitGrant':
       return writing(lockKeysOf(action.name), false);
+    case 'readGrants':
+      return [{ right: 'read', range: isSingleKey(action) ? lockKeysOf(action.key) : action }];
     default:
       return [];
   }

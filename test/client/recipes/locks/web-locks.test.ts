@@ -209,6 +209,11 @@ describe('client.locks.request', () => {
     expect(await client.locks.request(7 as never, { tll: 1 } as object, ({ name }) => name)).toBe('7');
     expect(cluster.timeline.join()).toMatch(/locks.request ignores "tll".*must be a string, not 7/);
   });
+
+  it('rejects an array of names', async () => {
+    const { client } = await startWithClients();
+    await expect(client.locks.request(['a', 'b'] as never, noop)).rejects.toThrow('use client.multiLock');
+  });
 });
 
 describe('client.locks.query', () => {
@@ -268,7 +273,10 @@ describe('client.locks.query', () => {
     await hold(client, 'own/1');
     expect((await client.locks.query({ prefix: 'own/' })).held).toHaveLength(1);
     expect((await client.locks.query({ name: 'own/1' })).held).toHaveLength(1);
-    await expect(client.locks.query()).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+    await expect(client.locks.query()).rejects.toMatchObject({
+      code: 'PERMISSION_DENIED',
+      detail: expect.stringContaining('may not read all keys that begin with'),
+    });
   });
 
   it('times out during an outage, and rejects after close', async () => {
