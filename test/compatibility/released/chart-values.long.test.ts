@@ -48,7 +48,8 @@ async function documentedValues(release: Release, defaults: object): Promise<str
     .filter((block) => Object.keys(block).every((key) => key in defaults));
   const flags = [...text.matchAll(/--set ([^\s`]+)/g)].map(([, assignment = '']) => assignment);
   // A restore needs a live cluster. DESCRIBED has a number for the placeholder in replicaCount=COUNT.
-  const usable = flags.filter((flag) => !/^(restore\.file|replicaCount)=/.test(flag));
+  // `locks` is an alias in a parent chart.
+  const usable = flags.filter((flag) => !/^(restore\.|locks\.|replicaCount=)/.test(flag));
   return [...blocks.flatMap((block) => assignments(block)), ...usable];
 }
 

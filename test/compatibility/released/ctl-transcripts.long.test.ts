@@ -95,6 +95,15 @@ describe.runIf(needsHistory())('backward compatibility: the recorded quoratectl 
         if (file.endsWith('.txt') && file !== 'help.txt')
           transcripts.set(file.replace(/\.txt$/, ''), readTranscript(join(folder, file)));
       }
+      // The commands of `queue-jobs` were recorded in the middle of `queues`.
+      const queues = transcripts.get('queues') ?? [];
+      const at = queues.findIndex(({ command }) => command.startsWith('queues dead'));
+      transcripts.set('queues', [
+        ...queues.slice(0, at),
+        ...(transcripts.get('queue-jobs') ?? []),
+        ...queues.slice(at),
+      ]);
+      transcripts.delete('queue-jobs');
     });
 
     it('include at least 350 commands, each with a test fixture to run against', () => {

@@ -1,4 +1,4 @@
-/** `releaseOp` works at every stage of an upgrade from each release. */
+/** `releaseOp` works at every stage of an upgrade from each release that lacks it. */
 import { describe, expect, it } from 'vitest';
 import { connect, put } from '../../../client/index.js';
 import { type Cluster, withCluster } from '../../harness/cluster.js';
@@ -30,7 +30,8 @@ async function increments({ members }: Cluster): Promise<readonly number[]> {
 }
 
 describe.runIf(requirePeer('quorate') && needsHistory())('releasing a lock inside a transaction (releaseOp)', () => {
-  it.each(RELEASES)('loses no update during an upgrade from %s', { timeout }, async (release) => {
+  // Later releases have the operation.
+  it.each(RELEASES.slice(0, 3))('loses no update during an upgrade from %s', { timeout }, async (release) => {
     await withCluster({ program: 'quorate', main: await buildRelease(release) }, async (cluster) => {
       const values = [...(await increments(cluster))];
       for (const member of cluster.members) {

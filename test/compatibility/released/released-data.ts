@@ -17,7 +17,12 @@ export const releasedFile = (release: Release, name: string): string =>
   join(repository, 'test/testdata/released', release, name);
 
 /** The base peer port of each release's data. The ports are fixed, because member IDs are derived from peer URLs. */
-const PEER_PORTS: Readonly<Record<Release, number>> = { ab26b6b: 26_310, febb792a: 31_310, '66fa5c96': 31_410 };
+const PEER_PORTS: Readonly<Record<Release, number>> = {
+  ab26b6b: 26_310,
+  febb792a: 31_310,
+  '66fa5c96': 31_410,
+  '4933b45a': 31_510,
+};
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
 export async function unpackMembers(
