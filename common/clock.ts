@@ -4,8 +4,8 @@ export interface Clock {
   now(): number;
   /** Returns wall-clock time in milliseconds since the Unix epoch. It can jump, so consensus never uses it. */
   wallTime(): number;
-  /** Calls `callback` once, after at least `ms` milliseconds. */
-  setTimer(callback: () => void, ms: number): Timer;
+  /** Calls `callback` once, after at least `ms` milliseconds. With `unref`, the timer does not keep the process alive. */
+  setTimer(callback: () => void, ms: number, options?: { readonly unref?: boolean }): Timer;
   /** Calls `callback` after the work that is already queued. Requests made until then share one batch. */
   defer(callback: () => void): void;
 }
@@ -28,11 +28,13 @@ const wallTime = Date.now.bind(Date);
 export const systemTime: Omit<Clock, 'defer'> = {
   now,
   wallTime,
-  setTimer(callback, ms) {
+  setTimer(callback, ms, options) {
     let handle: NodeJS.Timeout;
     const wait = (left: number): void => {
       if (left <= TIMER_MS_MAX) handle = setTimeout(callback, Math.ceil(left));
       else handle = setTimeout(() => wait(left - TIMER_MS_MAX), TIMER_MS_MAX);
+      // The timers of a DOM emulation are numbers.
+      if (options?.unref === true) handle.unref?.();
     };
     wait(ms);
     return { cancel: () => clearTimeout(handle) };

@@ -32,6 +32,8 @@ export interface EndedLease {
 
 /** The acquire requests on one lease, each with the lock-delay that is due if the lease ends now. */
 export class LeaseLocks {
+  /** True once a request with a lock-delay has used the lease. Its grant can arrive after a revocation was sent. */
+  mayDelay = false;
   readonly #delays = new Map<string, number>();
 
   get isEmpty(): boolean {

@@ -250,7 +250,7 @@ export class Leases {
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
     checkOptions(this.#deps, 'client.lease.revoke', options, CALL_OPTIONS);
     const held = this.#held.get(id);
-    if (held !== undefined && held.locks.longestDelayMs > 0) return held.revoke(options);
+    if (held?.locks.mayDelay === true) return held.revoke(options);
     const ended = this.#revoker.find(id);
     await (ended === undefined ? this.#revoker.revokeNow(id, options) : this.#revoker.revoke(ended, options));
   }

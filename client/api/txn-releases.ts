@@ -2,7 +2,7 @@
  * Commits transactions that release locks. A cluster below feature level 6 lacks the release operation, and a cached lock
  * (`keepFor`) must stay held. Such a transaction is split: it requires the locks, and ordinary releases follow it.
  */
-import type { CallOptions } from '../calls/caller.js';
+import type { Caller, CallOptions } from '../calls/caller.js';
 import { timeLeft } from '../calls/waiting.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { isQuorateError } from '../core/quorate-error.js';
@@ -28,7 +28,7 @@ export interface Releasable {
   readonly isCacheable: boolean;
   assertHeld(): void;
   /** See `Required.onFenced`. */
-  onFenced(guards: readonly Guard[] | undefined): void;
+  onFenced(guards: readonly Guard[] | undefined, sender: Caller): void;
   /** Stops reporting the lock as held, until `endTxn`. */
   beginTxn(): void;
   /** Applies the transaction's outcome to the lock. Never rejects. `options` limit the wait for a separate release. */
@@ -47,13 +47,19 @@ export type TxnResponse = (DecodedTxn & { readonly isSplit?: true }) | undefined
 export type EncodeTxn = (txn: Branches<TxnOp>) => Request<TxnResponse>;
 
 export class TxnReleases {
+  readonly #caller: Caller;
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   /** Whether the cluster has accepted the operation. Only a restore from a backup lowers the feature level again. */
   #isSupported = false;
   #splitsUntil = -Infinity;
 
-  constructor({ clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number }) {
+  constructor({
+    caller,
+    clock,
+    timeoutMs,
+  }: { readonly caller: Caller; readonly clock: Clock; readonly timeoutMs: number }) {
+    this.#caller = caller;
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
   }
@@ -86,7 +92,7 @@ export class TxnReleases {
           ({ wire }) => wire.kind === 'fence' || wire.kind === 'claim',
         );
         const guards = hasOtherFence ? undefined : locks.flatMap((lock) => lock.guards);
-        for (const lock of locks) lock.onFenced(guards);
+        for (const lock of locks) lock.onFenced(guards, this.#caller);
       }
       throw error;
     }

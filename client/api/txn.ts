@@ -14,7 +14,7 @@ import {
   type UnknownOption,
 } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import type { CallOptions } from '../calls/caller.js';
+import type { Caller, CallOptions } from '../calls/caller.js';
 import { TTL_MS_MAX } from '../calls/expiring-writes.js';
 import type { Bytes } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange } from '../wire/key-range.js';
@@ -299,7 +299,7 @@ export interface Required {
   /** @internal */
   readonly guards: readonly Guard[];
   /** @internal Reports that one of `guards` is no longer held. Undefined: an operation may have been fenced instead. */
-  onFenced?(guards: readonly Guard[] | undefined): void;
+  onFenced?(guards: readonly Guard[] | undefined, sender: Caller): void;
 }
 
 interface Parts {
@@ -369,7 +369,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
     if (answer === undefined) {
       const owners = [...required, ...[...success, ...failure].flatMap(({ releases }) => releases ?? [])];
       const checked = owners.flatMap((owner) => owner.guards);
-      for (const owner of owners) owner.onFenced?.(checked);
+      for (const owner of owners) owner.onFenced?.(checked, this.#deps.caller);
       throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
     const { succeeded, revision, results } = answer;

@@ -124,6 +124,7 @@ const grant: Rows<Grant> = {
   whenOver: nothing,
   requestStop: nothing,
   forfeit: nothing,
+  setLocalWaiter: nothing,
   onFenced: nothing,
   handOver: async (client) => {
     const held = await grantOf(client);

@@ -1,3 +1,4 @@
+import type { Caller } from '../../calls/caller.js';
 import type { Grant, GrantState } from '../locks/grant.js';
 import { printAsJson } from '../../lib/printing.js';
 import type { Guard } from '../../wire/txn-wire.js';
@@ -53,8 +54,8 @@ export class CronRun {
     printAsJson(CronRun);
   }
   /** @internal */
-  onFenced(guards: readonly Guard[] | undefined): void {
-    this.#grant.onFenced(guards);
+  onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
+    this.#grant.onFenced(guards, sender);
   }
   /** @internal */
   get guards(): readonly Guard[] {

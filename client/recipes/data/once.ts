@@ -66,10 +66,12 @@ export async function runOnce<Result>(
   const left = timeLeft(deps.clock, options);
   const read = (until = signal): Promise<KeyValue | null> =>
     withRetries(deps, { ...left(), signal: until }, (attempt) => deps.kv.get(key, attempt));
-  let stored = (await read().catch(throwWithTimeoutReason))?.value;
+  const readBeforeStart = (until = signal): Promise<KeyValue | null> =>
+    deps.tasks.untilClosing(until, read).catch(throwWithTimeoutReason);
+  let stored = (await readBeforeStart())?.value;
   let returned: Result | undefined;
   const prepare = async (grant: Grant): Promise<void> => {
-    stored = (await withLinkedSignal([signal, grant.signal], read).catch(throwWithTimeoutReason))?.value;
+    stored = (await withLinkedSignal([signal, grant.signal], readBeforeStart))?.value;
   };
   const body = async (grant: Grant): Promise<void> => {
     if (stored !== undefined) return;

@@ -104,7 +104,7 @@ export function tryGrant(
   options: AcquireOptions,
   mayWait = false,
 ): Promise<Grant | null> {
-  const { ttl = TTL_MS, lease, lockDelay, timeout = Infinity, signal } = options;
+  const { ttl = TTL_MS, lease, lockDelay, timeout = Infinity } = options;
   checkAcquireOptions(deps, spec.target, options);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
@@ -116,14 +116,15 @@ export function tryGrant(
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
-  const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
-    const id = tracedAttempt(randomId(deps.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
-    return attemptOnce(deps, { id, spec, mayWait, options, deadlineAt, tracer }, new LockLeaseUse(use, id));
-  };
-  const grant =
-    lease === undefined
+  const grant = deps.tasks.untilClosing(options.signal, (signal) => {
+    const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
+      const id = tracedAttempt(randomId(deps.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
+      return attemptOnce(deps, { id, spec, mayWait, options, signal, deadlineAt, tracer }, new LockLeaseUse(use, id));
+    };
+    return lease === undefined
       ? underSharedLease(deps, { ttl, grace, lockDelay, nameCount: spec.names.length, timeout, signal }, attempt)
       : attempt({ lease, isRetired: false, end: () => undefined }, deps.clock.now() + timeout);
+  });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
 
@@ -154,6 +155,8 @@ interface Attempt {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
   readonly options: AcquireOptions;
+  /** Aborts with the `signal` option, and when `client.close` ends the call. */
+  readonly signal: AbortSignal;
   readonly deadlineAt: number;
   readonly tracer: GrantTracer | undefined;
 }
@@ -163,8 +166,9 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
   const { lease } = use;
   const { writes } = deps.caller;
   const { unknownOutcomes } = writes;
+  lease.locks.mayDelay ||= (options.lockDelay ?? 0) > 0;
   try {
-    const granted = await underLease(lease, options.signal, (signal) => queued(deps, attempt, lease, signal));
+    const granted = await underLease(lease, attempt.signal, (signal) => queued(deps, attempt, lease, signal));
     if (granted === undefined) {
       use.end(true);
       return null;
@@ -232,17 +236,13 @@ async function queued(
   const [name] = spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
   tracer?.waitsFor(place.holder);
-  const response = await deps.tasks
-    .untilClosing(signal, (either) =>
-      awaitEvent(
-        deps,
-        { attempt: id, name, change: place.change, until: 'granted' },
-        { signal: either, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
-      ),
-    )
-    .catch((error: unknown) => {
-      throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
-    });
+  const response = await awaitEvent(
+    deps,
+    { attempt: id, name, change: place.change, until: 'granted' },
+    { signal, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
+  ).catch((error: unknown) => {
+    throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
+  });
   if (response === undefined)
     throw new QuorateError('GRANT_LOST', { detail: 'the acquire request was removed from the queue while waiting' });
   tracer?.waitsFor(response.holder);

@@ -1,14 +1,13 @@
 import { closableIterator } from '../../api/closable-iterator.js';
 import type { Op } from '../../api/txn.js';
 import { pause } from '../../calls/waiting.js';
-import type { CallOptions } from '../../calls/caller.js';
+import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { backoffMs } from '../../core/backoff.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { Timer } from '../../lib/clock.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
@@ -17,7 +16,7 @@ import { acquireGrant, type AcquireOptions, type GrantDeps } from './acquire.js'
 import type { Grant, GrantState } from './grant.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
-import { checkStopTimeout } from '../runtime/stopping.js';
+import { afterAbort, checkStopTimeout } from '../runtime/stopping.js';
 import { startWhenHeld } from './run-under.js';
 import { enforceStopTimeout } from './stop-timeout.js';
 
@@ -121,8 +120,8 @@ export class Term {
     return this.#isStopped;
   }
   /** @internal */
-  onFenced(guards: readonly Guard[] | undefined): void {
-    this.#grant.onFenced(guards);
+  onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
+    this.#grant.onFenced(guards, sender);
   }
   /** @internal */
   get guards(): readonly Guard[] {
@@ -274,14 +273,7 @@ export class Election {
           }),
         );
       };
-      let timer: Timer | undefined;
-      const forgetLoss = onAbort(grant.signal, () => {
-        timer = clock.setTimer(overrun, stopTimeout);
-      });
-      work.then(resolve, reject).finally(() => {
-        timer?.cancel();
-        forgetLoss();
-      });
+      work.then(resolve, reject).finally(afterAbort(clock, grant.signal, stopTimeout, overrun));
     });
   }
 

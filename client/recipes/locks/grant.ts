@@ -3,7 +3,7 @@ import type { Lease } from '../../api/lease.js';
 import { withDrift } from '../../api/lease-revoker.js';
 import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
-import type { CallOptions } from '../../calls/caller.js';
+import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
@@ -67,6 +67,7 @@ export class Grant implements AsyncDisposable {
   readonly #forgetLease: (() => void) | undefined;
   readonly #watching = new LazyAbortController();
   #wanted: AbortController | undefined;
+  #hasLocalWaiter = false;
   /** The GRANT_LOST error, once the grant is lost. */
   #loss: QuorateError | undefined;
   readonly #ended = new LazyAbortController();
@@ -74,6 +75,8 @@ export class Grant implements AsyncDisposable {
   #onOver: (() => void) | undefined;
   #isReleased = false;
   #wasRemoved = false;
+  /** True if the cluster reported the lock as gone during a release. Only the release's response shows the cause. */
+  #isReportedGone = false;
   /** True if a transaction was fenced by this lock or by another of its guards. Only a release request shows which. */
   #isSuspect = false;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
@@ -118,7 +121,8 @@ export class Grant implements AsyncDisposable {
   get wantedSignal(): AbortSignal {
     if (this.#wanted !== undefined) return this.#wanted.signal;
     this.#wanted = new AbortController();
-    void this.#await('wanted').then((event) => event === 'wanted' && this.#wanted?.abort());
+    if (this.#hasLocalWaiter) this.#wanted.abort();
+    else void this.#await('wanted').then((event) => event === 'wanted' && this.#wanted?.abort());
     return this.#wanted.signal;
   }
 
@@ -207,6 +211,12 @@ export class Grant implements AsyncDisposable {
     else this.#onOver = callback;
   }
 
+  /** @internal Records whether a call waits in the queue of the mutex object, which the cluster does not know. */
+  setLocalWaiter(isWaiting: boolean): void {
+    this.#hasLocalWaiter = isWaiting;
+    if (isWaiting) this.#wanted?.abort();
+  }
+
   /** @internal Aborts `stopSignal`. */
   requestStop(reason: unknown): void {
     this.#stopping.abort(() => reason);
@@ -223,10 +233,12 @@ export class Grant implements AsyncDisposable {
   }
 
   /** @internal See `Required.onFenced`. */
-  onFenced(guards: readonly Guard[] | undefined): void {
+  onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
     // The holder's own release also fences its transactions.
     if (this.#isLeaving) return;
     this.#isSuspect = true;
+    // Another client may be connected to a cluster that never had this lock.
+    if (sender !== this.#args.deps.caller) return;
     if (guards?.every((guard) => 'name' in guard && guard.token === this.token) === true) this.#onRemoved();
   }
 
@@ -370,6 +382,7 @@ export class Grant implements AsyncDisposable {
       if (!wasHeld) this.#args.tracer?.lost();
       return wasHeld;
     } catch (error) {
+      this.#wasRemoved ||= this.#isReportedGone && isUnavailable(error);
       // The outcome of the release is unknown, so keep retrying it in the background.
       if (!isQuorateError(error, 'GRANT_NOT_FOUND')) {
         this.#isReleased = true;
@@ -389,6 +402,7 @@ export class Grant implements AsyncDisposable {
   async #watchLoss(): Promise<void> {
     while ((await this.#await('lost')) === 'lost') {
       if (!this.#isLeaving) return this.#onRemoved();
+      this.#isReportedGone = true;
       // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
       // the loop checks again whether the lock is lost.
       await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));

@@ -15,6 +15,7 @@ export class LocalAcquireQueue {
   readonly #deps: GrantDeps;
   readonly #queue: KeyedQueue;
   #calls = 0;
+  #holder: Grant | null = null;
 
   constructor(deps: GrantDeps) {
     this.#deps = deps;
@@ -37,24 +38,35 @@ export class LocalAcquireQueue {
     const { promise, resolve, reject } = createDeferred<Result>();
     const end = (): void => {
       this.#calls -= 1;
+      this.#reportWaiters();
     };
     const hold = async (): Promise<void> => {
       const grant = await acquire({ ...options, timeout: Math.max(1, deadlineAt - this.#deps.clock.now()) });
+      this.#holder = grant;
+      this.#reportWaiters();
       resolve(grant);
       if (grant === null) return end();
       await new Promise<void>((over) =>
         grant.whenOver(() => {
+          this.#holder = null;
           end();
           over();
         }),
       );
     };
     this.#calls += 1;
-    this.#queue.run(QUEUE_KEY, hold, { timeout, signal }).catch((error: Error) => {
+    const enqueue = (either: AbortSignal): Promise<void> =>
+      this.#queue.run(QUEUE_KEY, hold, { timeout, signal: either });
+    this.#deps.tasks.untilClosing(signal, enqueue).catch((error: Error) => {
       end();
       const isQueued = isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined;
       reject(isQueued ? queueTimeout(this.#deps.state()) : error);
     });
+    this.#reportWaiters();
     return promise;
+  }
+
+  #reportWaiters(): void {
+    this.#holder?.setLocalWaiter(this.#calls > 1);
   }
 }

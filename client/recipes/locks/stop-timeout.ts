@@ -22,8 +22,6 @@ export function enforceStopTimeout(
   const cancel = afterAbort(clock, grant.stopSignal, stopTimeout, () =>
     grant.forfeit(`the callback did not return within the stopTimeout of ${stopTimeout} ms`),
   );
-  // A lost lock needs no release, and the timer would keep the process alive after `client.close`.
-  onAbort(grant.signal, cancel);
   return () => {
     forgetSignal();
     cancel();

@@ -7,7 +7,7 @@ export function queueTimeout(state: ClientState): QuorateError {
   return new QuorateError('DEADLINE_EXCEEDED', {
     outcome: 'notApplied',
     detail: isHeld
-      ? 'timed out waiting for the current holder to release'
+      ? 'timed out waiting behind a holder, an earlier waiter or a lock-delay'
       : `timed out waiting for the lock while the client was ${state}`,
     timeoutReason: isHeld ? 'held' : 'unreachable',
   });
@@ -15,7 +15,8 @@ export function queueTimeout(state: ClientState): QuorateError {
 
 /** Rethrows an error of acquiring a lock. A timeout outside the lock's queue means that the cluster did not respond. */
 export function throwWithTimeoutReason(error: unknown): never {
-  if (isQuorateError(error, 'DEADLINE_EXCEEDED') && error.timeoutReason === undefined)
-    Object.assign(error, { timeoutReason: 'unreachable' });
-  throw error;
+  if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.timeoutReason !== undefined) throw error;
+  const { code, outcome, retryable, attempts, member, cause } = error;
+  const detail = error.detail || 'the cluster did not respond in time';
+  throw new QuorateError(code, { detail, outcome, retryable, attempts, member, cause, timeoutReason: 'unreachable' });
 }

@@ -1,6 +1,8 @@
 import { createDeferred } from '#common/deferred.js';
+import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
+import { isLoss } from '../runtime/under-lease.js';
 import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
 import { inCallOrder, keysOf, warnOfSelfDeadlock } from './own-locks.js';
@@ -71,7 +73,8 @@ export class WebLocks {
     );
     const { acquired, result } = await Promise.race([running, eviction.promise]).catch((cause: unknown) => {
       if (lock === undefined) options.signal?.throwIfAborted();
-      if (lock?.wasRemoved !== true) throw cause;
+      // A steal evicts the holders before it waits for their lock-delay.
+      if (lock?.wasRemoved !== true) throw steal && endsWait(cause) ? withUnknownOutcome(cause) : cause;
       const message = `the lock ${JSON.stringify(name)} was stolen, or otherwise removed in the cluster`;
       throw Object.assign(new DOMException(message, 'AbortError'), { cause });
     });
@@ -116,4 +119,9 @@ export class WebLocks {
     }
     return new Promise((start) => this.#arrived.push({ token, start }));
   }
+}
+
+/** Returns whether `error` can end a request that the cluster has accepted. */
+function endsWait(error: unknown): boolean {
+  return isQuorateError(error, 'DEADLINE_EXCEEDED') || isQuorateError(error, 'CLOSED') || isLoss(error);
 }

@@ -80,7 +80,7 @@ export class LeasePool {
     shared.idle?.cancel();
     this.#waiting += 1;
     try {
-      const ready = signal === undefined ? shared.lease : undefined;
+      const ready = signal?.aborted === true ? undefined : shared.lease;
       const lease = ready ?? (await withTimeout(this.#deps.clock, { timeout, signal }, shared.granted));
       lease.assertAlive();
       return this.#use(shared, lease, weight);

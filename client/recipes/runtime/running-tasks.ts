@@ -59,6 +59,14 @@ export class RunningTasks {
     wait: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     const callers = this.callers();
+    // Every acquire passes here, so the common case creates no AbortController.
+    if (signal === undefined && callers.length === 0) {
+      try {
+        return await wait(this.stopSignal);
+      } catch (error) {
+        throw this.stopSignal.aborted ? refusal() : error;
+      }
+    }
     const ending = new AbortController();
     const forgetSignal = onAbort(signal, () => ending.abort(signal?.reason));
     const forgetStop = onAbort(this.stopSignal, () => this.#isAnyRunning(callers) || ending.abort(refusal()));

@@ -18,7 +18,8 @@ export function checkStopTimeout(stopTimeout: unknown): void {
 export function afterAbort(clock: Clock, signal: AbortSignal, ms: number, callback: () => void): () => void {
   let timer: Timer | undefined;
   const forget = onAbort(signal, () => {
-    timer = clock.setTimer(callback, ms);
+    // A stopped callback can outlast `client.close`, and its timeout must not keep the process alive.
+    timer = clock.setTimer(callback, ms, { unref: true });
   });
   return () => {
     forget();

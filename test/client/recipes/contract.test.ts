@@ -60,13 +60,19 @@ function observe(work: () => unknown): { isSettled: boolean; error?: QuorateErro
   return seen;
 }
 
-/** Returns the timers that `client` starts from now on, for as long as they are pending. */
+/** Removes the lock of a callback, as an operator does. */
+function force(owner: Owner): Promise<unknown> {
+  const { name, token } = (owner as unknown as Fence).guards[0] as { name: Buffer; token: number };
+  return client.admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token) });
+}
+
+/** Returns the timers that `client` starts from now on, for as long as they keep the process alive. */
 function trackTimers(): ReadonlySet<unknown> {
   const pending = new Set<unknown>();
   const setTimer = client.clock.setTimer.bind(client.clock);
-  client.clock.setTimer = (callback, ms) => {
+  client.clock.setTimer = (callback, ms, options) => {
     const entry = { ms, source: String(callback) };
-    pending.add(entry);
+    if (options?.unref !== true) pending.add(entry);
     const timer = setTimer(() => (pending.delete(entry), callback()), ms);
     return { cancel: () => (pending.delete(entry), timer.cancel()) };
   };
@@ -134,11 +140,13 @@ describe.each(calls)('client.%s: %s', (_, name, prepare) => {
   it('ends when the client closes during an outage', async () => {
     const call = await startInOutage({});
     await cluster.advance(500);
-    await within(1_000, client.close({ timeout: 200 }));
+    const closing = client.close({ timeout: 500 });
+    await cluster.advance(1);
+    if (/acquire|run$|read|write|lead|once|request/i.test(name))
+      expect(call.error).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
+    await within(1_500, closing);
     await cluster.advance(1);
     expect(call.isSettled).toBe(true);
-    if (/acquire|run$|read|write|lead|once/i.test(name))
-      expect(call.error).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
   });
 
   it('has the documented default timeout during an outage', async () => {
@@ -318,6 +326,14 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
     expect([...timers]).toEqual([]);
   });
 
+  it('leaves no timer when the callback outlasts client.close', async () => {
+    const timers = trackTimers();
+    await start(never);
+    await within(1_500, client.close({ timeout: 500 }));
+    await cluster.advance(1);
+    expect([...timers]).toEqual([]);
+  });
+
   it.each(['CLOSED', 'CANCELED'])('starts no callback after a stop with %s, and ends a waiting call', async (code) => {
     const holder = await cluster.connect('holder');
     const hold = ({ stopSignal }: Owner) => aborted(stopSignal).then(() => stopSignal.throwIfAborted());
@@ -340,15 +356,34 @@ describe.each(column('run'))('client.%s, which runs a callback under a lock,', (
     expect(started).toEqual([]);
   });
 
-  // Workers have no result and no `lockDelay`.
+  const cronReports = recipe === 'cron' ? ['a notice', 'a fenced transaction'] : [];
+  it.each(cronReports)('records a run as failed after %s reported its loss', async (how) => {
+    let runs = 0;
+    await start(async (owner) => {
+      if (++runs > 1) return never();
+      await force(owner);
+      if (how === 'a notice') await aborted(owner.signal);
+      else
+        await client
+          .txn()
+          .require(owner as unknown as Fence)
+          .commit()
+          .catch(noop);
+    });
+    await cluster.advance(500);
+    expect(await client.schedules.history('x')).toMatchObject([
+      { state: 'failed', error: expect.stringContaining('GRANT_LOST') },
+    ]);
+  });
+
+  // Workers return no result and have no `lockDelay`.
   if (recipe in workerRows) return;
 
   it('does not report the success of a callback whose lock was removed just before it returned', async () => {
     let runs = 0;
     const { call } = await start(async (owner) => {
       if (++runs > 1) return never();
-      const { name, token } = (owner as unknown as Fence).guards[0] as { name: Buffer; token: number };
-      await client.admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token) });
+      await force(owner);
     });
     await cluster.advance(500);
     if (recipe === 'election') expect([runs, call.isSettled]).toEqual([2, false]);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Clock } from '../../../client/lib/clock.js';
+import { type Clock, systemClock } from '../../../client/lib/clock.js';
 
 describe.each(['server', 'client'])('systemClock.setTimer of the %s', (side) => {
   let clock: Clock;
@@ -36,4 +36,11 @@ describe.each(['server', 'client'])('systemClock.setTimer of the %s', (side) => 
     vi.advanceTimersByTime(2 ** 34);
     expect(fired).toBe(0);
   });
+});
+
+it.each([false, true])('a timer with unref: %s keeps the process alive only without that option', (unref) => {
+  const before = process.getActiveResourcesInfo().length;
+  const timer = systemClock.setTimer(() => undefined, 1_000, { unref });
+  expect(process.getActiveResourcesInfo().length - before).toBe(unref ? 0 : 1);
+  timer.cancel();
 });

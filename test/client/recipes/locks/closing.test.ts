@@ -76,7 +76,7 @@ it('client.close rejects the calls in the queue of a mutex instead of starting t
   await cluster.advance(1_000);
   running.push(other.mutex('m').run(work('c', 100)));
   await cluster.advanceUntil(Promise.all(running));
-  expect(seen.slice(2)).toEqual(['a ends', 'b CLOSED notApplied', 'c begins', 'c ends', 'other ends']);
+  expect(seen.slice(2)).toEqual(['b CLOSED notApplied', 'a ends', 'c begins', 'c ends', 'other ends']);
 });
 
 it('client.close lets the callback of an election leader finish before the next leader starts', async () => {

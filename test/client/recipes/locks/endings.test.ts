@@ -38,6 +38,27 @@ describe('an unreleased lock with a lockDelay', () => {
     expect(cluster.now - (await lostAt)).toBeGreaterThanOrEqual(lockDelay);
   });
 
+  it('is not granted without its delay if its lease is revoked by ID during the acquire', async () => {
+    const { client } = await startWithClients();
+    const lease = await client.lease.grant({ ttl: 5_000 });
+    const acquiring = client
+      .mutex('m')
+      .acquire({ lease, lockDelay })
+      .catch((error: unknown) => error);
+    await new Promise<void>((resolve) => client.clock.defer(resolve));
+    await client.lease.revoke(lease.id);
+    expect(await acquiring).toMatchObject({ code: 'LEASE_LOST' });
+  });
+
+  it('stays unavailable for the delay after client.close with releaseOnDisconnect', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await cluster.advanceUntil(client.mutex('m').acquire({ lockDelay, ttl: 5_000, releaseOnDisconnect: true }));
+    await client.close();
+    const closedAt = cluster.now;
+    await cluster.advanceUntil(other.mutex('m').acquire());
+    expect(cluster.now - closedAt).toBeGreaterThanOrEqual(lockDelay);
+  });
+
   it('does not keep the keys and other locks of a revoked lease', async () => {
     const { client, other } = await startWithClients();
     const lease = await client.lease.grant({ ttl: 5_000 });
@@ -69,6 +90,19 @@ describe('an unreleased lock with a lockDelay', () => {
     for (const name of ['idle', 'plain', 'busy']) expect(await other.mutex(name).tryAcquire(), name).not.toBeNull();
     expect(await other.mutex('reused').tryAcquire()).toBeNull();
     expect((await other.kv.list({ prefix: '' })).entries.filter(({ lease }) => lease !== undefined)).toEqual([]);
+  });
+});
+
+describe('a steal that waits for the lockDelay of the evicted holder', () => {
+  it.each(['DEADLINE_EXCEEDED', 'CLOSED', 'LEASE_LOST'])('does not report %s as notApplied', async (code) => {
+    const { cluster, client, other } = await startWithClients();
+    const evicted = await other.mutex('m').acquire({ lockDelay });
+    const lease = await client.lease.grant({ ttl: 5_000 });
+    const stealing = client.locks.request('m', { steal: true, timeout: 1_000, lease }, ignore);
+    await cluster.advanceUntil(aborted(evicted.signal));
+    if (code === 'CLOSED') void client.close();
+    if (code === 'LEASE_LOST') lease.revoke().catch(ignore);
+    expect(await errorOf(cluster, stealing)).toMatchObject({ code, outcome: 'unknown' });
   });
 });
 
@@ -122,6 +156,49 @@ describe('mutex.run whose callback catches FENCED', () => {
   });
 });
 
+describe('a lock that fences a transaction in another cluster', () => {
+  it.each(['require', 'releaseOp'])('stays held after a fenced %s, and can be released', async (way) => {
+    const { client, other } = await startWithClients();
+    const { client: foreign } = await startWithClients();
+    const lock = await client.mutex('m').acquire();
+    const txn = way === 'require' ? foreign.txn().require(lock) : foreign.txn().then(lock.releaseOp());
+    await expect(txn.commit()).rejects.toMatchObject({ code: 'FENCED' });
+    const wasHeld = await lock.release();
+    expect(await other.mutex('m').tryAcquire()).not.toBeNull();
+    expect(wasHeld).toBe(true);
+  });
+});
+
+describe('mutex.run whose release gets no response', () => {
+  it.each([0, 7_000])(
+    'succeeds if only its own release ended the lock, with an outage of %i ms',
+    async (isolateFor) => {
+      const { cluster, client, sleep } = await startWithClients();
+      const running = client.mutex('m').run(async () => {
+        await sleep(500);
+        cluster.dropNextReply(client, { isolateFor });
+        return 'done';
+      });
+      expect(await cluster.advanceUntil(running)).toBe('done');
+    },
+  );
+
+  it('rejects if a member without a quorum reports the loss meanwhile', async () => {
+    const { cluster, client, other, sleep } = await startWithClients({ members: 3 });
+    const running = client.mutex('m').run(
+      async (lock) => {
+        await sleep(500);
+        cluster.pause(client);
+        await force(other, lock);
+        for (const member of cluster.members) if (member !== cluster.leader) cluster.pause(member);
+        void sleep(10).then(() => cluster.resume(client));
+      },
+      { ttl: 30_000 },
+    );
+    expect(await errorOf(cluster, running)).toMatchObject({ code: 'GRANT_LOST', outcome: 'unknown' });
+  });
+});
+
 describe('client.once between its grant and the start of its function', () => {
   /** Calls `fault` just before the read under the lock. */
   function beforeSecondRead({ kv }: Client, fault: () => unknown): void {
@@ -164,6 +241,21 @@ describe('a closing client', () => {
     expect(await outside).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
     await busy.release();
     expect(await nested).toBe('ran');
+  });
+
+  it('rejects the calls in the queue of a mutex at once, except those of a running callback', async () => {
+    const { cluster, client, sleep } = await startWithClients();
+    const mutex = client.mutex('m', { queue: true });
+    void mutex.run(() => sleep(2_000));
+    const outside = mutex.acquire().catch((error: unknown) => error);
+    const nested = client.mutex('outer').run(() => mutex.run(() => 'ran'));
+    await cluster.advance(200);
+    void client.close();
+    expect(await cluster.advanceUntil(outside, { timeLimit: 1 })).toMatchObject({
+      code: 'CLOSED',
+      outcome: 'notApplied',
+    });
+    expect(await cluster.advanceUntil(nested)).toBe('ran');
   });
 
   it('hands back a job whose validation was still running', async () => {

@@ -203,7 +203,7 @@ describe('a mutex', () => {
     const lock = await one.mutex(name).acquire();
     // The message depends on the member having queued the request before the timeout.
     await expect(two.mutex(name).acquire({ timeout: 2_000 })).rejects.toThrow(
-      'DEADLINE_EXCEEDED: timed out waiting for the current holder to release',
+      'DEADLINE_EXCEEDED: timed out waiting behind a holder, an earlier waiter or a lock-delay',
     );
     const aborter = new AbortController();
     const waiting = codeOf(two.mutex(name).acquire({ signal: aborter.signal }));

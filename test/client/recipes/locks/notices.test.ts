@@ -2,7 +2,7 @@
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Client } from '../../../../client/index.js';
-import { aborted, startCluster, startWithClients, waitFor } from '../../fixture.js';
+import { aborted, OUTAGE_MS, startCluster, startWithClients, waitFor } from '../../fixture.js';
 import { SdkCluster } from '../../sdk-cluster.js';
 
 const MANY = 10_000;
@@ -76,6 +76,31 @@ describe('a contended acquire', () => {
     expect(await cluster.advanceUntil(waiting)).toMatchObject({ token: held.token + 1, state: 'held' });
   });
 
+  it.each(['partition', 'pause', 'stop'])('learns of its grant after a %s of its member', async (fault) => {
+    const { cluster, client, other } = await startWithClients({ members: 3 });
+    const held = await other.mutex('m').acquire();
+    const waiting = client.mutex('m').acquire();
+    await cluster.advance(2_000);
+    const { leader, members } = cluster;
+    if (fault === 'stop') await leader.stop();
+    else if (fault === 'pause') cluster.pause(leader);
+    else cluster.partition([...members.filter((member) => member !== leader), client, other]);
+    await cluster.advanceUntil(held.release());
+    expect(await cluster.advanceUntil(waiting, { timeLimit: 2_000 })).toMatchObject({ token: held.token + 1 });
+  });
+
+  it('learns of its grant after its session has expired', async () => {
+    const { cluster, client, other } = await startWithClients();
+    const held = await other.mutex('m').acquire();
+    const waiting = client.mutex('m').acquire({ ttl: 2 * OUTAGE_MS });
+    await cluster.advance(100);
+    cluster.isolate(client);
+    await cluster.advance(OUTAGE_MS);
+    await cluster.recover();
+    await held.release();
+    expect(await cluster.advanceUntil(waiting, { timeLimit: 100 })).toMatchObject({ token: held.token + 1 });
+  });
+
   it('falls back to long polls if the member cannot keep a subscription', async () => {
     const cluster = new SdkCluster(1);
     onTestFinished(() => cluster.nodes.stopAll());
@@ -129,6 +154,19 @@ describe('wantedSignal', () => {
     await cluster.advanceUntil(aborted(wantedSignal), { timeLimit: 50 });
     expect(await lock.release()).toBe(true);
     await cluster.advanceUntil(waiting);
+  });
+
+  it('aborts for a call in the queue of the same mutex object', async () => {
+    const { client } = await startWithClients();
+    const mutex = client.mutex('m', { queue: true });
+    const lock = await mutex.acquire();
+    const { wantedSignal } = lock;
+    expect(await mutex.tryAcquire()).toBeNull();
+    expect(wantedSignal.aborted).toBe(false);
+    const later = many(2, () => mutex.run((next) => next.wantedSignal.aborted));
+    expect(wantedSignal.aborted).toBe(true);
+    await lock.release();
+    expect(await Promise.all(later)).toEqual([true, false]);
   });
 
   it('does not abort when the lock is released without a waiter', async () => {

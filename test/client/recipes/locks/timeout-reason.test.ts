@@ -6,6 +6,7 @@ type Run = (timeout: number) => Promise<unknown>;
 const hold = ({ stopSignal }: { stopSignal: AbortSignal }) => aborted(stopSignal);
 
 const RECIPES: Record<string, (client: Client) => Run> = {
+  locks: (client) => (timeout) => client.locks.request('n', { timeout }, hold),
   mutex: (client) => (timeout) => client.mutex('n').run(hold, { timeout }),
   'mutex with a queue': (client) => {
     const mutex = client.mutex('n', { queue: true });
@@ -35,5 +36,6 @@ describe.each(Object.entries(RECIPES))('the timeout of %s', (_name, create) => {
     if (outageAt !== undefined) cluster.isolate(client);
     const error = await errorOf(cluster, waiting);
     expect(JSON.parse(JSON.stringify(error))).toMatchObject({ code: 'DEADLINE_EXCEEDED', timeoutReason });
+    expect(error).not.toHaveProperty('detail', '');
   });
 });

@@ -92,7 +92,9 @@ export class CallChecks implements CallEvents {
       if (isKnownLost || call.abortedMs !== undefined) this.#report('success', `${id} succeeds after a known loss`);
       return;
     }
-    if (isQuorateError(error) && (error.outcome === 'notApplied') !== (grant === undefined))
+    // A steal can evict the holders before its callback starts.
+    const mayHaveEvicted = call.form === 'steal' && grant === undefined;
+    if (isQuorateError(error) && !mayHaveEvicted && (error.outcome === 'notApplied') !== (grant === undefined))
       this.#report('outcome', `${id} rejects with the wrong outcome ${error.outcome}: ${error.message}`);
     // A call that has not started queues again after a loss, unless the lease is the application's.
     const mayFail = grant === undefined ? options.lease !== undefined : this.#mayHaveLost(id);

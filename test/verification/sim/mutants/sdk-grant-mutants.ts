@@ -222,9 +222,9 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ELECTION,
-        find: '        timer = clock.setTimer(overrun, stopTimeout);\n',
+        find: 'afterAbort(clock, grant.signal, stopTimeout, overrun)',
         replace:
-          '        if (stopTimeout > 0) reject(grant.signal.reason);\n        else timer = clock.setTimer(overrun, stopTimeout);\n',
+          'stopTimeout > 0 ? onAbort(grant.signal, () => reject(grant.signal.reason)) : afterAbort(clock, grant.signal, 0, overrun)',
       },
     ],
   },
