@@ -27,8 +27,6 @@ export interface Load {
   readonly name: string;
   /** The programs that can run this load. */
   readonly programs: readonly Contender['target']['program'][];
-  /** Set if the load uses an API that another checkout of Quorate may lack. */
-  readonly skipsBaseline?: boolean;
   /** The lowest ratios that are expected, by column title, such as `rocksdb / etcd`. */
   readonly targets?: Readonly<Record<string, number>> | undefined;
   start(contender: Contender): Promise<Run>;
@@ -56,9 +54,7 @@ export async function compare(
 ): Promise<void> {
   const rows = [];
   for (const load of loads) {
-    const able = contenders
-      .filter(({ target }) => load.programs.includes(target.program))
-      .filter(({ target, isSubject }) => load.skipsBaseline !== true || isSubject || target.program !== 'quorate');
+    const able = contenders.filter(({ target }) => load.programs.includes(target.program));
     const results = await measure(able, load, schedule);
     console.log(`\n${detailsOf(load, results)}`);
     rows.push({ load, ratios: ratiosOf(results) });

@@ -4,7 +4,7 @@ import { percentile } from '../../integration/e2e/figures.js';
 import { ClientLoad, machineMs, type Work } from './client-load.js';
 import type { Load } from './compare.js';
 import type { Contender } from './contender.js';
-import { invalidResult } from './lineup.js';
+import { ENGINES, invalidResult } from './lineup.js';
 
 const CRASHES = 5;
 const CRASH_TTL_SECONDS = 2;
@@ -12,6 +12,8 @@ const CRASH_WORK: Work = { operation: 'lock', clients: 20, callers: 1 };
 /** Minimum time before holders are killed. Each crash adds an offset, to cover the keepalive interval (TTL / 3). */
 const CRASH_AFTER_MS = 1_500;
 const LATE_MS_MAX = 500;
+/** No load may be more than 10 % slower than with the server and the SDK of `--baseline`. */
+const BASELINE_TARGETS = Object.fromEntries(ENGINES.map((engine) => [`${engine} / baseline ${engine}`, 0.9]));
 
 const PLAIN_LOADS: readonly Load[] = [
   lockLoad('1 client, 64 locks', { operation: 'lock', clients: 1, callers: 64 }, 5),
@@ -25,7 +27,7 @@ const PLAIN_LOADS: readonly Load[] = [
 export const LOCK_LOADS: Readonly<Record<string, readonly Load[]>> = {
   plain: PLAIN_LOADS,
   guarded: [counterLoad('counter, separate release', 'increment, then release')],
-  'release-op': [{ ...counterLoad('counter, releaseOp', 'increment'), skipsBaseline: true }],
+  'release-op': [counterLoad('counter, releaseOp', 'increment')],
 };
 
 /** 32 clients increment one counter under one lock. */
@@ -38,7 +40,7 @@ function lockLoad(name: string, work: Work, leastRatio?: number): Load {
   return {
     name,
     programs: ['quorate', 'etcd', 'zookeeper', 'redis'],
-    targets: leastRatio === undefined ? undefined : { 'rocksdb / etcd': leastRatio },
+    targets: { ...BASELINE_TARGETS, ...(leastRatio !== undefined && { 'rocksdb / etcd': leastRatio }) },
     start: ({ target }) => ClientLoad.start(target, work),
   };
 }

@@ -1,7 +1,7 @@
 /**
  * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
- * npm run bench -- lock [--seconds 0.5] [--rounds 5] [--part plain,guarded,release-op] [SYSTEMS]
+ * npm run bench -- lock [--seconds 0.5] [--rounds 5] [--part plain,guarded,release-op,handover] [SYSTEMS]
  * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
@@ -54,6 +54,7 @@ import { runGaps } from './failures/gaps.js';
 import { runIdle } from './failures/idle.js';
 import { enterNamespaces } from './failures/network.js';
 import { ROUTE_NAMES, type Selection, subjectsOf } from './failures/selection.js';
+import { handoverReport } from './handover.js';
 import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
@@ -104,8 +105,14 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
   unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
   lock() {
-    const loads = chosen('part', values.part, Object.keys(LOCK_LOADS)).flatMap((part) => LOCK_LOADS[part] ?? []);
-    return compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], loads, schedule(0.5, 5));
+    const parts = chosen('part', values.part, [...Object.keys(LOCK_LOADS), 'handover']);
+    const loads = parts.flatMap((part) => LOCK_LOADS[part] ?? []);
+    const times = schedule(0.5, 5);
+    return withSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], async (contenders) => {
+      await compare(contenders, loads, times);
+      if (!parts.includes('handover')) return;
+      for (const one of contenders) if (one.isSubject) console.log(await handoverReport(one, times));
+    });
   },
   async failover() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd', 'zookeeper']));
@@ -206,11 +213,18 @@ if (getPriority() === 0) setPriority(1);
 process.env['PATH'] = `${newerEtcdFolder}${delimiter}${process.env['PATH']}`;
 await benchmark();
 
-async function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
+function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
+  return withSystems(known, (contenders) => compare(contenders, loads, times));
+}
+
+async function withSystems(
+  known: readonly System[],
+  use: (contenders: readonly Contender[]) => Promise<void>,
+): Promise<void> {
   const systems = withEtcdInstalled(chosen('only', values.only, known));
   const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
   await withContenders(startersOf({ systems, baseline, nodeArgs }), (contenders) =>
-    withBusyProcesses(busy, () => compare(contenders, loads, times)),
+    withBusyProcesses(busy, () => use(contenders)),
   );
 }
 
