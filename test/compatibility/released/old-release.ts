@@ -4,6 +4,8 @@
  */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -53,8 +55,20 @@ export async function buildRelease(commit: Release): Promise<string> {
 export async function releasedSdk(commit: Release): Promise<typeof Sdk> {
   const client = resolve(await buildRelease(commit), '../../../client');
   await cacheFolder(join(client, 'dist'), async (folder) => {
-    const output = ['--outDir', folder, '--tsBuildInfoFile', join(folder, '.tsbuildinfo')];
-    await run(join(repository, 'node_modules/.bin/tsc'), ['-p', client, '--noCheck', ...output]);
+    const compile = (project: string, outDir: string): Promise<unknown> => {
+      const output = ['--outDir', outDir, '--tsBuildInfoFile', join(outDir, '.tsbuildinfo')];
+      return run(join(repository, 'node_modules/.bin/tsc'), ['-p', project, '--noCheck', ...output]);
+    };
+    const common = join(client, '../common/tsconfig.client.json');
+    if (existsSync(common)) {
+      await compile(common, join(folder, 'common'));
+      // Under Vitest's condition `quorate-source`, the release's own mapping leads to a workspace that is not installed.
+      await writeFile(
+        join(folder, 'package.json'),
+        JSON.stringify({ type: 'module', imports: { '#common/*': './common/*' } }),
+      );
+    }
+    await compile(client, folder);
   });
   return (await import(join(client, 'dist/index.js'))) as typeof Sdk;
 }

@@ -1,0 +1,193 @@
+/** A client of 0.3.0 and a current client share locks, barriers and schedules, on members of either release. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect, type CronRun, put } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { createDeferred } from '../../../common/deferred.js';
+import { aborted, never } from '../../client/fixture.js';
+import { runCtl } from '../../ctl/fake-host.js';
+import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
+import { requirePeer } from '../../harness/etcd.js';
+import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
+
+type Version = '0.3.0' | 'current';
+
+const RELEASE = '4933b45a';
+const PATIENT = { timeout: 60_000 };
+const BUILD_MS = 600_000;
+const CART = Array.from({ length: 17 }, (_, index) => `item-${index}`);
+const PAIRS = [
+  ['0.3.0', 'current'],
+  ['current', '0.3.0'],
+] as const;
+
+let endpoint: string;
+const clients: Client[] = [];
+
+/** Starts one member for the tests of the enclosing suite. */
+function useMember(version: Version | 'etcd'): void {
+  let cluster: Cluster | undefined;
+  beforeAll(async () => {
+    await releasedSdk(RELEASE);
+    const options: ClusterOptions = { program: version === 'etcd' ? 'etcd' : 'quorate', size: 1 };
+    cluster = await Cluster.start({
+      ...options,
+      ...(version === '0.3.0' && { main: await buildRelease(RELEASE) }),
+    });
+    endpoint = (await cluster.untilSettled()).leader.spec.endpoint;
+  }, BUILD_MS);
+  afterAll(async () => {
+    await Promise.all(clients.splice(0).map((client) => client.close()));
+    await cluster?.end();
+  });
+}
+
+async function open(version: Version): Promise<Client> {
+  const sdk = version === 'current' ? { connect } : await releasedSdk(RELEASE);
+  const client = await sdk.connect(endpoint, { ...PATIENT, logger: silentLogger });
+  clients.push(client);
+  return client;
+}
+
+/** Passes a barrier with each group of clients. No group leaves before its clients close. */
+async function passAbandonedBarrier(): Promise<void> {
+  const enter = (client: Client): Promise<unknown> => client.barrier('b').enter({ count: 2, ...PATIENT });
+  const { kv } = await open('current');
+  for (const [one, other] of [['0.3.0', '0.3.0'], PAIRS[1], ['current', 'current']] as const) {
+    const [first, second] = [await open(one), await open(other)];
+    const entered = enter(first);
+    await expect.poll(() => kv.count({ prefix: 'barrier/b/member/' }), PATIENT).toBe(1);
+    await Promise.all([entered, enter(second)]);
+    await Promise.all([first.close(), second.close()]);
+    await expect.poll(() => kv.count({ prefix: 'barrier/b/' }), PATIENT).toBe(1);
+  }
+}
+
+describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.3.0', 'current'] as const)(
+  'on a %s member',
+  (member) => {
+    useMember(member);
+
+    it('old and new clients lose no update under a contended lock', async () => {
+      const both = [await open('0.3.0'), await open('current')];
+      const read = async (client: Client): Promise<number> => Number((await client.kv.get('count'))?.text() ?? 0);
+      const increment = (client: Client): Promise<unknown> =>
+        client.mutex('count').run(async (lock) => {
+          await client
+            .txn()
+            .require(lock)
+            .then(put('count', String((await read(client)) + 1)))
+            .commit();
+        });
+      await Promise.all(Array.from({ length: 20 }, () => both.map(increment)).flat());
+      expect(await Promise.all(both.map(read))).toEqual([40, 40]);
+    });
+
+    it.each(PAIRS)('a forced release reaches a %s holder and a %s waiter', async (holder, waiter) => {
+      const held = await (await open(holder)).mutex('forced').acquire();
+      const lost = aborted(held.signal);
+      const next = (await open(waiter)).mutex('forced').run(({ token }) => token);
+      const environment = { QUORATE_ENDPOINTS: endpoint };
+      expect(await runCtl(['locks', 'force', 'forced', '--token', String(held.token)], { environment })).toMatchObject({
+        code: 0,
+      });
+      await lost;
+      expect(held.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
+      expect(await next).toBeGreaterThan(held.token);
+    });
+
+    it.each(PAIRS)('a %s client gives up a lock with keepFor for a %s waiter', async (holder, waiter) => {
+      const kept = await (await open(holder)).mutex('kept', { keepFor: 600_000 }).run(({ token }) => token);
+      expect(await (await open(waiter)).mutex('kept').run(({ token }) => token, PATIENT)).toBeGreaterThan(kept);
+    });
+
+    it('the lockDelay applies when a current client closes beside its running callback', async () => {
+      const [holder, waiter] = [await open('current'), await open('0.3.0')];
+      const [ttl, lockDelay] = [3_000, 4_000];
+      const started = createDeferred<void>();
+      const work = (): Promise<never> => {
+        started.resolve();
+        return never();
+      };
+      holder.mutex('delayed').run(work, { ttl, lockDelay }).catch(started.reject);
+      await started.promise;
+      const closedAt = performance.now();
+      await holder.close({ timeout: 200 });
+      // This is a lower bound, which a slow machine cannot violate.
+      expect(await waiter.mutex('delayed').run(() => performance.now() - closedAt)).toBeGreaterThanOrEqual(lockDelay);
+    });
+
+    it('client.locks sees and waits for the mutex of a 0.3.0 client, and learns that it waits', async () => {
+      const [old, { locks }] = [await open('0.3.0'), await open('current')];
+      const held = await old.mutex('web').acquire();
+      expect(await locks.request('web', { ifAvailable: true }, (lock) => lock)).toBeNull();
+      const granted = locks.request('web', async (lock) => {
+        await aborted(lock.wantedSignal);
+        return lock.token;
+      });
+      const one = [{ name: 'web', mode: 'exclusive' }];
+      await expect.poll(() => locks.query({ name: 'web' })).toMatchObject({ held: one, pending: one });
+      await held.release();
+      expect(await old.mutex('web').run(({ token }) => token)).toBeGreaterThan(await granted);
+    });
+
+    it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
+  },
+);
+
+describe.runIf(requirePeer('etcd') && needsHistory())('on etcd', () => {
+  useMember('etcd');
+  it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
+});
+
+describe.runIf(requirePeer('quorate') && needsHistory())('only on a current member', () => {
+  useMember('current');
+
+  it('a steal and a multiLock of 17 names exclude a 0.3.0 client', async () => {
+    const [old, current] = [await open('0.3.0'), await open('current')];
+    const held = await old.mutex('stolen').acquire();
+    await current.locks.request('stolen', { steal: true }, () => aborted(held.signal));
+    expect(held.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
+    await current.multiLock(CART).acquire();
+    expect(await old.mutex('item-16').tryAcquire()).toBeNull();
+  });
+});
+
+describe.runIf(requirePeer('quorate') && needsHistory())('before the members are upgraded', () => {
+  useMember('0.3.0');
+
+  it('a steal and a multiLock of 17 names fail with a clear error, and change nothing', async () => {
+    const [old, current] = [await open('0.3.0'), await open('current')];
+    const held = await old.mutex('stolen').acquire();
+    const errors = [
+      await current.locks.request('stolen', { steal: true }, () => 'granted').catch(String),
+      await current.multiLock(CART).acquire().catch(String),
+    ];
+    expect(errors).toEqual([
+      expect.stringMatching(/UNSUPPORTED: steal needs release 0.4.0/),
+      expect.stringMatching(/17 names, at most 16/),
+    ]);
+    expect(await held.release()).toBe(true);
+    expect(await current.multiLock(CART.slice(1)).run(() => 'granted')).toBe('granted');
+  });
+
+  it.each(PAIRS)('a cron catch-up passes from a %s instance to a %s instance', async (from, to) => {
+    const [first, second] = [await open(from), await open(to)];
+    const options = { rule: '0 0 1 1 *', timezone: 'UTC', missed: { all: 3 } };
+    // The schedule was registered long ago, and has missed every run.
+    const since = '2000-01-01T00:00:00.000Z';
+    await first.kv.put(`cron/${from}/spec`, JSON.stringify({ ...options, since }));
+    await first.kv.put(`cron/${from}/last`, `${since} {"claim":"gone"}`);
+    const runs: CronRun[] = [];
+    await first.cron(from, options, (run) => {
+      runs.push(run);
+      // An instance of 0.3.0 leaves runs to its successor only if its job outlasts `close`.
+      return from === 'current' ? aborted(run.stopSignal) : never();
+    });
+    await expect.poll(() => runs.length, PATIENT).toBe(1);
+    await first.close(from === 'current' ? PATIENT : { timeout: 500 });
+    expect(runs).toHaveLength(1);
+    await second.cron(from, options, (run) => runs.push(run));
+    await expect.poll(() => runs.map(({ attempt }) => attempt), PATIENT).toEqual([1, 1, 1]);
+    expect(new Set(runs.map(({ scheduledAt }) => scheduledAt.getTime())).size).toBe(3);
+  });
+});
