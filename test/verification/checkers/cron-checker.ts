@@ -78,7 +78,7 @@ function checkClaim(claim: CronClaim, history: CronHistory, context: CronContext
 /** Returns whether the previous claim never started this attempt: it returned it, or had it behind an unfinished slot. */
 function isUntouched(each: CronAttempt, claim: CronClaim, history: CronHistory): boolean {
   const { id, attempts = [] } = claimBefore(each, claim, history) ?? {};
-  const ends = history.ends.filter((end) => end.claim === id && end.at <= claim.at);
+  const ends = history.ends.filter((end) => end.claim === id && end.revision < claim.revision);
   if (ends.some((end) => isSame(end, each) && end.state === 'returned')) return true;
   const place = attempts.findIndex((one) => isSame(one, each));
   return attempts.slice(0, Math.max(0, place)).some((one) => !ends.some((end) => isSame(end, one)));
@@ -117,7 +117,7 @@ function wrongRetry({ slot, attempt }: CronAttempt, claim: CronClaim, history: C
   const first = { slot, attempt: attempt - 1 };
   const before = claimBefore(first, claim, history);
   const isNext = before?.attempts.some((one) => isSame(one, first)) === true;
-  const end = ends.find((one) => one.claim === before?.id && isSame(one, first) && one.at <= claim.at);
+  const end = ends.find((one) => one.claim === before?.id && isSame(one, first) && one.revision < claim.revision);
   return [
     ...(attempt > 1 + claim.spec.retries ? [`only ${claim.spec.retries} retries`] : []),
     ...(isNext ? [] : ['the attempt before it is not the newest claim']),

@@ -51,6 +51,7 @@ export interface CronEnd extends CronAttempt {
   /** The recorded state, or `returned` if the instance gave the attempt up without starting it. */
   readonly state: string;
   readonly at: number;
+  readonly revision: number;
 }
 
 export interface CronRegistration {
@@ -94,7 +95,7 @@ export function cronHistoryFrom(schedule: string, writes: readonly CronWrite[]):
       key.startsWith('runs/') && value !== undefined ? [run(key, value)] : [],
     );
     if (text === undefined || spec === undefined) {
-      ends.push(...runs.map((each) => ({ ...each, at })));
+      ends.push(...runs.map((each) => ({ ...each, at, revision })));
       continue;
     }
     const newest = Date.parse(text.slice(0, SLOT_LENGTH));
@@ -165,7 +166,7 @@ function* byRevision(writes: readonly CronWrite[]): Generator<readonly [CronWrit
   if (group !== undefined) yield group;
 }
 
-function run(key: string, value: string): Omit<CronEnd, 'at'> & { readonly by: string } {
+function run(key: string, value: string): Omit<CronEnd, 'at' | 'revision'> & { readonly by: string } {
   const record = JSON.parse(value) as { claim: string; attempt: number; pending?: number; state: string; by: string };
   const returned = record.pending !== undefined && { state: 'returned', attempt: record.pending };
   return { ...record, ...returned, slot: Date.parse(key.slice('runs/'.length)) };

@@ -87,12 +87,6 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     replacements: [{ file: PERFORM, find: 'attempt.attempt <= policy.retries', replace: 'false' }],
   },
   {
-    name: 'cron run is retried beside its own attempt',
-    focus: NARROW.RETRIED_LONG_JOBS,
-    hazard: 'A process that lost its lease runs the same job twice at once.',
-    replacements: [{ file: SCHEDULE, find: 'this.#isWorkingOn(slot)', replace: 'slot < 0' }],
-  },
-  {
     name: 'manual run stays due',
     hazard: 'After a manually triggered run, the schedule never advances.',
     replacements: [

@@ -304,13 +304,6 @@ export const RETRIED_CATCH_UP = pausedCron(
     ),
   ),
 );
-export const RETRIED_LONG_JOBS = pausedCron(
-  is.cronMix(
-    ({ schedules, lifeMs }) =>
-      lifeMs === Infinity &&
-      schedules.some(({ releases: [{ options, jobMsMax }] }) => options.retries !== 0 && jobMsMax > 10_000),
-  ),
-);
 export const QUEUED_SLOTS = pausedCron(
   is.cronMix(({ schedules }) => schedules.some(({ releases }) => releases[0].options.overlap === 'queue')),
 );

@@ -23,6 +23,8 @@ export interface CronArgs {
 export type DeathAtWork = 'begins' | 'ends';
 
 const QUIET_JOB_MS = 200;
+/** How much longer a job takes after it has lost its lock, so that its process is back in time to retry the run. */
+const CLEANUP_MS = 15_000;
 /** The crash is delayed by up to this much, so that it can fall before or after the requests sent at that point. */
 const DEATH_MS_MAX = 10;
 
@@ -112,6 +114,7 @@ export class CronProcess {
     deps.held.track(holding);
     this.#mayDie('begins');
     await this.#work(longTail(this.#random, 0, jobMsMax));
+    if (run.state === 'lost') await this.#work(CLEANUP_MS);
     deps.held.check(holding);
     this.#mayDie('ends');
     holding.isBusy = false;
