@@ -113,7 +113,7 @@ export class Barrier {
     });
   }
 
-  /** Deletes the participant's key, retrying through an outage, because a lock may keep the shared lease alive. */
+  /** Deletes the participant's key, retrying through an outage, because others may keep the shared lease alive. */
   async #withdraw(own: string, use: LeaseUse): Promise<void> {
     const retrying = { signal: use.lease.signal, retryIf: isUnavailableOrBusy };
     const isGone = await commitWithRetries(this.#deps, retrying, this.#deps.txn().then(del(own))).then(

@@ -71,19 +71,19 @@ describe('a barrier', () => {
     await expect(other.barrier('x').enter({ count: 2 })).rejects.toMatchObject({ code: 'BARRIER_FULL' });
   });
 
-  it('is free after a canceled leave, even if a lock keeps the shared lease alive', async () => {
+  it('is free after a canceled leave, even if another barrier keeps the shared lease alive', async () => {
     const { cluster, client, other } = await startWithClients();
-    await client.mutex('m').acquire();
+    await client.barrier('y').enter({ count: 1 });
     const presence = await client.barrier('x').enter({ count: 1 });
     expect(await errorOf(cluster, presence.leave({ signal: AbortSignal.abort() }))).toMatchObject({ code: 'CANCELED' });
     await cluster.advance(100);
     await expect(other.barrier('x').enter({ count: 1 })).resolves.toBeDefined();
   });
 
-  it('withdraws a participant that timed out in an outage, even if a lock keeps the shared lease alive', async () => {
+  it('withdraws a participant that timed out in an outage, even if another barrier keeps the shared lease alive', async () => {
     const { cluster, client } = await startWithClients();
     const ttl = 120_000;
-    await client.mutex('m').acquire({ ttl });
+    await client.barrier('y').enter({ count: 1, ttl });
     const entering = client.barrier('x').enter({ count: 2, ttl, timeout: 2_000 });
     await cluster.advance(100);
     cluster.kill('m1');
@@ -91,6 +91,6 @@ describe('a barrier', () => {
     await cluster.advance(20_000);
     cluster.restart('m1');
     await cluster.advance(10_000);
-    expect(await client.kv.count({ prefix: 'barrier/' })).toBe(0);
+    expect(await client.kv.count({ prefix: 'barrier/x/' })).toBe(0);
   });
 });
