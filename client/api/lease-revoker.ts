@@ -89,10 +89,10 @@ export class LeaseRevoker {
     return this.#empty(lease, options);
   }
 
-  /** Revokes a lease regardless of its locks. Also resolves if the lease does not exist. */
-  async revokeNow(id: LeaseId, options: CallOptions): Promise<void> {
+  /** Revokes a lease at once, with `forced` if it is another client's. Also resolves if the lease does not exist. */
+  async revokeNow(id: LeaseId, options: CallOptions, forced?: true): Promise<void> {
     try {
-      await this.#deps.caller.call(leaseRevoke(id), options);
+      await this.#deps.caller.call(leaseRevoke(id, forced), options);
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
     }

@@ -252,7 +252,7 @@ export class Leases {
     const held = this.#held.get(id);
     if (held?.locks.mayDelay === true) return held.revoke(options);
     const ended = this.#revoker.find(id);
-    await (ended === undefined ? this.#revoker.revokeNow(id, options) : this.#revoker.revoke(ended, options));
+    await (ended === undefined ? this.#revoker.revokeNow(id, options, true) : this.#revoker.revoke(ended, options));
   }
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */

@@ -41,12 +41,14 @@ export function leaseGrant(ttlMs: number, id?: LeaseId): Request<Granted> {
   };
 }
 
-export function leaseRevoke(id: LeaseId): Request<{ readonly revision: Revision }> {
+/** With `forced`, the cluster applies the lock-delays of the lease's holders, unless it has an older member. */
+export function leaseRevoke(id: LeaseId, forced?: true): Request<{ readonly revision: Revision }> {
   return {
     kind: 'leaseRevoke',
     isWrite: true,
-    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id) }).finish()),
+    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced }).finish()),
     decode: readPut,
+    ...(forced && { fallback: { codes: ['UNIMPLEMENTED'], isBarrier: false, build: () => leaseRevoke(id) } }),
   };
 }
 

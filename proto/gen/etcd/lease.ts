@@ -51,6 +51,11 @@ export interface LeaseGrantResponse {
 export interface LeaseRevokeRequest {
   /** The lease ID. */
   ID: bigint;
+  /**
+   * Quorate extension for session streams: the lease belongs to another client, so the lock-delays of its holders apply.
+   * The LeaseRevoke RPC always assumes that.
+   */
+  forced?: boolean | undefined;
 }
 
 /** Confirms that the lease and its keys were deleted. */
@@ -338,7 +343,7 @@ export const LeaseGrantResponse: MessageFns<LeaseGrantResponse> = {
 };
 
 function createBaseLeaseRevokeRequest(): LeaseRevokeRequest {
-  return { ID: 0n };
+  return { ID: 0n, forced: undefined };
 }
 
 export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
@@ -348,6 +353,9 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
         throw new globalThis.Error("value provided for field message.ID of type int64 too large");
       }
       writer.uint32(8).int64(message.ID);
+    }
+    if (message.forced !== undefined) {
+      writer.uint32(8000).bool(message.forced);
     }
     return writer;
   },
@@ -373,6 +381,14 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
             message.ID = reader.int64() as bigint;
             continue;
           }
+          case 1000: {
+            if (tag !== 8000) {
+              break;
+            }
+
+            message.forced = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -391,6 +407,7 @@ export const LeaseRevokeRequest: MessageFns<LeaseRevokeRequest> = {
   fromPartial(object: DeepPartial<LeaseRevokeRequest>): LeaseRevokeRequest {
     const message = createBaseLeaseRevokeRequest();
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
+    message.forced = object.forced ?? undefined;
     return message;
   },
 };

@@ -209,6 +209,7 @@ export class SessionRequests {
       case 'leaseGrant':
         return this.#deps.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL });
       case 'leaseRevoke':
+        if (operation.value.forced === true) return this.#deps.sessions.forcedRevokeCommand(operation.value.ID);
         return { kind: 'leaseRevoke', id: operation.value.ID };
       case 'grantAcquire':
         return acquireFrom(operation.value);

@@ -1,8 +1,10 @@
 /** Tests the ways in which a lock can end, beyond the rules that `contract.test.ts` checks for every recipe. */
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
+import { FEATURES } from '../../../../server/node/options.js';
+import { SdkCluster } from '../../sdk-cluster.js';
 
 const lockDelay = 20_000;
 const ignore = (): void => undefined;
@@ -18,6 +20,7 @@ describe('an unreleased lock with a lockDelay', () => {
   const endings: Record<string, (scene: Scene) => Promise<unknown>> = {
     'client.close': ({ client }) => client.close(),
     'lease.revoke': ({ lease }) => lease.revoke(),
+    'a revocation by another client': ({ other, lease }) => other.lease.revoke(lease.id),
     'two revocations by ID': ({ client, lease }) =>
       client.lease.revoke(lease.id).then(() => client.lease.revoke(lease.id)),
     'a failed handover and client.close': ({ client, lock }) => lock.handOver('absent', {}).catch(() => client.close()),
@@ -33,9 +36,22 @@ describe('an unreleased lock with a lockDelay', () => {
     const lease = await client.lease.grant({ ttl: 5_000 });
     const lock = await client.mutex('m').acquire({ lease, lockDelay });
     const lostAt = aborted(lock.signal).then(() => cluster.now);
+    await cluster.advance(200);
     await end({ ...scene, lease, lock });
     await cluster.advanceUntil(other.mutex('m').acquire());
     expect(cluster.now - (await lostAt)).toBeGreaterThanOrEqual(lockDelay);
+  });
+
+  it('can be revoked by another client while a member runs an older release', async () => {
+    const cluster = new SdkCluster(3);
+    onTestFinished(() => cluster.nodes.stopAll());
+    cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: 6 } : FEATURES);
+    await cluster.startAll();
+    const [client, other] = [await cluster.connect(), await cluster.connect({ name: 'other' })];
+    const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
+    await cluster.run(client.mutex('m').acquire({ lease, lockDelay }));
+    await cluster.run(other.lease.revoke(lease.id));
+    expect(await cluster.run(other.lease.timeToLive(lease.id))).toMatchObject({ remainingMs: undefined });
   });
 
   it('is not granted without its delay if its lease is revoked by ID during the acquire', async () => {
