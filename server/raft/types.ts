@@ -99,8 +99,8 @@ export interface LeaderView {
   readonly applied: LogIndex;
   /** The leader receives no responses from this follower, or none from a quorum. */
   readonly isCutOff: boolean;
-  /** This follower's disk stays much slower than those of a majority. */
-  readonly hasSlowDisk: boolean;
+  /** This follower's disk or event loop stays much slower than those of a majority. */
+  readonly isSlow: boolean;
 }
 
 export interface HeartbeatResponse extends Envelope {
@@ -113,8 +113,8 @@ export interface HeartbeatResponse extends Envelope {
 export interface Delays {
   /** About the longest recent disk sync or event loop stall. */
   readonly peakMs: number;
-  /** The mean duration of a sync while the disk stays slow, otherwise 0. */
-  readonly slowSyncMs: number;
+  /** The mean duration of a sync or stall while the disk or event loop stays slow, otherwise 0. */
+  readonly sustainedMs: number;
 }
 
 /**

@@ -49,7 +49,7 @@ export class NodeHealth {
     if (type === 'timeoutNow' && slowMembers.isTransferring) return { ...message, isSlow: true };
     if (type !== 'heartbeat') return message;
     const applied = this.#deps.raft.appliedIndex;
-    return { ...message, view: { applied, isCutOff: serving.isCutOff(to), hasSlowDisk: slowMembers.hasSlowDisk(to) } };
+    return { ...message, view: { applied, isCutOff: serving.isCutOff(to), isSlow: slowMembers.isSlow(to) } };
   }
 
   /** Observes a message that the Raft core has just processed. */

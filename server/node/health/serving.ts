@@ -150,7 +150,7 @@ export class Serving {
     // A member recovers only at half the limit, so that a lag near the limit does not make the state flap.
     const lagMsMax = this.#state === 'serving' ? this.#toleratedMs : this.#toleratedMs / 2;
     if (!this.#isRecent(this.#contactAt)) this.#set('leaderless');
-    else this.#set(!hasState || lagMs >= lagMsMax || this.#view?.hasSlowDisk === true ? 'lagging' : 'serving');
+    else this.#set(!hasState || lagMs >= lagMsMax || this.#view?.isSlow === true ? 'lagging' : 'serving');
   }
 
   #set(state: ServingState): void {

@@ -64,7 +64,8 @@ export class SlowMembers {
 
   get ownDelays(): Delays {
     const peakMs = Math.max(this.#disk.peakMs, this.#writeMs, this.#eventLoop.peakMs);
-    return { peakMs: Math.round(peakMs), slowSyncMs: Math.round(this.#disk.sustainedMs(this.#tickAt)) };
+    const sustainedMs = Math.max(this.#disk.sustainedMs(this.#tickAt), this.#eventLoop.sustainedMs(this.#tickAt));
+    return { peakMs: Math.round(peakMs), sustainedMs: Math.round(sustainedMs) };
   }
 
   /** Whether this member is transferring its leadership because it is slow. */
@@ -76,10 +77,10 @@ export class SlowMembers {
     this.#listeners.push(listener);
   }
 
-  /** Leader only: whether the disk of `peer` stays much slower than a majority. */
-  hasSlowDisk(peer: NodeId): boolean {
-    const syncMs = this.#reports.get(peer)?.slowSyncMs ?? 0;
-    return syncMs > 0 && this.#fasterMajority(peer, syncMs).length > 0;
+  /** Leader only: whether the disk or event loop of `peer` stays much slower than a majority. */
+  isSlow(peer: NodeId): boolean {
+    const delayMs = this.#reports.get(peer)?.sustainedMs ?? 0;
+    return delayMs > 0 && this.#fasterMajority(peer, delayMs).length > 0;
   }
 
   /** Leader only: whether `peer` recently had a slow sync or a stall. */

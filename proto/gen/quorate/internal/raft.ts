@@ -186,8 +186,8 @@ export interface LeaderView {
   applied: bigint;
   /** True if the leader receives no responses from this follower, or none from a quorum. */
   isCutOff: boolean;
-  /** True if this follower's disk stays much slower than those of a majority. */
-  hasSlowDisk: boolean;
+  /** True if this follower's disk or event loop stays much slower than those of a majority. */
+  isSlow: boolean;
 }
 
 /** Acknowledges a heartbeat, which confirms the leader for the reads up to `read_token`. */
@@ -202,8 +202,8 @@ export interface HeartbeatResponse {
 export interface Delays {
   /** About the longest recent disk sync or event loop stall, in milliseconds. */
   peakMs: number;
-  /** The mean duration of a sync while the disk stays slow, otherwise 0. */
-  slowSyncMs: number;
+  /** The mean duration of a sync or stall while the disk or event loop stays slow, otherwise 0. */
+  sustainedMs: number;
 }
 
 /** Announces that the receiver needs a snapshot before log replication can continue. */
@@ -1329,7 +1329,7 @@ export const Heartbeat: MessageFns<Heartbeat> = {
 };
 
 function createBaseLeaderView(): LeaderView {
-  return { applied: 0n, isCutOff: false, hasSlowDisk: false };
+  return { applied: 0n, isCutOff: false, isSlow: false };
 }
 
 export const LeaderView: MessageFns<LeaderView> = {
@@ -1343,8 +1343,8 @@ export const LeaderView: MessageFns<LeaderView> = {
     if (message.isCutOff !== false) {
       writer.uint32(16).bool(message.isCutOff);
     }
-    if (message.hasSlowDisk !== false) {
-      writer.uint32(24).bool(message.hasSlowDisk);
+    if (message.isSlow !== false) {
+      writer.uint32(24).bool(message.isSlow);
     }
     return writer;
   },
@@ -1383,7 +1383,7 @@ export const LeaderView: MessageFns<LeaderView> = {
               break;
             }
 
-            message.hasSlowDisk = reader.bool();
+            message.isSlow = reader.bool();
             continue;
           }
         }
@@ -1405,7 +1405,7 @@ export const LeaderView: MessageFns<LeaderView> = {
     const message = createBaseLeaderView();
     message.applied = (object.applied !== undefined && object.applied !== null) ? BigInt(object.applied) : 0n;
     message.isCutOff = object.isCutOff ?? false;
-    message.hasSlowDisk = object.hasSlowDisk ?? false;
+    message.isSlow = object.isSlow ?? false;
     return message;
   },
 };
@@ -1483,7 +1483,7 @@ export const HeartbeatResponse: MessageFns<HeartbeatResponse> = {
 };
 
 function createBaseDelays(): Delays {
-  return { peakMs: 0, slowSyncMs: 0 };
+  return { peakMs: 0, sustainedMs: 0 };
 }
 
 export const Delays: MessageFns<Delays> = {
@@ -1491,8 +1491,8 @@ export const Delays: MessageFns<Delays> = {
     if (message.peakMs !== 0) {
       writer.uint32(9).double(message.peakMs);
     }
-    if (message.slowSyncMs !== 0) {
-      writer.uint32(17).double(message.slowSyncMs);
+    if (message.sustainedMs !== 0) {
+      writer.uint32(17).double(message.sustainedMs);
     }
     return writer;
   },
@@ -1523,7 +1523,7 @@ export const Delays: MessageFns<Delays> = {
               break;
             }
 
-            message.slowSyncMs = reader.double();
+            message.sustainedMs = reader.double();
             continue;
           }
         }
@@ -1544,7 +1544,7 @@ export const Delays: MessageFns<Delays> = {
   fromPartial(object: DeepPartial<Delays>): Delays {
     const message = createBaseDelays();
     message.peakMs = object.peakMs ?? 0;
-    message.slowSyncMs = object.slowSyncMs ?? 0;
+    message.sustainedMs = object.sustainedMs ?? 0;
     return message;
   },
 };

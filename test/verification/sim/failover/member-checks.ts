@@ -44,6 +44,8 @@ export class MemberChecks {
     if (this.#world.leader === this.#bad) this.#report('handover', 'the bad member still leads');
     if ((hasBadDisk || kind.endsWith('cut')) && this.#bad.running?.kv.isReady === true)
       this.#report('ready', 'the bad member is still ready');
+    if (kind === 'slow event loop' && this.#bad.running?.kv.servingState === 'serving')
+      this.#report('serving', 'the bad member still reports that it is serving');
     if (hasBadDisk && this.#hasEtcdWatch) this.#report('etcd-watch', 'the bad member has not ended its watch streams');
   }
 

@@ -45,7 +45,13 @@ export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
     name: 'health: follower ignores its slow disk',
     focus: failoverWith('slow disk', 'follower'),
     hazard: 'A follower that delays every event stays ready.',
-    replacements: [{ file: SERVING, find: ' || this.#view?.hasSlowDisk === true', replace: '' }],
+    replacements: [{ file: SERVING, find: ' || this.#view?.isSlow === true', replace: '' }],
+  },
+  {
+    name: 'health: follower ignores its slow event loop',
+    focus: failoverWith('slow event loop', 'follower'),
+    hazard: 'Clients stay with a follower that delays their events by seconds.',
+    replacements: [{ file: SLOW, find: ', this.#eventLoop.sustainedMs(this.#tickAt)', replace: '' }],
   },
   {
     name: 'health: election makes members unready',
