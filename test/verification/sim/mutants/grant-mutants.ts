@@ -49,6 +49,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reserved tokens issued again',
+    focus: SDK_GRANTS,
     hazard: 'The next holder gets a token from the range reserved for the previous holder.',
     replacements: [{ file: TABLE, find: 'lastToken: token + next.tokens - 1 };', replace: 'lastToken: token };' }],
   },
