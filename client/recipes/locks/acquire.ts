@@ -168,7 +168,8 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
   const { unknownOutcomes } = writes;
   lease.locks.mayDelay ||= (options.lockDelay ?? 0) > 0;
   try {
-    const granted = await underLease(lease, attempt.signal, (signal) => queued(deps, attempt, lease, signal));
+    const either = attempt.signal === deps.tasks.stopSignal ? deps.tasks.stopSignalOr(lease.signal) : undefined;
+    const granted = await underLease(lease, attempt.signal, (signal) => queued(deps, attempt, lease, signal), either);
     if (granted === undefined) {
       use.end(true);
       return null;

@@ -32,11 +32,29 @@ export class RunningTasks {
   /** The running tasks that have `isCurrent`. */
   readonly #external = new Set<Task>();
   readonly #stopping = new AbortController();
+  readonly #linked = new WeakMap<AbortSignal, AbortSignal>();
   #changed: Deferred<void> | undefined;
 
   /** Aborts when the client starts closing. */
   get stopSignal(): AbortSignal {
     return this.#stopping.signal;
+  }
+
+  /**
+   * Returns a signal that aborts with `stopSignal` or with the signal of a lease. All calls on the lease share it,
+   * because an AbortController for each would add half to the client's CPU time for a lock.
+   */
+  stopSignalOr(ending: AbortSignal): AbortSignal {
+    const known = this.#linked.get(ending);
+    if (known !== undefined) return known;
+    const either = new AbortController();
+    const forgetStop = onAbort(this.stopSignal, () => either.abort(this.stopSignal.reason));
+    onAbort(ending, () => {
+      forgetStop();
+      either.abort(ending.reason);
+    });
+    this.#linked.set(ending, either.signal);
+    return either.signal;
   }
 
   /** Throws CLOSED once the client is closing. */

@@ -7,14 +7,18 @@ import { isQuorateError } from '../../core/quorate-error.js';
 import type { LeaseKind, LeasePool, LeaseUse } from './lease-pool.js';
 import type { RetryDeps } from './retry.js';
 
-/** Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. */
+/**
+ * Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. A caller
+ * that already has such a signal passes it as `either`.
+ */
 export async function underLease<Result>(
   { signal: ending }: Pick<Lease, 'signal'>,
   signal: AbortSignal | undefined,
   work: (signal: AbortSignal) => Promise<Result>,
+  either = signal === undefined ? ending : undefined,
 ): Promise<Result> {
   try {
-    return await (signal === undefined ? work(ending) : withLinkedSignal([signal, ending], work));
+    return await (either === undefined ? withLinkedSignal([signal, ending], work) : work(either));
   } catch (error) {
     if (ending.aborted && signal?.aborted !== true) throw ending.reason;
     throw error;

@@ -90,6 +90,8 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'Exchange: LeaseBinding.epoch': NEEDS_KEEPALIVE,
   'StuckRequest.feed': NEEDS_MONITOR,
   'RevisionAgesRequest.revisions': NEEDS_MONITOR,
+  'GrantAcquireRequest.subscribe': 'It needs a session and a held lock: see notices.test.ts in test/client.',
+  'LeaseRevoke: LeaseRevokeRequest.forced': 'Outside a session, every revocation is forced.',
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
 };
 
