@@ -54,7 +54,7 @@ describe.runIf(requirePeer('quorate'))('quoratectl', () => {
     expect(await raw('elections show shop/election/boss')).toMatchObject({ code: 0, output: 'ann\n' });
     expect((await ctl('locks', 'show', 'shop/mutex/stock')).output).toContain('1 waiter');
     for (const line of ['locks ls --namespace hidden/', 'locks show hidden/mutex/stock', 'locks show stock'])
-      expect((await raw(line)).errors, line).toContain('lacks permission');
+      expect((await raw(line)).errors, line).toContain('permission denied');
   });
 
   it('shows a user with one prefix their lease, and an empty list instead of a permission error', async () => {

@@ -57,6 +57,7 @@ interface MethodDescriptor {
  * Quorate's extensions to etcd's messages, and their types. Field numbers start at 1000, and etcd clients skip them.
  */
 const extensions = [
+  'message etcdserverpb.LeaseRevokeRequest 1000 forced bool in _forced',
   'message etcdserverpb.LeaseKeepAliveRequest 1000 binding etcdserverpb.LeaseBinding in _binding',
   'message etcdserverpb.LeaseKeepAliveResponse 1000 binding_epoch string in _binding_epoch',
   'message etcdserverpb.LeaseBinding 1 grace_ms uint32',
