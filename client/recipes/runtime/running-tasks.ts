@@ -3,6 +3,7 @@ import { createDeferred, type Deferred } from '#common/deferred.js';
 import { CallContext } from '../../api/call-context.js';
 import { canceled } from '../../calls/waiting.js';
 import { QuorateError } from '../../core/quorate-error.js';
+import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { stopReason } from './stopping.js';
 
@@ -42,7 +43,7 @@ export class RunningTasks {
 
   /**
    * Returns a signal that aborts with `stopSignal` or with the signal of a lease. All calls on the lease share it,
-   * because an AbortController for each would add half to the client's CPU time for a lock.
+   * which saves a signal and two listeners per acquire.
    */
   stopSignalOr(ending: AbortSignal): AbortSignal {
     const known = this.#linked.get(ending);
@@ -77,7 +78,7 @@ export class RunningTasks {
     wait: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
     const callers = this.callers();
-    // Every acquire passes here, so the common case creates no AbortController.
+    // Every acquire passes here, so the common case creates no signal.
     if (signal === undefined && callers.length === 0) {
       try {
         return await wait(this.stopSignal);
@@ -85,13 +86,13 @@ export class RunningTasks {
         throw this.stopSignal.aborted ? refusal() : error;
       }
     }
-    const ending = new AbortController();
+    const ending = new CallSignal();
     const forgetSignal = onAbort(signal, () => ending.abort(signal?.reason));
     const forgetStop = onAbort(this.stopSignal, () => this.#isAnyRunning(callers) || ending.abort(refusal()));
     try {
-      return await wait(ending.signal);
+      return await wait(ending);
     } catch (error) {
-      throw ending.signal.aborted && signal?.aborted !== true ? ending.signal.reason : error;
+      throw ending.aborted && signal?.aborted !== true ? ending.reason : error;
     } finally {
       forgetSignal();
       forgetStop();
