@@ -439,15 +439,6 @@ export class Client implements AsyncDisposable {
     return this.#watches.create(range, options, reader);
   }
 
-  /**
-   * A lock that has just arrived needs no lock-delay, because its callback will not start. Its call releases it within
-   * two ticks, of which `client.locks` takes one to sort its grants.
-   */
-  async #letUnstartedLocksGo(): Promise<void> {
-    const { clock } = this.#deps;
-    for (let tick = 0; tick < 2; tick += 1) await new Promise<void>((resolve) => clock.defer(resolve));
-  }
-
   async #close(timeoutMs: number, skipped: readonly Task[]): Promise<void> {
     const { caller, clock, board, memberEnded, end } = this.#deps;
     const deadlineAt = clock.now() + timeoutMs;
@@ -457,7 +448,6 @@ export class Client implements AsyncDisposable {
     this.#watches.close('application');
     this.schedules.close();
     await waitAtMost(clock, timeoutMs, this.#tasks.stopAll(skipped));
-    if (this.lease.hasLockDelays) await this.#letUnstartedLocksGo();
     this.#watches.refuseNew();
     this.#watches.close();
     this.#pool.close();

@@ -89,10 +89,10 @@ export class LeaseRevoker {
     return this.#empty(lease, options);
   }
 
-  /** Revokes a lease at once, with `forced` if it is another client's. Also resolves if the lease does not exist. */
-  async revokeNow(id: LeaseId, options: CallOptions, forced?: true): Promise<void> {
+  /** Revokes a lease at once. Also resolves if the lease does not exist. For `onNoDelay`, see `leaseRevoke`. */
+  async revokeNow(id: LeaseId, options: CallOptions, onNoDelay?: () => void): Promise<void> {
     try {
-      await this.#deps.caller.call(leaseRevoke(id, forced), options);
+      await this.#deps.caller.call(leaseRevoke(id, onNoDelay), options);
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_NOT_FOUND')) throw error;
     }

@@ -25,6 +25,7 @@ export interface GrantOptions extends CallOptions, DisconnectOptions {
 
 /** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
 const BINDING_WAIT_MS_MAX = 1_000;
+const NO_DELAY_WARNING = 'a lease is revoked without its lock-delay, because the cluster cannot reach feature level 7';
 const UNBOUND_WARNING =
   'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
   'the member runs in this process, or it has reached its limit of such leases';
@@ -252,7 +253,8 @@ export class Leases {
     const held = this.#held.get(id);
     if (held?.locks.mayDelay === true) return held.revoke(options);
     const ended = this.#revoker.find(id);
-    await (ended === undefined ? this.#revoker.revokeNow(id, options, true) : this.#revoker.revoke(ended, options));
+    if (ended !== undefined) return this.#revoker.revoke(ended, options);
+    await this.#revoker.revokeNow(id, options, () => warnOnce(this.#deps.logger, NO_DELAY_WARNING, NO_DELAY_WARNING));
   }
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
@@ -271,11 +273,6 @@ export class Leases {
   /** @internal */
   get count(): number {
     return this.#held.size;
-  }
-
-  /** @internal Whether a lock-delay would postpone the revocation of any lease of this client. */
-  get hasLockDelays(): boolean {
-    return [...this.#held.values()].some(({ locks }) => locks.longestDelayMs > 0);
   }
 
   /** @internal Revokes all leases of this client, ignoring failures, and stops the keepalives. */

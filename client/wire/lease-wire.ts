@@ -41,14 +41,22 @@ export function leaseGrant(ttlMs: number, id?: LeaseId): Request<Granted> {
   };
 }
 
-/** With `forced`, the cluster applies the lock-delays of the lease's holders, unless it has an older member. */
-export function leaseRevoke(id: LeaseId, forced?: true): Request<{ readonly revision: Revision }> {
+/**
+ * Pass `onNoDelay` for another client's lease. The cluster then applies the lock-delays of the lease's holders. If an
+ * older member prevents that, the function is called, and the lease is revoked without them.
+ */
+export function leaseRevoke(id: LeaseId, onNoDelay?: () => void): Request<{ readonly revision: Revision }> {
+  const forced = onNoDelay && true;
+  const build = (): ReturnType<typeof leaseRevoke> => {
+    onNoDelay?.();
+    return leaseRevoke(id);
+  };
   return {
     kind: 'leaseRevoke',
     isWrite: true,
     body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced }).finish()),
     decode: readPut,
-    ...(forced && { fallback: { codes: ['UNIMPLEMENTED'], isBarrier: false, build: () => leaseRevoke(id) } }),
+    ...(forced && { fallback: { codes: ['UNIMPLEMENTED'], isBarrier: false, build } }),
   };
 }
 

@@ -8,7 +8,7 @@ import type { Random } from '../lib/random.js';
 import type { LogIndex } from '../raft/types.js';
 import { FORCED_REVOKE_LEVEL } from '../state/command-level.js';
 import { type Caller, NOBODY } from '../state/model/caller.js';
-import type { LeaseGrantCommand } from '../state/model/command.js';
+import type { LeaseGrantCommand, LeaseRevokeCommand } from '../state/model/command.js';
 import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 import type { LeaseBinding, LeaseTime } from '../node/ports.js';
@@ -80,7 +80,7 @@ export interface LeaseMemberDeps extends MemberDeps {
 }
 
 /** The part of NodeLeaseMember that the lease service calls, so that tests can substitute a fake. */
-export type LeaseMember = Omit<NodeLeaseMember, 'grantCommand'>;
+export type LeaseMember = Omit<NodeLeaseMember, 'grantCommand' | 'forcedRevokeCommand'>;
 
 export class NodeLeaseMember {
   readonly #deps: LeaseMemberDeps;
@@ -128,15 +128,22 @@ export class NodeLeaseMember {
       : this.#requests.proposeForHeader({ kind: 'leaseRevoke', id }, options);
   }
 
+  /**
+   * Builds the revocation of another client's lease, from local state. Only a lock-delay is worth raising the feature
+   * level for, because that prevents a downgrade.
+   */
+  forcedRevokeCommand(id: bigint): LeaseRevokeCommand {
+    const { level, grants } = this.#deps.node.machine;
+    const isForced = level >= FORCED_REVOKE_LEVEL || grants.hasLockDelay(id);
+    return { kind: 'leaseRevoke', id, ...(isForced && { isForced }) };
+  }
+
   async #revokeForced(id: bigint, options: RequestOptions | undefined): Promise<LeaseRevokeReply> {
-    const { node } = this.#deps;
-    if (node.machine.level < FORCED_REVOKE_LEVEL) {
-      // Only a lock-delay is worth raising the level for, because that prevents a downgrade. Local state could miss one.
-      const read = this.#requests.read(ANY_USER, LINEARIZABLE, options, () => node.machine.grants.hasLockDelay(id));
-      if (!(await read.catch(asOfWrite))) return this.revoke(id, options);
-    }
+    // A member that lags could miss a lock-delay.
+    if (this.forcedRevokeCommand(id).isForced !== true)
+      await this.#requests.read(ANY_USER, LINEARIZABLE, options, () => undefined).catch(asOfWrite);
     try {
-      return await this.#requests.proposeForHeader({ kind: 'leaseRevoke', id, isForced: true }, options);
+      return await this.#requests.proposeForHeader(this.forcedRevokeCommand(id), options);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code !== 'UNIMPLEMENTED') throw error;
       return { ...(await this.revoke(id, options)), whyNoDelay: error.message };

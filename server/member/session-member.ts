@@ -5,7 +5,6 @@
 import { assert } from '#common/assert.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { RequestMemory } from '../lib/request-memory.js';
-import { FORCED_REVOKE_LEVEL } from '../state/command-level.js';
 import { NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand, LeaseRevokeCommand, RangeQuery, Stamp } from '../state/model/command.js';
 import type { SessionWrite } from '../state/model/command-kinds.js';
@@ -130,14 +129,9 @@ export class NodeSessionMember {
     return this.#deps.leases.grantCommand(request);
   }
 
-  /**
-   * Builds the revocation of another client's lease. Only a lock-delay is worth raising the feature level for. A session's
-   * writes cannot wait for a read, so local state decides.
-   */
+  /** Builds the revocation of another client's lease. A session's writes keep their order, so no read precedes it. */
   forcedRevokeCommand(id: bigint): LeaseRevokeCommand {
-    const { level, grants } = this.#deps.node.machine;
-    const isForced = level >= FORCED_REVOKE_LEVEL || grants.hasLockDelay(id);
-    return { kind: 'leaseRevoke', id, ...(isForced && { isForced }) };
+    return this.#deps.leases.forcedRevokeCommand(id);
   }
 
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {

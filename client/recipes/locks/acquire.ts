@@ -37,6 +37,9 @@ export interface GrantDeps extends EventDeps, SharedLeaseDeps, OptionPolicy {
   readonly instance: string;
 }
 
+/** Marks the options of an acquire whose caller calls `Grant.start` before the application gets the lock. */
+export const STARTS_LATER = Symbol('starts later');
+
 /** Options for acquiring a lock or semaphore permits. */
 export interface AcquireOptions extends DisconnectOptions {
   /** The TTL of the lock's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
@@ -191,6 +194,7 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
       slots,
       change,
       lockDelay: options.lockDelay ?? 0,
+      startsLater: STARTS_LATER in options,
       tracer: attempt.tracer,
       keep: isCacheable ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
     });

@@ -200,7 +200,7 @@ export class Barrier {
     return this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision);
   }
 
-  /** Deletes the `ready` key, unless a later group has created it anew. */
+  /** Deletes the `ready` key, unless a later group has recreated it. */
   async #reset(readyRevision: Revision, left: TimeLeft): Promise<void> {
     const over = this.#deps
       .txn()

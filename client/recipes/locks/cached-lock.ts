@@ -10,7 +10,7 @@ import { withTimeout } from '../../calls/waiting.js';
 import { graceOf } from '../../core/disconnect-options.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { type AcquireOptions, checkAcquireOptions, type GrantDeps, RESERVED_TOKENS } from './acquire.js';
+import { type AcquireOptions, checkAcquireOptions, type GrantDeps, RESERVED_TOKENS, STARTS_LATER } from './acquire.js';
 import { awaitEvent } from './await-event.js';
 import { releaseAbandoned } from './release.js';
 import { Grant, type GrantArgs, stateUnderLease } from './grant.js';
@@ -71,7 +71,7 @@ export class CachedLock {
       return undefined;
     }
     const tracer = traceGrant({ target: 'mutex', mode: 'exclusive', names: entry.idle.names.length });
-    const grant = new Grant({ ...entry.idle, tracer });
+    const grant = new Grant({ ...entry.idle, startsLater: STARTS_LATER in options, tracer });
     this.#idleTimer?.cancel();
     entry.idle = undefined;
     return grant;

@@ -40,6 +40,8 @@ export interface GrantArgs {
   readonly slots: readonly number[];
   readonly change: number;
   readonly lockDelay: number;
+  /** Whether the lock-delay is due only after `start`. */
+  readonly startsLater?: boolean;
   readonly tracer: GrantTracer | undefined;
   /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantArgs) => boolean) | undefined;
@@ -92,7 +94,7 @@ export class Grant implements AsyncDisposable {
     this.slots = args.slots;
     args.tracer?.granted(args.token);
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
-    this.#setDelay(args.lockDelay);
+    if (args.startsLater !== true) this.start();
     this.#forgetLease = onAbort(this.#lease.signal, () => this.#lose(this.#leaseLoss));
   }
 
@@ -203,6 +205,11 @@ export class Grant implements AsyncDisposable {
 
   static {
     printAsJson(Grant);
+  }
+
+  /** @internal Records that the application may be working under the lock, so that a loss needs the lock-delay. */
+  start(): void {
+    this.#setDelay(this.#args.lockDelay);
   }
 
   /** @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins. */

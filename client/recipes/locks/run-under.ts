@@ -1,6 +1,6 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import type { AcquireOptions, GrantDeps } from './acquire.js';
+import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { checkFunction } from '../runtime/arguments.js';
@@ -98,7 +98,8 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 ): Promise<Result> {
   const { signal, lease, timeout = Infinity } = options;
   const calledAt = clock.now();
-  for (let next = options; ; next = { ...options, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
+  const first = options.lockDelay === undefined ? options : { ...options, [STARTS_LATER]: true };
+  for (let next = first; ; next = { ...first, timeout: Math.max(1, calledAt + timeout - clock.now()) }) {
     tasks.assertMayStart();
     const grant = await acquire(next).catch((error: unknown) => {
       // A request in flight has an unknown outcome, but the client withdraws it, and the callback has not started.
@@ -117,6 +118,7 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
       if (isLost && lease === undefined) continue;
       throw error;
     }
+    grant.start();
     return start(grant);
   }
 }

@@ -3,6 +3,7 @@ import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.j
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
+import { silentLogger } from '../../../../client/lib/logger.js';
 import { FEATURES } from '../../../../server/node/options.js';
 import { SdkCluster } from '../../sdk-cluster.js';
 
@@ -47,11 +48,14 @@ describe('an unreleased lock with a lockDelay', () => {
     onTestFinished(() => cluster.nodes.stopAll());
     cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: 6 } : FEATURES);
     await cluster.startAll();
-    const [client, other] = [await cluster.connect(), await cluster.connect({ name: 'other' })];
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    const [client, other] = [await cluster.connect(), await cluster.connect({ name: 'other', logger })];
     const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
     await cluster.run(client.mutex('m').acquire({ lease, lockDelay }));
     await cluster.run(other.lease.revoke(lease.id));
     expect(await cluster.run(other.lease.timeToLive(lease.id))).toMatchObject({ remainingMs: undefined });
+    expect(warnings).toEqual([expect.stringContaining('without its lock-delay')]);
   });
 
   it('is not granted without its delay if its lease is revoked by ID during the acquire', async () => {

@@ -56,7 +56,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     name: 'locks: revocation by an operator skips the lock-delay',
     focus: lockDrillWith({ fault: 'revocation', ...DELAYED_WORK }),
     hazard: 'The next holder starts beside the holder whose lease was revoked.',
-    replacements: [{ file: 'member/lease-member.ts', find: ', isForced: true }', replace: ' }' }],
+    replacements: [{ file: 'member/lease-member.ts', find: ', ...(isForced && { isForced }) }', replace: ' }' }],
   },
   {
     name: 'locks: no catch-up after a reconnect',
@@ -149,7 +149,7 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     name: 'locks: lease does not know the lock-delay',
     focus: lockDrillWith({ fault: 'own revocation', ...DELAYED_WORK }),
     hazard: 'Every revocation by the SDK frees the lock at once.',
-    replacements: [{ file: GRANT, find: 'this.#setDelay(args.lockDelay);', replace: '' }],
+    replacements: [{ file: GRANT, find: 'this.#setDelay(this.#args.lockDelay);', replace: '' }],
   },
   {
     name: 'locks: stopTimeout skips the lock-delay',
