@@ -19,7 +19,7 @@ import type { ResponseReader } from './response-reader.js';
 
 const MODES = { exclusive: GrantMode.EXCLUSIVE, shared: GrantMode.SHARED } as const;
 
-/** What a client can wait for: a request gets its lock, another request waits for that lock, or the request is gone. */
+/** The events of a lock request: a request gets its lock, another request waits for that lock, or the request is gone. */
 export type AwaitedEvent = 'granted' | 'wanted' | 'lost';
 
 /** The end of a subscription. Without `state` and `isLost`, the member could not keep the subscription. */

@@ -20,7 +20,7 @@ import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/gr
 import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
-import { type AwaitRequest, GrantSubscriptions, isWanted } from './grant-subscriptions.js';
+import { type AwaitRequest, GrantSubscriptions, hasHappened, isFresh, isWanted } from './grant-subscriptions.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
@@ -152,13 +152,11 @@ export class NodeGrantMember {
     let holder = '';
     const check = (): AwaitReply | undefined => {
       const { grants } = this.#node.machine;
-      if (!this.#isFresh(change)) return undefined;
+      if (!isFresh(this.#node, change)) return undefined;
       const entry = grants.find(attempt);
       if (entry === undefined) throw new QuorateError('GRANT_NOT_FOUND', `attempt ${attempt} was lost or released`);
       if (entry.token === 0) holder = this.blockingHolder(attempt, options);
-      if (entry.token === 0 || until === 'lost') return undefined;
-      const now = this.#awaitReply(entry, holder);
-      return until === 'granted' || now.isWanted ? now : undefined;
+      return hasHappened(until, grants, entry) ? this.#awaitReply(entry, holder) : undefined;
     };
     const late = (): AwaitReply =>
       this.#awaitReply(this.#node.machine.grants.find(attempt) ?? { token: 0, slots: [], names: [] }, holder);
@@ -231,7 +229,7 @@ export class NodeGrantMember {
     const action = { kind: 'readGrants', key: name, rangeEnd: '' } as const;
     await this.#requests.allow(action, options);
     const check = (): QueueReply | undefined =>
-      this.#isFresh(change + 1) ? this.#queueReply(name, options) : undefined;
+      isFresh(this.#node, change + 1) ? this.#queueReply(name, options) : undefined;
     return this.#until({ name, action, options, check });
   }
 
@@ -246,11 +244,6 @@ export class NodeGrantMember {
       isWanted: isWanted(grants, entry),
       holder,
     };
-  }
-
-  /** Whether this member is serving and has applied at least `change` changes, counted over all locks. */
-  #isFresh(change: number): boolean {
-    return this.#node.isServing && this.#node.machine.grants.clock.changes >= change;
   }
 
   /** Runs `check` now and on each change to the lock until it returns a value. Rejects if permission is revoked. */

@@ -17,7 +17,7 @@ export interface AwaitRequest {
    * applied the acquire request yet.
    */
   readonly change: number;
-  /** What to wait for: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
+  /** The awaited event: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
   readonly until: 'granted' | 'wanted' | 'lost';
 }
 
@@ -67,15 +67,14 @@ export class GrantSubscriptions {
   }
 
   #endOf({ attempt, name, change, until }: AwaitRequest, place: number, caller: Caller): SubscriptionEnd | undefined {
-    const { machine, isServing } = this.#node;
-    const { grants } = machine;
+    const { machine } = this.#node;
     const isAllowed = (action: Action): boolean => machine.authorize(caller, action) === undefined;
-    if (!isServing || grants.clock.changes < change) return 'dropped';
+    if (!isFresh(this.#node, change)) return 'dropped';
     if (!isAllowed({ kind: 'awaitGrant', attempt, name })) return 'dropped';
-    const entry = grants.find(attempt);
+    const entry = machine.grants.find(attempt);
     if (entry?.place !== place) return 'lost';
-    if (entry.token === 0 || until === 'lost') return undefined;
-    if (until === 'wanted') return isWanted(grants, entry) ? { entry, holder: '' } : undefined;
+    if (!hasHappened(until, machine.grants, entry)) return undefined;
+    if (until === 'wanted') return { entry, holder: '' };
     const holder = this.#lastHolders.get(name)?.attempt ?? '';
     const isVisible = holder !== attempt && isAllowed({ kind: 'readGrants', key: name, rangeEnd: '' });
     return { entry, holder: isVisible ? holder : '' };
@@ -100,6 +99,16 @@ export class GrantSubscriptions {
       this.#lastHolders.delete(name);
     };
   }
+}
+
+/** Whether the member is serving and has applied at least `change` changes, counted over all locks. */
+export function isFresh({ isServing, machine }: RaftNode, change: number): boolean {
+  return isServing && machine.grants.clock.changes >= change;
+}
+
+/** Whether the awaited event has happened to a request that still exists. */
+export function hasHappened(until: AwaitRequest['until'], grants: GrantView, entry: GrantEntry): boolean {
+  return until === 'wanted' ? isWanted(grants, entry) : until === 'granted' && entry.token > 0;
 }
 
 /** Whether a request holds its locks, and another request waits for one of them. */

@@ -266,7 +266,7 @@ export function unwrapResult<K extends CommandResult['kind']>({ outcome }: Appli
 }
 
 /**
- * Rethrows the error of a read before a write. TIMEOUT becomes DEADLINE_EXCEEDED, which tells the client that the write
+ * Rethrows the error of a read before a write. TIMEOUT becomes DEADLINE_EXCEEDED, which guarantees that the write
  * was never proposed.
  */
 export function asOfWrite(error: unknown): never {

@@ -94,7 +94,7 @@ export interface Heartbeat extends Envelope {
   readonly view?: LeaderView;
 }
 
-/** What a follower needs to decide whether it can serve clients. The node adds and reads it; the core ignores it. */
+/** The data from which a follower decides whether it can serve clients. The node adds and reads it; the core ignores it. */
 export interface LeaderView {
   readonly applied: LogIndex;
   /** The leader receives no responses from this follower, or none from a quorum. */

@@ -19,7 +19,7 @@ const LOGINS_MAX = 3;
 const OPEN_TIMEOUT_MS_MAX = 24_000;
 /** A link that fails within this time was refused, as opposed to unanswered. */
 const QUICK_FAILURE_MS = 500;
-/** After QUICK_DIALS refusals in a row, only every so many replace the connection. */
+/** After QUICK_DIALS refusals in a row, the connection is replaced once per this many refusals. */
 const REFUSALS_PER_CONNECTION = 8;
 /** The errors with which a member ends a stream that has waited for a leader. */
 const ELECTION_CODES: ReadonlySet<string> = new Set(['NO_LEADER', 'TIMEOUT']);
@@ -225,7 +225,7 @@ export class Failover<Owner extends LinkOwner> {
     const code = codeOfEnd(end);
     this.#remove(owner);
     const { rotation } = this.#options;
-    // While other links are open, `#search` decides when to go on from a sole endpoint to the advertised addresses.
+    // While other links are open, `#search` decides when to switch from a sole endpoint to the advertised addresses.
     if (rotation.addresses.length > 1 || this.#all.length === 0)
       rotation.failed(link.member, describeEnd(end), isQuick);
     if (!isQuick && link.state === 'opening') this.#openTimeouts += 1;
@@ -341,7 +341,7 @@ export class Failover<Owner extends LinkOwner> {
     const { rotation, clock, connectionTo } = this.#options;
     const isOutage = this.#isOutage;
     const tried = this.#all.find(({ link }) => link.member === rotation.current)?.link;
-    // A failure with a reason lets the rotation go on from a sole endpoint to the advertised addresses.
+    // A failure with a reason lets the rotation switch from a sole endpoint to the advertised addresses.
     const isHopeless = this.#pace.dials >= QUICK_DIALS && !isOutage;
     if (tried !== undefined && rotation.isInterleaved !== true)
       rotation.failed(tried.member, isHopeless ? PROBLEMS[tried.state] : undefined, isHopeless);

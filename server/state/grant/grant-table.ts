@@ -72,7 +72,7 @@ export class GrantTable {
   /** Current holders and waiters, by acquire request ID. Excludes former holders that are still in their lock-delay. */
   readonly #attempts = new Map<string, GrantEntry>();
   readonly #leases = new Map<bigint, Map<number, GrantEntry>>();
-  /** What the large requests of a lease count beyond one each. Leases without such requests are absent. */
+  /** The extra weight of each lease's large requests, beyond 1 per request. Other leases are absent. */
   readonly #extraLoads = new Map<bigint, number>();
   /**
    * Former holders that lost their lock without releasing it and block it until their lock-delay ends. Keyed by the

@@ -101,7 +101,7 @@ function claimBefore({ slot }: CronAttempt, claim: CronClaim, history: CronHisto
   return before && lastRunClaim(history, before).claim;
 }
 
-/** An instance must not go on to the next run of its claim while a failed run has retries left. */
+/** An instance must not start the next run of its claim while a failed run has retries left. */
 function skippedRetries({ claims, ends }: CronHistory, starts: readonly CronStart[]): readonly string[] {
   return ends.flatMap((end) => {
     const claim = claims.find(({ id }) => id === end.claim);

@@ -37,7 +37,7 @@ export class Progress {
   }
 }
 
-/** What the clients of one route have observed. */
+/** The observations of the clients of one route. */
 export class Observation {
   readonly progress: Record<Activity, Progress[]> = { writes: [], handovers: [], watches: [] };
   /** One function per held lock or lease, which returns whether it is lost. */

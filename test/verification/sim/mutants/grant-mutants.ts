@@ -196,8 +196,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: MEMBER,
-        find: 'this.#isFresh(change + 1) ?',
-        replace: 'this.#isFresh(change) ?',
+        find: 'isFresh(this.#node, change + 1) ?',
+        replace: 'isFresh(this.#node, change) ?',
       },
     ],
   },
@@ -207,8 +207,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: MEMBER,
-        find: '      if (!this.#isFresh(change)) return undefined;',
-        replace: '      if (!this.#isFresh(0)) return undefined;',
+        find: '      if (!isFresh(this.#node, change)) return undefined;',
+        replace: '      if (!isFresh(this.#node, 0)) return undefined;',
       },
     ],
   },

@@ -34,7 +34,7 @@ const FAULTS = [
 ] as const;
 const FORMS = ['exclusive', 'shared', 'steal', 'mutex', 'multiLock', 'election'] as const;
 /**
- * What happens to the first notice of each event: `lost` breaks the stream instead, and `dropped` ends the subscription,
+ * The fault for the first notice of each event: `lost` breaks the stream instead, and `dropped` ends the subscription,
  * as a member with a full heap does. With `unsupported`, the members answer with long polls, as release 0.3.0 does.
  */
 const NOTICES = ['delivered', 'delivered', 'lost', 'dropped', 'unsupported'] as const;
