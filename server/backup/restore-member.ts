@@ -2,7 +2,6 @@
  * Creates the data directory of a new cluster's first member from a backup. The identity file has the phase `restoring`
  * until everything is durable, so that no member starts from a partial restore.
  */
-import { levelOfAcquire } from '../state/command-level.js';
 import type { MemberRecord, StateWrite } from '../state/model/result.js';
 import { stateOp } from '../storage/codec/record-ops.js';
 import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
@@ -22,12 +21,8 @@ import {
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
 
-/**
- * The feature level of a restored cluster: the lowest that covers all restored records. Level 5 adds only commands and
- * session replies, which a restore drops, so the restored members can still be downgraded. A holder of more than 16 locks
- * raises the level.
- */
-const RESTORED_LEVEL = 4;
+/** The lowest feature level of a restored cluster. It covers the members and users of any backup, also of etcd's. */
+const RESTORED_LEVEL_MIN = 4;
 
 /** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
 const BATCH_BYTES = 4 * 1024 * 1024;
@@ -143,10 +138,8 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const pipeline = new WritePipeline(engine, 1);
   const batch: EngineOp[] = [];
   let bytes = 0;
-  let level = RESTORED_LEVEL;
   const restored = await restoreState(backup, { ...options, startIndex }, async (writes) => {
     for (const write of writes) {
-      if (write.kind === 'putGrant') level = Math.max(level, levelOfAcquire(write.entry));
       options.onWrite?.(write);
       const op = stateOp(FIRST_GENERATION, write);
       batch.push(op);
@@ -159,6 +152,7 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   await pipeline.write(batch);
   await pipeline.end();
   const conf = { voters: [identity.memberId], learners: [] };
+  const level = Math.max(restored.level, RESTORED_LEVEL_MIN);
   const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level };
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;

@@ -23,7 +23,7 @@ export function levelOf(command: Command): number {
 }
 
 /** Returns the feature level of an acquire request, or of a stored holder. */
-export function levelOfAcquire({ names, steals }: Pick<NewRequest, 'names' | 'steals'>): number {
+function levelOfAcquire({ names, steals }: Pick<NewRequest, 'names' | 'steals'>): number {
   return steals === true || names.length > NAMES_PER_SMALL_ENTRY_MAX ? STEAL_AND_LARGE_LOCK_LEVEL : 0;
 }
 

@@ -42,6 +42,8 @@ export interface RestoredState {
    * restored records and would make table files overlap. The caller must store it separately.
    */
   readonly compactedRevision: number;
+  /** The feature level of the original cluster, which affects how commands treat the stored keys. 0 for etcd. */
+  readonly level: number;
   /** A summary of the backup's content. */
   readonly found: {
     readonly revision: number;
@@ -99,10 +101,10 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
     const next = Math.max(number, found.revision) + Math.max(options.bumpRevision ?? 0, COUNTERS_BUMP_MIN);
     return checkedNumber(Math.max(next, numberAt(options.nowMs)), number);
   };
-  const locks = await restoreOwnState(backup, { leases, bumped, isCurrent: history.isCurrent }, write);
+  const { locks, level } = await restoreOwnState(backup, { leases, bumped, isCurrent: history.isCurrent }, write);
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks };
-  return { revision, compactedRevision, found: counts, warnings: history.warnings };
+  return { revision, compactedRevision, level, found: counts, warnings: history.warnings };
 }
 
 /** Returns the amount that a restore adds to the backup's revision without `--bump-revision`. */
@@ -258,12 +260,13 @@ interface OwnStateDeps {
   readonly isCurrent: RestoredHistory['isCurrent'];
 }
 
-/** Restores the counters of client sessions and locks, and the held locks. Returns the number of restored holders. */
+/** Restores the counters of sessions and locks, and the held locks. Returns the number of holders and the feature level. */
 async function restoreOwnState(
   backup: BoltReader,
   { leases, bumped, isCurrent }: OwnStateDeps,
   write: Write,
-): Promise<number> {
+): Promise<{ readonly locks: number; readonly level: number }> {
+  let level = 0;
   let sessions: SessionClock = { timeMs: 0, lastId: 0 };
   let grants: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
   let areGrantsCurrent = false;
@@ -274,6 +277,7 @@ async function restoreOwnState(
         const text = `a newer release has written it: it has feature level ${record.applied.level}, this release supports up to ${FEATURE_LEVEL}`;
         throw new BackupError('NEWER_RELEASE', text);
       }
+      level = record.applied.level;
       areGrantsCurrent = isCurrent(record.applied);
     } else if (record.kind === 'sessionClock') sessions = record.clock;
     else if (record.kind === 'grantClock') grants = record.clock;
@@ -292,7 +296,7 @@ async function restoreOwnState(
       clock: { lastPlace: bumped(lastPlace), lastToken: bumped(lastToken), changes: bumped(changes) },
     },
   ]);
-  return locks;
+  return { locks, level };
 }
 
 /**
