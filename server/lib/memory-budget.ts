@@ -33,11 +33,11 @@ export const CONSOLE_CODE_BYTES = 5 * MIB;
 /** The heap that a member reserves, in addition to BASE_BYTES, for code that it loads or compiles after its start. */
 const WARM_BYTES = GATEWAY_CODE_BYTES + CONSOLE_CODE_BYTES + COMPILED_BYTES;
 
-/** Why the heap grows. A full heap refuses `data` first and `access` last, so that an operator can still connect. */
-export type HeapUse = 'data' | 'coordination' | 'access';
+/** Why the heap grows. A full heap refuses `data` first and `session` last, so that an operator can still connect. */
+export type HeapUse = 'data' | 'coordination' | 'access' | 'session';
 
 /** The share of the heap that each use may take beyond the level of the alarm. */
-const RESERVES: Readonly<Record<HeapUse, number>> = { data: 0.02, coordination: 0.04, access: 0.05 };
+const RESERVES: Readonly<Record<HeapUse, number>> = { data: 0.02, coordination: 0.04, access: 0.05, session: 0.05 };
 
 /** The share that each of these always gets: locks and leases, sessions, connections and watchers, and requests. */
 export const HEAP_GUARANTEED = 0.01;
@@ -74,7 +74,9 @@ export function roomFor(use: HeapUse, { limitBytes, retainedBytes, deletingBytes
 export function guaranteedRoomFor(use: HeapUse, load: HeapLoad, ownBytes: number): number {
   const room = roomFor(use, load);
   const guaranteedBytes = load.limitBytes * HEAP_GUARANTEED;
-  return Math.max(room, Math.min(guaranteedBytes - ownBytes, room + 3 * guaranteedBytes));
+  // Only for sessions does `ownBytes` count all growth. The other uses also add keys or users, so they need a second bound.
+  const bound = use === 'session' ? Infinity : room + 3 * guaranteedBytes;
+  return Math.max(room, Math.min(guaranteedBytes - ownBytes, bound));
 }
 
 /**

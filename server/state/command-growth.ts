@@ -26,6 +26,8 @@ const COMPUTED_BYTES = 48;
 /** A user, role or permission, without its key range. */
 const AUTH_CHANGE_BYTES = 2_048;
 
+const REFUSAL_ORDER: readonly HeapUse[] = ['data', 'coordination', 'access', 'session'];
+
 type StateView = Pick<StateMachine, 'grants' | 'hasKey'>;
 
 /** Returns undefined for a command that frees memory or keeps the cluster running, which must never be refused. */
@@ -44,7 +46,7 @@ export function growthOf(command: Command, state: StateView): Growth | undefined
     case 'grantProclaim':
       return { use: 'coordination', bytes: command.value.length };
     case 'sessionOpen':
-      return { use: 'access', bytes: SESSION_BYTES };
+      return { use: 'session', bytes: SESSION_BYTES };
     case 'changeAuth':
       return growthOfAuth(command.change);
     default:
@@ -55,7 +57,7 @@ export function growthOf(command: Command, state: StateView): Growth | undefined
 /** Returns the growth of several commands or operations. Their use is the one that a full heap refuses first. */
 export function sumGrowth(parts: readonly (Growth | undefined)[]): Growth | undefined {
   const grown = parts.filter((part) => part !== undefined);
-  const use = grown.some((part) => part.use === 'data') ? 'data' : grown[0]?.use;
+  const use = REFUSAL_ORDER.find((first) => grown.some((part) => part.use === first));
   return use && { use, bytes: grown.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 

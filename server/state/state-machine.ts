@@ -142,8 +142,10 @@ export class StateMachine {
   }
 
   /** The part of `heapBytes` that locks and leases take, or that sessions take. */
-  heapBytesOf(use: 'coordination' | 'access'): number {
-    return use === 'access' ? this.#sessions.heapBytes : this.#store.leases.heapBytes + this.#store.grants.heapBytes;
+  heapBytesOf(use: 'coordination' | 'access' | 'session'): number {
+    return use === 'coordination'
+      ? this.#store.leases.heapBytes + this.#store.grants.heapBytes
+      : this.#sessions.heapBytes;
   }
 
   /** The most keys that one request could delete now. */

@@ -1,11 +1,12 @@
 /** The leader appends no command that would exhaust the heap of any member. */
 import { afterEach, describe, expect, it } from 'vitest';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
-import { roomFor } from '../../../../server/lib/memory-budget.js';
+import { HEAP_GUARANTEED, roomFor } from '../../../../server/lib/memory-budget.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { AS_MEMBER } from '../../../../server/member/member.js';
 import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
 import { GROWTH_PER_BYTE_MAX, growthOf } from '../../../../server/state/command-growth.js';
+import { SESSION_BYTES } from '../../../../server/state/heap-bytes.js';
 import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { del, put, range, txn } from '../../state/commands.js';
@@ -152,6 +153,13 @@ describe('memory-based admission control for writes', () => {
         expect(await cluster.run(codeOf(kv.txn(command)))).toBe(code);
       },
     );
+
+    it('opens sessions up to their guaranteed share, so that a client can delete keys', async () => {
+      const { kv, sessions } = await overfill();
+      const opened = await repeatUntilRefused(() => sessions.register(''));
+      expect(opened).toEqual({ count: Math.floor((SMALL * HEAP_GUARANTEED) / SESSION_BYTES), code: 'NO_SPACE' });
+      expect(await cluster.run(codeOf(kv.deleteRange(del('ballast'))))).toBe('ok');
+    });
 
     it('accepts only one of three concurrent transactions that delete the same keys to make room for a put', async () => {
       const { kv } = await overfill();
