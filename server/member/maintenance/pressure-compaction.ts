@@ -72,12 +72,12 @@ export class PressureCompaction {
   }
 
   /** Returns the part of a resource's used fraction that a compaction would free, or 0 if none would be proposed for it. */
-  reclaimable(resource: Resource): number {
+  reclaimable(resource: Resource, measure: 'share' | 'pressure' = 'share'): number {
     const { node, space, resources } = this.#deps;
     if (!resources.includes(resource) || (resource === 'disk' && space.disk?.freeFiles !== undefined)) return 0;
     const { history, stuckHistory: stuck } = node.machine;
     const removable = { bytes: history.bytes - stuck.bytes, heapBytes: history.heapBytes - stuck.heapBytes };
-    return space.share(resource) - space.share(resource, removable);
+    return space[measure](resource) - space[measure](resource, removable);
   }
 
   /** Starts a compaction if one is needed. */
@@ -89,7 +89,7 @@ export class PressureCompaction {
       return;
     const resource = this.#deps.resources.find((one) => this.#isPressed(one));
     if (resource === undefined) return;
-    const share = this.#deps.space.share(resource, NO_SIZE);
+    const share = this.#deps.space.pressure(resource, NO_SIZE);
     if (clock.now() < this.#lastFruitless.at + RETRY_MS && share < this.#lastFruitless.share + GAIN_MIN / 2) return;
     this.#isBusy = true;
     void this.#compact(resource, share).then((isDone) => {
@@ -103,7 +103,9 @@ export class PressureCompaction {
     if (resource === 'disk' && !space.isDiskUseKnown) return false;
     const usual = node.leader === node.id || this.#hasAlarm ? PRESSURE_SHARE : FOLLOWER_SHARE;
     const from = resource === 'disk' && space.isDiskFull ? DISK_ENOUGH : usual;
-    return space.share(resource, NO_SIZE) >= from && this.reclaimable(resource) > this.#gainMin(resource);
+    return (
+      space.pressure(resource, NO_SIZE) >= from && this.reclaimable(resource, 'pressure') > this.#gainMin(resource)
+    );
   }
 
   get #hasAlarm(): boolean {
@@ -153,7 +155,7 @@ export class PressureCompaction {
     const gains = profile.gains();
     const all = gains.at(-1);
     if (all === undefined || isOutdated()) return undefined;
-    const after = (gain: Gain): number => space.share(resource, gain);
+    const after = (gain: Gain): number => space.pressure(resource, gain);
     const firstBelow = (limit: number): Gain => gains.find((gain) => after(gain) <= limit) ?? all;
     const scale = resource === 'disk' && space.isDiskFull ? DISK_ENOUGH : 1;
     const keeping = this.#hasAlarm ? 0 : after(all) + KEPT_PART * (share - after(all));
@@ -163,6 +165,6 @@ export class PressureCompaction {
     const cursor = await this.#cursors.lowest(node, clock, needed);
     const allowed = gains.findLast(({ revision }) => revision <= Math.min(wanted.revision, cursor));
     if (allowed === undefined || isOutdated()) return undefined;
-    return isUrgent || space.share(resource, NO_SIZE) - after(allowed) >= GAIN_MIN ? allowed : undefined;
+    return isUrgent || space.pressure(resource, NO_SIZE) - after(allowed) >= GAIN_MIN ? allowed : undefined;
   }
 }

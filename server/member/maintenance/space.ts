@@ -102,13 +102,31 @@ export class Space {
         const { limitBytes, retainedBytes, deletingBytes } = heap;
         return shareOf({ limitBytes, retainedBytes: retainedBytes - stuck.heapBytes - freed.heapBytes, deletingBytes });
       }
-      case 'disk': {
-        const disk = this.#disk;
-        if (disk === undefined) return 0;
-        const gainedBytes = removed === undefined ? 0 : freed.bytes + this.#unreclaimedBytes;
-        return this.#neededBytes(disk, freed.bytes) / Math.max(disk.free + gainedBytes, 1);
-      }
+      case 'disk':
+        return this.#diskShare(REWRITTEN_BYTES_MAX, removed);
     }
+  }
+
+  /**
+   * Like `share`, for deciding about compaction. History must also leave room on the disk for a snapshot, which a member
+   * that returns after a long time stores beside its old data. A lack of that room raises no alarm.
+   */
+  pressure(resource: Resource, removed?: Size): number {
+    return resource === 'disk' ? this.#diskShare(this.#copiedBytesMax, removed) : this.share(resource, removed);
+  }
+
+  /** The limit of the free space that compaction provides. Unlimited only if a snapshot is possible and can fit. */
+  get #copiedBytesMax(): number {
+    const { machine } = this.#deps.node;
+    const canFit = this.#diskShare(Infinity, machine.history) < DISK_TIGHT;
+    return canFit && !this.#isDiskFull && machine.members().length > 1 ? Infinity : REWRITTEN_BYTES_MAX;
+  }
+
+  #diskShare(neededBytesMax: number, removed: Size | undefined): number {
+    const disk = this.#disk;
+    if (disk === undefined) return 0;
+    const gainedBytes = removed === undefined ? 0 : removed.bytes + this.#unreclaimedBytes;
+    return this.#neededBytes(disk, neededBytesMax, removed?.bytes) / Math.max(disk.free + gainedBytes, 1);
   }
 
   /** Whether the disk lacks bytes rather than inodes, and the storage engine has returned its unused space at least once. */
@@ -147,13 +165,14 @@ export class Space {
     this.#disk = await disk().catch(() => undefined);
     this.#hasChecked = true;
     this.#isChecking = false;
-    const isTight = this.share('disk') >= (this.#isDiskFull ? DISK_ENOUGH : DISK_TIGHT);
+    const isTight = this.pressure('disk') >= (this.#isDiskFull ? DISK_ENOUGH : DISK_TIGHT);
     if (this.#disk !== undefined && (isTight || this.#unreclaimedBytes > 0)) void this.#reclaim(this.#disk);
   }
 
   async #reclaim(disk: DiskUsage): Promise<void> {
     const { node, store } = this.#deps;
-    const isNew = Math.abs(this.#keptBytes - this.#reclaimedAt) >= this.#neededBytes(disk) * RECLAIM_SHARE;
+    const isNew =
+      Math.abs(this.#keptBytes - this.#reclaimedAt) >= this.#neededBytes(disk, this.#copiedBytesMax) * RECLAIM_SHARE;
     const freedBytes = this.#unreclaimedBytes;
     if (this.#isReclaiming || !(isNew || freedBytes > 0) || node.machine.hasCompactionWork) return;
     this.#isReclaiming = true;
@@ -185,9 +204,9 @@ export class Space {
   }
 
   /** Returns the free disk space that this member needs. */
-  #neededBytes({ size }: DiskUsage, freedBytes = 0): number {
+  #neededBytes({ size }: DiskUsage, max = REWRITTEN_BYTES_MAX, freedBytes = 0): number {
     const least = Math.min(FREE_BYTES_MIN, size * FREE_SHARE_MIN);
-    return Math.round(Math.min(Math.max(this.#keptBytes - freedBytes, least), REWRITTEN_BYTES_MAX));
+    return Math.round(Math.min(Math.max(this.#keptBytes - freedBytes, least), max));
   }
 
   get #keptBytes(): number {

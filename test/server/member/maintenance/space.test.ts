@@ -8,7 +8,7 @@ const MIB = 1024 * 1024;
 /** Simulates `bytes` of data on a 10,000 MiB disk. The engine frees deleted data only on `reclaim`. */
 function spaceWith(bytes: number, quotaBytes = 0) {
   const disk = { free: 10_000 * MIB - bytes, size: 10_000 * MIB };
-  const machine = { bytes, hasCompactionWork: false, stuckHistory: NO_SIZE };
+  const machine = { bytes, hasCompactionWork: false, members: () => [], stuckHistory: NO_SIZE };
   const node = { machine, status: () => ({ logBytes: 0 }), trimTail: () => undefined, written: async () => undefined };
   const store = {
     async reclaim() {
