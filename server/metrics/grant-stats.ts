@@ -13,7 +13,7 @@ import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 
-/** The `kind` label of the lock metrics. Elections are separate, because a candidate may normally wait forever. */
+/** The `kind` label of the lock metrics. `election` includes feeds: a candidate or a standby may wait forever. */
 export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';
 
 /** Maps the prefix that the client puts before a lock's name, such as `mutex/`, to the `kind` label of the metrics. */
@@ -23,6 +23,8 @@ const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
   rwLock: 'rw_lock',
   semaphore: 'semaphore',
   election: 'election',
+  once: 'mutex',
+  feed: 'election',
 };
 const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
 /**
@@ -31,6 +33,8 @@ const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
  * needed for names in a namespace that does not end with a separator, such as `appmutex/a`.
  */
 const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
+/** These prefixes are tried last, because `feed/` is also a likely namespace. */
+const RECIPE_KIND = /(once|feed)\//;
 
 type GrantEndCause = 'released' | 'expired' | 'forced' | 'gave_up';
 
@@ -203,7 +207,7 @@ function distributions(): Readonly<Record<GrantKind, Histogram>> {
 }
 
 function classifyGrant({ names: [name = ''], mode, capacity }: GrantEntry): GrantKind {
-  const named = NAMED_KINDS[(SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name))?.[1] ?? ''];
+  const named = NAMED_KINDS[(SEPARATE_KIND.exec(name) ?? NAMED_KIND.exec(name) ?? RECIPE_KIND.exec(name))?.[1] ?? ''];
   if (named !== undefined) return named;
   if (mode === 'exclusive') return 'mutex';
   return capacity === 0 ? 'rw_lock' : 'semaphore';

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { stringify } from 'yaml';
 
 const run = promisify(execFile);
-const sharedRules = resolve(import.meta.dirname, '../../../deploy/monitoring/quorate-alerts.yaml');
+export const sharedRules = resolve(import.meta.dirname, '../../../deploy/monitoring/quorate-alerts.yaml');
 
 /** Runs one test case in promtool's format. Rejects with promtool's output if the test fails. */
 export async function runRuleTest(test: object, rules = sharedRules): Promise<void> {

@@ -109,6 +109,9 @@ describe('GrantStats (lock metrics)', () => {
     ['leader-election/mutex/a', 'mutex'],
     ['app.cron/election/a', 'election'],
     ['teamelection/a', 'election'],
+    ['shop/feed/relay', 'election'],
+    ['feed/mutex/a', 'mutex'],
+    ['once/feed/a', 'mutex'],
   ] as const)('derives the kind of a lock from its name: %s counts as %s', (name, kind) => {
     apply(acquire('one', { names: [name] }));
     expect([grants.load()[kind].held, grants.waits[kind].count]).toEqual([1, 1]);

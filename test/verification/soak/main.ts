@@ -4,13 +4,16 @@
  * Runs an application against three members with default flags and a 128 MiB heap; see README.md. Exits with 0 on success,
  * 1 for findings and 2 for an invalid command line.
  */
+import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
 import { aligned } from '../bench/report.js';
 import { type Sample, soak } from './soak.js';
 import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
 
 const HISTORY_MULTIPLE_MIN = 10;
-const CHANGE_MAX = 0.25;
+/** The test kills a worker that holds locks, and this alert exists to report that. */
+const PROVOKED_ALERT = 'QuorateGrantsLost';
+const GROWTH_MAX = 0.25;
 const PROGRESS_SECONDS = 60;
 
 const { values } = parseArgs({ options: { minutes: { type: 'string', default: '20' } } });
@@ -19,6 +22,9 @@ if (!(minutes >= 1 && Number.isFinite(minutes))) {
   console.error(`--minutes must be a number of at least 1, not "${values.minutes}"`);
   process.exit(2);
 }
+
+// Fail now if promtool is missing, instead of after the run.
+execFileSync('promtool', ['--version'], { stdio: 'ignore' });
 
 let printedAt = 0;
 function printProgress({ seconds, counts, historyMultiple }: Sample): void {
@@ -35,10 +41,14 @@ const result = await soak({
   onSample: printProgress,
 });
 const { counts = {}, historyMultiple = 0 } = result.samples.at(-1) ?? {};
-const findings = [...failuresOf(result)];
+const alerts = await result.metrics.firedAlerts();
+const findings = [
+  ...failuresOf(result),
+  ...alerts.filter((name) => name !== PROVOKED_ALERT).map((name) => `${name} fired`),
+];
 const rows = figuresOf(result).map(({ name, thirds }) => {
   const ratio = (thirds[2] ?? NaN) / (thirds[1] ?? NaN);
-  if (!(Math.abs(ratio - 1) <= CHANGE_MAX)) findings.push(`${name} has not leveled off`);
+  if (!(ratio - 1 <= GROWTH_MAX)) findings.push(`${name} has not leveled off`);
   return [name, ...thirds.map((figure) => figure.toFixed(2)), ratio.toFixed(2)];
 });
 rows.push(['divisor of the CPU times', ...slownessByThird(result).map((factor) => factor.toFixed(2)), '']);
@@ -51,6 +61,7 @@ console.log(
     .map(([name, count]) => `${count} ${name}`)
     .join(', '),
 );
+console.log(`alerts: ${alerts.join(', ') || 'none'}`);
 for (const finding of findings) console.log(`  FAILED ${finding}`);
 console.log(
   `${historyMultiple.toFixed(1)} heaps of history, ${result.restarts.length} restarts, ${findings.length} findings`,

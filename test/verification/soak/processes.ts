@@ -90,11 +90,15 @@ export class Member {
     return this.member.name;
   }
 
+  async metrics(): Promise<string> {
+    return (await fetch(`http://${this.member.spec.endpoint}/metrics`)).text();
+  }
+
   /** Rejects if the member has ended by itself. */
   async sample(): Promise<MemberSample> {
     const { member } = this;
     if (!member.isRunning) throw new Error(`${member.name} ended with ${JSON.stringify(member.process.exit())}`);
-    const page = await (await fetch(`http://${member.spec.endpoint}/metrics`)).text();
+    const page = await this.metrics();
     const metric = (name: string): number => Number(new RegExp(`^${name} (\\S+)`, 'm').exec(page)?.[1]);
     return {
       heapBytes: metric('quorate_heap_kept_bytes'),

@@ -3,6 +3,7 @@
  * connects as QUORATE_* says. It replies to each message of its parent with a sample, and shuts down at SIGTERM.
  */
 import { randomInt, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { append, connect, del, put } from 'quorate';
 import { z } from 'zod';
@@ -140,7 +141,21 @@ await client.cron('report', { rule: '* * * * * *', timezone: 'UTC' }, async (run
 });
 const restock = writer('partition writes', ({ index }) => `stock/${index}`, Infinity);
 const updatePrices = writer('leader writes', () => 'prices', 5);
+// Two instances of each recipe compete for little or no work. In the lasting worker, one stays a standby for the whole run.
+const idle = async ({ stopSignal }) => stopSignal.aborted || (await once(stopSignal, 'abort'));
+const standBy = async (other) => {
+  await other.cron('yearly', { rule: '0 0 1 1 *', timezone: 'UTC' }, () => undefined);
+  await Promise.all([
+    repeat('idle queue', () => other.queue('returns', { value: z.string() }).process(idle, { signal })),
+    repeat('idle feed', () => other.feed('audit', { prefix: 'audit/' }).consume(() => undefined, { signal })),
+    repeat('idle partition', () => other.partitions('archive', { count: 1 }).run(idle, { signal })),
+    repeat('idle election', () => other.election('janitor').lead(idle, { signal })),
+  ]);
+};
+const standby = await connect(undefined, options);
 await Promise.all([
+  standBy(client),
+  standBy(standby),
   ...Array.from({ length: CHECKOUTS }, () => repeat('checkout', checkout)),
   repeat('backlog', checkBacklog),
   repeat('queue', () => shipments.process(ship, { concurrency: 2 * CHECKOUTS, signal })),
@@ -148,5 +163,5 @@ await Promise.all([
   repeat('partitions', () => client.partitions('stock', { count: 4 }).run(restock, { signal })),
   repeat('election', () => client.election('pricing').lead(updatePrices, { signal })),
 ]);
-await client.close();
+await Promise.all([client.close(), standby.close()]);
 process.exit(0);

@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect } from '../../../client/index.js';
 import { type Cluster, withCluster } from '../../harness/cluster.js';
 import { pack, unpackPackage } from '../../harness/package.js';
+import { MetricHistory } from './alerts.js';
 import { type Counts, Member, type MemberSample, sumCounts, Worker, type WorkerSample } from './processes.js';
 
 const SAMPLE_MS = 2_000;
@@ -42,6 +43,7 @@ export interface Sample {
 export interface SoakResult {
   readonly samples: readonly Sample[];
   readonly restarts: readonly { readonly progress: number; readonly ms: number }[];
+  readonly metrics: MetricHistory;
   /** The log lines of the members that report an alarm. */
   readonly alarms: readonly string[];
 }
@@ -95,6 +97,7 @@ async function observe(root: Client, members: readonly Member[], workers: readon
   const samples: Sample[] = [];
   const restarts: SoakResult['restarts'][number][] = [];
   const startedAt = performance.now();
+  const metrics = new MetricHistory();
   let heldMax = 1;
   for (let progress = 0; progress < 1; ) {
     await delay(SAMPLE_MS);
@@ -112,6 +115,7 @@ async function observe(root: Client, members: readonly Member[], workers: readon
       historyMultiple: revision / heldMax,
       referenceMs: measureReference(),
     };
+    if (sample.seconds >= 60 * metrics.minutes) metrics.add(await Promise.all(members.map((one) => one.metrics())));
     progress = options.progress(sample);
     samples.push({ ...sample, progress });
     options.onSample?.({ ...sample, progress });
@@ -123,7 +127,7 @@ async function observe(root: Client, members: readonly Member[], workers: readon
     // The work of a killed worker waits for its leases to expire, so most restarts of the worker are graceful.
     await workers.at(-1)?.restart(turn % 6 === 0 ? 'SIGKILL' : 'SIGTERM');
   }
-  return { samples, restarts };
+  return { samples, restarts, metrics };
 }
 
 function checkNotStalled(samples: readonly Sample[]): void {
