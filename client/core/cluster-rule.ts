@@ -1,4 +1,5 @@
 /** The rule that keeps a client with its cluster. */
+import { successionOf } from '#common/cluster-lineage.js';
 
 /** The response of the member at `address` to a probe. */
 export interface Sighting {
@@ -6,8 +7,6 @@ export interface Sighting {
   /** Undefined if the member does not reveal its cluster, as one without a leader may be unable to check a login. */
   readonly clusterId: bigint | undefined;
   readonly hasLeader: boolean;
-  /** The cluster from whose backup this cluster was restored. etcd and older members do not report it. */
-  readonly restoredFrom?: bigint | undefined;
 }
 
 /** The cluster that a client uses. */
@@ -37,8 +36,10 @@ export function nextCluster(own: OwnCluster, sightings: readonly Sighting[]): bi
 }
 
 function hasReplaced(own: OwnCluster, clusterId: bigint, sightings: readonly Sighting[]): boolean {
+  if (successionOf(clusterId, own.clusterId) !== undefined) return true;
+  // The members that a forced recovery has removed have old data, wherever they serve.
+  if (successionOf(own.clusterId, clusterId) === 'forced') return false;
   const members = sightings.filter((sighting) => sighting.clusterId === clusterId);
-  if (members.some(({ restoredFrom }) => restoredFrom === own.clusterId)) return true;
   if (own.endpoints.length === 1 && members.some(({ address }) => address === own.endpoints[0])) return true;
   // With only a minority of its addresses taken, the client's cluster may still have a quorum behind a partition.
   return 2 * members.filter(({ address }) => own.memberAddresses.includes(address)).length > own.memberAddresses.length;
