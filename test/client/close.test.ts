@@ -110,6 +110,7 @@ async function grantOf(client: Client): Promise<Grant> {
   return client.mutex(fresh()).acquire();
 }
 const grant: Rows<Grant> = {
+  start: null,
   assertHeld: nothing,
   release: async (client) => {
     const held = await grantOf(client);
