@@ -3,6 +3,7 @@
  * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
 import { type FileHandle, rm } from 'node:fs/promises';
+import { successorId } from '#common/cluster-lineage.js';
 import { randomId } from '../rpc/admin/random-id.js';
 import type { ServerConfig } from '../config/config.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
@@ -15,6 +16,7 @@ import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.j
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';
 import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.js';
+import { clusterIdOfBackup } from '../storage/etcd-snapshot/backup.js';
 import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import type { RestoredState } from '../storage/etcd-snapshot/restored-state.js';
@@ -55,7 +57,9 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const made = await readIdentity(directory.identityFile);
     const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());
     const location = directory.engineLocation(name);
-    const identity = { clusterId: randomId(), memberId: randomId() };
+    const source = clusterIdOfBackup(backup);
+    const clusterId = source === undefined ? randomId() : successorId(source, 'restored', randomId());
+    const identity = { clusterId, memberId: randomId() };
     const leased = new LeasedKeys();
     const heap = new HeapEstimate();
     const restored = await restoreMember({

@@ -19,7 +19,7 @@ export type BackupHead =
   /** A table file failed its checksum, which the engine itself would not report. */
   | { readonly corruption: string };
 
-async function run({ engine, location, generation }: BackupSource, port: MessagePort): Promise<void> {
+async function run({ engine, location, generation, clusterId }: BackupSource, port: MessagePort): Promise<void> {
   deprioritizeThread();
   const requests = on(port, 'message');
   const iterators = await openLiveFiles({
@@ -32,7 +32,7 @@ async function run({ engine, location, generation }: BackupSource, port: Message
   const post = (head: BackupHead): void => port.postMessage(head);
   let backup: BackupReader;
   try {
-    backup = await openBackup(iterators, spare);
+    backup = await openBackup(iterators, clusterId, spare);
   } catch (error: unknown) {
     if (!(error instanceof EngineError)) throw error;
     return post({ corruption: error.message });

@@ -6,8 +6,10 @@ import { type DiscoveryDeps, discoverOnce, withDiscovered } from './dns-discover
 import { guardIdentity } from './guarded-identity.js';
 import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster } from './join.js';
+import { bootstrappedId } from './rules/bootstrap-rules.js';
 import type { Joined } from './rules/join-rules.js';
 import { type RestoredDeps, settleRestore } from './restored-cluster.js';
+import { type Clock, systemClock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
@@ -23,6 +25,11 @@ import type { OpenMemberStoreOptions } from '../storage/open-member-store.js';
 
 export type InitialState = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'>;
 
+interface BeginDeps extends PeerDeps {
+  /** Default: the system clock. */
+  readonly clock?: Clock;
+}
+
 /**
  * Bootstraps or joins a cluster, waiting for peers as needed, and returns the state for a new store. The result is
  * ignored if the data directory is already initialized.
@@ -31,7 +38,7 @@ export async function bootstrapOrJoin(
   config: ServerConfig,
   engine: EngineName,
   file: IdentityFile,
-  deps: DiscoveryDeps & RestoredDeps,
+  deps: DiscoveryDeps & RestoredDeps & BeginDeps,
 ): Promise<InitialState> {
   const identityFile = await guardIdentity(file);
   const stored = await readIdentity(identityFile);
@@ -51,13 +58,14 @@ async function begin(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
-  deps: PeerDeps,
+  deps: BeginDeps,
 ): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
-  const isSingle = config.initialCluster.length === 1 && config.dataDir !== ':memory:';
+  // A member on a virtual clock gets no random cluster ID, so that tests are deterministic.
+  const isSingle = config.initialCluster.length === 1 && (deps.clock ?? systemClock) === systemClock;
   if (stored !== undefined && hasBootstrapped(stored, config)) {
-    const { clusterId } = isSingle && stored.memberId === config.memberId ? stored : config;
-    return initialStateOf({ ...config, clusterId }, stored.bootstrapDisks);
+    const isOwn = stored.memberId === config.memberId;
+    return initialStateOf(config, stored.bootstrapDisks, isOwn ? stored.clusterId : undefined);
   }
   for (;;) {
     let callers: readonly string[] = [];
@@ -92,7 +100,7 @@ async function bootstrapAlone(
   const identity = { clusterId: randomId(), memberId: config.memberId };
   const guard = { origin: 'bootstrap', members: [] } as const;
   await writeIdentity(identityFile, foundingIdentity(identity, engine, bootstrapDisks, guard));
-  return initialStateOf({ ...config, ...identity }, bootstrapDisks);
+  return initialStateOf(config, bootstrapDisks, identity.clusterId);
 }
 
 /** A joining member starts with an empty configuration; the leader sends it the log and the real one. */
@@ -118,12 +126,16 @@ function logLostData({ joinsByItself }: ServerConfig, logger: Logger): void {
     );
 }
 
-function initialStateOf(config: ServerConfig, bootstrapDisks: BootstrapDisks): InitialState {
-  const { initialCluster } = config;
+function initialStateOf(
+  config: ServerConfig,
+  bootstrapDisks: BootstrapDisks,
+  clusterId: bigint = bootstrappedId(config.clusterId, bootstrapDisks),
+): InitialState {
+  const { initialCluster, memberId } = config;
   const conf = { voters: initialCluster.map(({ id }) => id), learners: [] };
   const members = initialCluster.map(({ id, name, peerUrls }) => ({ id, name, peerUrls, clientUrls: [] }));
   return {
-    identity: config,
+    identity: { clusterId, memberId },
     bootstrap: {
       conf,
       members,

@@ -1,5 +1,5 @@
 /**
- * Implements `--force-new-cluster`: makes this member the only member of its cluster, to recover from permanent quorum
+ * Implements `--force-new-cluster`: makes this member the only member of a new cluster, to recover from permanent quorum
  * loss. It is never automatic, because writes that only the other members had are lost.
  */
 import { compareBigints } from '../lib/bytes.js';
@@ -8,10 +8,13 @@ import { encodeCommand } from '../node/codec/command-codec.js';
 import { encodeBatch } from '../node/codec/entry-batch.js';
 import { membersOf } from '../raft/membership.js';
 import type { Entry } from '../raft/types.js';
+import { randomId } from '../rpc/admin/random-id.js';
 import { levelOf } from '../state/command-level.js';
 import type { ChangeMemberCommand, Command } from '../state/model/command.js';
-import { type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
+import { forcedIdentity, type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
+import { removedError } from './removal.js';
+import { decide } from './rules/decide.js';
 
 export interface ForceNewClusterDeps {
   readonly store: Pick<MemberStore, 'save'>;
@@ -32,23 +35,32 @@ const HOW =
 
 /**
  * Applies `--force-new-cluster` once and records that in the identity file. If the flag is left in place, later starts
- * ignore it, because the cluster may have grown again and this member may merely be the first to start.
+ * ignore it, because the cluster may have grown again and this member may merely be the first to start. Rejects with
+ * FatalError if the member was removed and the flag has no effect.
  */
 export async function forceNewCluster(deps: ForceNewClusterDeps): Promise<LoadedMember> {
   const { identityFile, identity, logger, loaded, isWanted } = deps;
-  if (identity.isAlone === isWanted) {
-    if (isWanted) logger.warn('force-new-cluster is ignored: it was already set at an earlier start. Remove the flag');
-    return loaded;
-  }
-  const obstacle = isWanted ? await obstacleTo(deps) : undefined;
+  const isNew = isWanted && !identity.isAlone;
+  if (isWanted && !isNew)
+    logger.warn('force-new-cluster is ignored: it was already set at an earlier start. Remove the flag');
+  const obstacle = isNew ? await obstacleTo(deps) : undefined;
   if (obstacle !== undefined) logger.error(`force-new-cluster is ignored: ${obstacle}`);
-  const next = isWanted && obstacle === undefined ? await removeOtherMembers(deps) : loaded;
-  await writeIdentity(identityFile, { ...identity, isAlone: isWanted });
-  return next;
+  const decision = decide({ kind: 'used', identity, isForced: isNew && obstacle === undefined, random: randomId() });
+  if (decision.kind === 'force') {
+    const alone = await removeOtherMembers(deps, decision.clusterId);
+    await writeIdentity(identityFile, forcedIdentity(identity, decision.clusterId));
+    return alone;
+  }
+  if (identity.isAlone !== isWanted) await writeIdentity(identityFile, { ...identity, isAlone: isWanted });
+  if (decision.kind === 'removed') throw removedError();
+  return loaded;
 }
 
-async function obstacleTo({ loaded, findLivePeer }: ForceNewClusterDeps): Promise<string | undefined> {
+async function obstacleTo({ identity, loaded, findLivePeer }: ForceNewClusterDeps): Promise<string | undefined> {
   if (isEmpty(loaded)) return 'this member has no data';
+  const { conf } = loaded.entries.findLast((entry) => entry.kind === 'conf') ?? loaded.applied;
+  if (identity.isRemoved === true && !membersOf(conf).includes(loaded.memberId))
+    return "this member's log contains its own removal";
   const other = await findLivePeer();
   return other === undefined ? undefined : `${other} is running and may have writes that this member lacks. ${HOW}`;
 }
@@ -58,7 +70,10 @@ function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boole
   return hardState.term === 0 && entries.length === 0 && applied.index === logStart.index;
 }
 
-async function removeOtherMembers({ store, loaded, members, logger }: ForceNewClusterDeps): Promise<LoadedMember> {
+async function removeOtherMembers(
+  { store, loaded, members, logger }: ForceNewClusterDeps,
+  clusterId: bigint,
+): Promise<LoadedMember> {
   const { memberId, boot, entries, logStart } = loaded;
   const term = loaded.hardState.term + 1;
   // Log entries that are not applied yet may add further members, which must be removed too.
@@ -78,7 +93,7 @@ async function removeOtherMembers({ store, loaded, members, logger }: ForceNewCl
     conf: { voters: [memberId], learners: [] },
   };
   const hardState = { ...loaded.hardState, term, vote: memberId };
-  await store.save({ hardState, entries: [entry] }, { sync: true });
-  logger.warn('this member is now the only member of its cluster', { removed: others });
-  return { ...loaded, hardState, entries: [...entries, entry] };
+  await store.save({ hardState, entries: [entry], clusterId }, { sync: true });
+  logger.warn('this member is now the only member of its cluster', { clusterId, removed: others });
+  return { ...loaded, clusterId, hardState, entries: [...entries, entry] };
 }

@@ -1,4 +1,5 @@
 /** Checks at startup whether any peer is running. */
+import { successionOf } from '#common/cluster-lineage.js';
 import type { ServerConfig } from '../config/config.js';
 import { fetchDescriptionFrom, type PeerDeps, withDescriptionServer } from './cluster-info.js';
 import { memberName } from '../lib/member-name.js';
@@ -39,7 +40,7 @@ export async function findLivePeer(deps: LivePeerDeps): Promise<string | undefin
   });
 }
 
-/** Returns whether the peer responds, has data, and belongs to this cluster. */
+/** Returns whether the peer responds, has data, and belongs to this cluster or to one that was forced from it. */
 async function isRunning(
   member: MemberInfo,
   clusterId: bigint,
@@ -47,8 +48,8 @@ async function isRunning(
 ): Promise<boolean> {
   for (const url of choosePeerUrls(member, config.initialCluster)) {
     const description = await fetchDescriptionFrom([url], certificates);
-    if (typeof description !== 'string' && description.clusterId === clusterId && description.members.length > 0)
-      return true;
+    if (typeof description === 'string' || description.members.length === 0) continue;
+    if (description.clusterId === clusterId || successionOf(description.clusterId, clusterId) === 'forced') return true;
   }
   return false;
 }

@@ -1,4 +1,4 @@
-/** Startup step 2: loads the log and the state, and handles a second cluster, `--force-new-cluster` and divergence. */
+/** Startup step 2: loads the log and the state, and handles a second cluster, removal, forced recovery and divergence. */
 import { assert } from '#common/assert.js';
 import type { ServerConfig } from '../config/config.js';
 import type { HeapAccount } from '../lib/heap-account.js';
@@ -6,12 +6,13 @@ import { occupiedHeapBytes } from '../metrics/gc-stats.js';
 import { rebuildState } from '../node/apply/rebuild.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
-import { readIdentity } from '../storage/data-dir/identity.js';
+import { forcedIdentity, readIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { forceNewCluster } from './force-new-cluster.js';
 import { findLivePeer } from './live-peers.js';
 import type { OpenedStore } from './open-store.js';
 import { resyncState } from './resync-state.js';
+import { bootstrappedId } from './rules/bootstrap-rules.js';
 import { SplitGuard } from './split-guard.js';
 import type { StartContext } from './start-context.js';
 
@@ -42,7 +43,9 @@ export async function loadMember(
   // Log the last entry's term and index: after quorum loss, operators compare them to find the most recent member.
   const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
   logger.info('state loaded', { clusterId, memberId, boot, ...point, lastTerm, lastIndex });
-  if ((clusterId !== config.clusterId && config.initialCluster.length > 1) || memberId !== config.memberId) {
+  const { bootstrapDisks } = identity;
+  const configuredId = bootstrappedId(config.clusterId, bootstrapDisks);
+  if ((clusterId !== configuredId && config.initialCluster.length > 1) || memberId !== config.memberId) {
     logger.info('using the identity in the data directory: the bootstrap flags are ignored');
   }
   if (!wasStopped) await guard.beforeServing(machine.members());
@@ -57,13 +60,13 @@ export async function loadMember(
     findLivePeer: () => findLivePeer({ ...peerDeps, config, identity, members: machine.memberRecords() }),
     logger,
   });
-  const { bootstrapDisks } = identity;
-  if (found.divergedIndex === undefined) return { loaded: forced, machine, bootstrapDisks, guard };
   if (forced !== found) {
     // With --force-new-cluster the operator accepts this member's state, so clear the record that it has diverged.
-    await store.markDiverged(0);
-    return { loaded: forced, machine, bootstrapDisks, guard };
+    if (found.divergedIndex !== undefined) await store.markDiverged(0);
+    const renewed = { ...peerDeps, config, identityFile, identity: forcedIdentity(guard.identity, forced.clusterId) };
+    return { loaded: forced, machine, bootstrapDisks, guard: new SplitGuard(renewed) };
   }
+  if (found.divergedIndex === undefined) return { loaded: found, machine, bootstrapDisks, guard };
   const { initialCluster } = config;
   machine.discardData();
   const loaded = await resyncState({ ...peerDeps, store, loaded: found, members: machine.members(), initialCluster });

@@ -3,7 +3,6 @@
  * vote. It keeps its log and its vote, because Raft's safety depends on them.
  */
 import type { InitialMember } from '../config/config.js';
-import { FatalError } from '../host/exit-codes.js';
 import { systemClock } from '../lib/clock.js';
 import { choosePeerUrls } from '../membership/peers.js';
 import { hello, REMOVED } from '../rpc/peer/peer-frames.js';
@@ -12,6 +11,7 @@ import type { MemberInfo } from '../state/model/result.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { SnapshotError } from '../storage/storage-errors.js';
 import type { PeerDeps } from './cluster-info.js';
+import { removedError } from './removal.js';
 import { StartupWait } from './startup-wait.js';
 
 export interface ResyncDeps extends PeerDeps {
@@ -72,11 +72,6 @@ function retryableMessage(error: unknown): string {
   if (error instanceof SnapshotError) return error.message;
   const isOfPeer = error instanceof Error && 'details' in error;
   if (!isOfPeer) throw error;
-  if (error.message.includes(REMOVED)) {
-    throw new FatalError(
-      'removed',
-      'this member was removed from its cluster: its data directory cannot be used again',
-    );
-  }
+  if (error.message.includes(REMOVED)) throw removedError();
   return error.message;
 }

@@ -9,6 +9,7 @@ import { ProbeServer } from '../http/probe-server.js';
 import { type Clock, systemClock } from '../lib/clock.js';
 import { HeapAccount } from '../lib/heap-account.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
+import { moveDataAside } from '../membership/scale-down.js';
 import { apiAccess, type ReadScale, scaleReader } from '../membership/stateful-set.js';
 import { MetricsPage } from '../metrics/metrics-page.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
@@ -22,6 +23,7 @@ import type { ResolveSrv } from './dns-discovery.js';
 import { checkEtcdData } from './etcd-data.js';
 import { loadMember } from './load-member.js';
 import { openStore } from './open-store.js';
+import { isRemovedError, recordRemoval } from './removal.js';
 import { replaceIfCorrupt } from './replace-corrupt-member.js';
 import type { StartContext } from './start-context.js';
 import { startServices } from './start-services.js';
@@ -116,6 +118,10 @@ async function startOnDisk(config: ServerConfig, context: StartContext): Promise
     return supervise(services, opened, context);
   } catch (error) {
     await opened.store.close();
+    if (isRemovedError(error)) {
+      await recordRemoval(opened.identityFile);
+      await moveDataAside(config, context.logger);
+    }
     throw error;
   }
 }

@@ -3,11 +3,14 @@ import { createDeferred } from '#common/deferred.js';
 import type { ExitReason } from '../host/exit-codes.js';
 import type { RunningServer } from '../host/running-server.js';
 import { systemClock } from '../lib/clock.js';
+import type { Logger } from '../lib/logger.js';
 import { MemberHealth } from '../member/health.js';
 import type { Fatal } from '../node/fatal.js';
+import type { IdentityFile } from '../storage/data-dir/identity.js';
 import { Scrubber } from '../storage/scrubber.js';
 import { exitReasonForFatal } from '../wiring/exit-mapping.js';
 import type { OpenedStore } from './open-store.js';
+import { recordRemoval, REMOVED_MESSAGE } from './removal.js';
 import type { StartContext } from './start-context.js';
 import type { Services } from './start-services.js';
 
@@ -16,7 +19,7 @@ const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
   { node, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing, guard }: Services,
-  { store, corruption }: OpenedStore,
+  { store, corruption, identityFile }: OpenedStore,
   { certificates, probes, page, diskCalls, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
@@ -30,7 +33,9 @@ export function supervise(
     health.stop();
     gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    await Promise.all([node.handOver(), clients.stop(graceMs), tasksEnded(), guard.ended()]);
+    const drained = Promise.all([node.handOver(), clients.stop(graceMs), tasksEnded()]);
+    // The guard writes the identity file too, so it must end first.
+    await Promise.all([drained, guard.ended().then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
     try {
       await node.stop();
     } finally {
@@ -70,7 +75,7 @@ export function supervise(
     // This member was removed from the cluster. During a shutdown that is no error: the member removes itself when its
     // StatefulSet is scaled down.
     if (stopping !== undefined) return undefined;
-    logger.error('this member was removed from its cluster: its data directory cannot be used again');
+    logger.error(REMOVED_MESSAGE);
     return end('removed');
   });
   return {
@@ -87,4 +92,17 @@ export function supervise(
       done.resolve('stopped');
     },
   };
+}
+
+/** Records a removal that is known already, or becomes known before `drained` settles. */
+async function recordIfRemoved(
+  removed: Promise<void>,
+  drained: Promise<unknown>,
+  file: IdentityFile,
+  logger: Logger,
+): Promise<void> {
+  if (!(await Promise.race([removed.then(() => true), drained.then(() => false)]))) return;
+  await recordRemoval(file).catch((error: unknown) =>
+    logger.error('cannot record the removal in identity.json: do not start this member again', { error }),
+  );
 }

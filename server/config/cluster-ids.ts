@@ -1,6 +1,7 @@
 /**
  * Derives member and cluster IDs from the bootstrap configuration, so that all initial members compute the same IDs
- * without communicating. 0 is reserved for "none" and is never an ID.
+ * without communicating. 0 is reserved for "none" and is never an ID. The cluster ID only shows that the members'
+ * flags agree: `bootstrappedId` returns the ID that the cluster gets.
  */
 import { createHash } from 'node:crypto';
 import { compareBigints } from '../lib/bytes.js';
@@ -17,7 +18,7 @@ export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   return hashToId(bytes);
 }
 
-function hashToId(bytes: Buffer): bigint {
+export function hashToId(bytes: Buffer): bigint {
   const id = createHash('sha256').update(bytes).digest().readBigUInt64BE(0);
   if (id === 0n) throw new RangeError('the id computed from these peer URLs is 0; choose another cluster token');
   return id;

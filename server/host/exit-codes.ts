@@ -23,7 +23,7 @@ export const exitCodes = {
   stopForced: 9,
   /** The cluster has written data that needs a newer release: upgrade this member. */
   newerRelease: 10,
-  /** The member was removed from its cluster. Its data directory cannot be used again. */
+  /** The member was removed from its cluster. It keeps its data, and exits again at every start. */
   removed: 11,
   /** The file to restore is corrupt, truncated or not a backup. */
   badBackup: 12,

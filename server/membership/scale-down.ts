@@ -51,20 +51,23 @@ export class ScaleDown {
     return config.leavesOnScaleDown && (await leaveIfSurplus({ ...this.#deps, name: config.name }));
   }
 
-  /**
-   * Moves this member's stored data aside, so that the process next starts as a new member. Call it after a removed
-   * member has stopped. Never rejects.
-   */
-  async moveDataAside(): Promise<void> {
-    const { config, logger } = this.#deps;
-    if (!config.leavesOnScaleDown || config.dataDir === ':memory:') return;
-    try {
-      logger.info('the next start joins as a new member', { formerData: await setDataAside(config.dataDir) });
-    } catch (error) {
-      logger.error('cannot move the data of this member aside: empty the directory before a new member starts there', {
-        dataDir: config.dataDir,
-        error,
-      });
-    }
+  moveDataAside(): Promise<void> {
+    return moveDataAside(this.#deps.config, this.#deps.logger);
+  }
+}
+
+/**
+ * Moves a pod's stored data aside, so that the process next starts as a new member. Call it after a removed member has
+ * stopped. Never rejects.
+ */
+export async function moveDataAside(config: ScaleDownDeps['config'], logger: ScaleDownDeps['logger']): Promise<void> {
+  if (!config.leavesOnScaleDown || config.dataDir === ':memory:') return;
+  try {
+    logger.info('the next start joins as a new member', { formerData: await setDataAside(config.dataDir) });
+  } catch (error) {
+    logger.error('cannot move the data of this member aside: empty the directory before a new member starts there', {
+      dataDir: config.dataDir,
+      error,
+    });
   }
 }

@@ -51,7 +51,7 @@ const BOOTSTRAP_INDEX_MAX = 1;
 export class EngineMemberStore implements MemberStore {
   readonly hashes = new StateHashes();
   readonly #engine: Engine;
-  readonly #opened: OpenedMember;
+  #opened: OpenedMember;
   readonly #host: StateHost;
   readonly #cleaner: RangeCleaner;
   #version: StoreVersion;
@@ -137,6 +137,10 @@ export class EngineMemberStore implements MemberStore {
       this.#saveApplied(ops, batch.state, encoded?.state ?? encode(this.#generation, batch.state.writes));
     if (batch.maintenance !== undefined) pushAll(ops, encode(this.#generation, batch.maintenance).ops);
     if (batch.trimTo !== undefined) this.#saveTrim(ops, batch.trimTo);
+    if (batch.clusterId !== undefined) {
+      this.#opened = { ...this.#opened, clusterId: batch.clusterId };
+      ops.push(identityOp(this.#opened, this.#version));
+    }
     this.#deleteTrimmed(ops);
     assert(this.#hardState.commit <= this.#lastIndex, 'commit beyond the end of the log', {
       commit: this.#hardState.commit,
@@ -191,7 +195,7 @@ export class EngineMemberStore implements MemberStore {
 
   async openBackup(): Promise<BackupReader> {
     if (this.#isSaving) await this.#saved();
-    return openBackupOf(this.#engine, () => this.#generation, this.#host);
+    return openBackupOf(this.#engine, this.#opened.clusterId, () => this.#generation, this.#host);
   }
 
   #iterateSnapshot(): EngineIterator {

@@ -48,6 +48,8 @@ export interface SaveBatch {
   readonly maintenance?: readonly StateWrite[];
   /** Discards the log up to and including this entry. The state applied up to it must already be durable. */
   readonly trimTo?: SnapshotMeta;
+  /** Replaces the cluster ID, for `--force-new-cluster`. */
+  readonly clusterId?: bigint;
 }
 
 export interface AppliedBatch {

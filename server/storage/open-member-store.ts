@@ -7,6 +7,7 @@
  *   initial state in engine   the next start finds it complete and continues
  *   identity `ready`          from now on, an empty engine means data loss
  */
+import { successionOf } from '#common/cluster-lineage.js';
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { ConfState, HardState } from '../raft/types.js';
 import type { MemberInfo } from '../state/model/result.js';
@@ -18,6 +19,7 @@ import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberW
 import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './formats.js';
 import { FIRST_NUMBER } from './data-dir/bootstrap-disks.js';
 import {
+  forcedIdentity,
   hexId,
   type IdentityFile,
   identityMissing,
@@ -72,6 +74,8 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
     const opened = await nextBoot(options, stored);
     if (stored?.phase !== 'ready') {
       await writeIdentity(identityFile, { ...opened, engine: engine.name, phase: 'ready', ...origin, isAlone: false });
+    } else if (stored.clusterId !== opened.clusterId) {
+      await writeIdentity(identityFile, forcedIdentity(stored, opened.clusterId));
     }
     return new EngineMemberStore(engine, opened, options);
   } catch (error: unknown) {
@@ -102,6 +106,8 @@ function checkFile(file: StoredIdentity | undefined, database: MemberIdentity): 
   // Until the first boot has finished, the member has acknowledged nothing, so it is harmless if the identity file and
   // the database name different members.
   if (file?.phase !== 'ready') return;
+  // `--force-new-cluster` writes the database first, and may have crashed before it wrote the file.
+  if (file.memberId === database.memberId && successionOf(database.clusterId, file.clusterId) === 'forced') return;
   const difference = differenceOf(file, database);
   if (difference === undefined) return;
   const message = `identity.json belongs to ${describeIds(file)}, but the database beside it belongs to ${describeIds(database)}. \

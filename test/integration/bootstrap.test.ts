@@ -2,11 +2,12 @@
  * Tests that a member with an empty disk bootstraps a cluster only if all initial members are about to do so too, and
  * that it never votes under the identity of a member whose data was lost.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
+import { successionOf } from '../../common/cluster-lineage.js';
 import { bootstrapOrJoin } from '../../server/bootstrap/bootstrap.js';
 import { createConfig } from '../../server/config/config.js';
 import { type Responses, verdictOf } from '../../server/bootstrap/rules/bootstrap-rules.js';
@@ -17,6 +18,7 @@ import { startServer } from '../../server/server.js';
 import { podAdvice } from '../../server/bootstrap/startup-wait.js';
 import type { Description } from '../../server/storage/codec/description.js';
 import { MemoryIdentityFile, writeIdentity } from '../../server/storage/data-dir/identity.js';
+import { runCtl } from '../ctl/fake-host.js';
 import { freePort } from '../harness/ports.js';
 import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 
@@ -145,6 +147,84 @@ describe('three initial members', () => {
     await client.kv.put('k', value);
     await client.close();
   }
+
+  const startAll = (): Promise<RunningServer[]> => Promise.all(['a', 'b', 'c'].map((name) => start(name)));
+  const stopAll = (): Promise<unknown> => Promise.all([...running.keys()].map(stop));
+  const FORCE = { 'force-new-cluster': true };
+
+  async function clusterIdAt(name: string): Promise<bigint> {
+    const { header } = await callMember((await running.get(name)) as RunningServer, memberList, {
+      linearizable: false,
+    });
+    return header?.clusterId ?? 0n;
+  }
+
+  /** Bootstraps a cluster, writes to it through every member, stops it and returns its ID. */
+  async function stoppedCluster(): Promise<bigint> {
+    await startAll();
+    for (const name of ['a', 'b', 'c']) await write(name, 'kept');
+    return clusterIdAt('a').finally(stopAll);
+  }
+
+  async function expectRemoved(name: string, flags = {}): Promise<void> {
+    const waysOut = expect.stringMatching(/is kept.*member add.*--force-new-cluster/);
+    await expect(start(name, undefined, flags)).rejects.toMatchObject({ reason: 'removed', message: waysOut });
+    running.delete(name);
+  }
+
+  it('get a new cluster ID at every bootstrap with the same flags, which `doctor` distinguishes', async () => {
+    const first = await stoppedCluster();
+    const emptied = ['a', 'b', 'c'].map((name) => start(name, undefined, { 'data-dir': join(folder, `${name}2`) }));
+    const [twin] = await Promise.all(emptied);
+    await write('a', 'twin');
+    expect(await clusterIdAt('a')).not.toBe(first);
+    await stop('c');
+    await start('c');
+    expect(await clusterIdAt('c')).toBe(first);
+    await expect
+      .poll(() => runCtl(['doctor', `--endpoints=${twin?.clientUrls.join()}`, '--timeout=60s']))
+      .toMatchObject({ code: 1, output: expect.stringContaining('2 different clusters') });
+  });
+
+  it('stay stopped after `member remove`, also while no peer runs', async () => {
+    await startAll();
+    const [a, c] = [(await running.get('a')) as RunningServer, await running.get('c')];
+    await write('c', 'v');
+    await changeMembership(a, memberRemove, { ID: await idOf(a, 'c') });
+    expect(await c?.done).toBe('removed');
+    await stopAll();
+    await expectRemoved('c');
+  });
+
+  it('stay stopped after a forced recovery, until one of them is forced without a running successor', async () => {
+    const first = await stoppedCluster();
+    await start('a', undefined, FORCE);
+    const second = await clusterIdAt('a');
+    for (const name of ['b', 'c']) expect(await (await start(name)).done).toBe('removed');
+    await expectRemoved('b', FORCE);
+    await stopAll();
+    await expectRemoved('b', FORCE);
+    for (const name of ['b', 'c']) await expectRemoved(name);
+    await start('b', undefined, FORCE);
+    await stop('b');
+    const client = await connect(await start('b'), { timeout: 30_000 });
+    expect((await client.kv.get('k').finally(() => client.close()))?.text()).toBe('kept');
+    const third = await clusterIdAt('b');
+    expect([successionOf(second, first), successionOf(third, first)]).toEqual(['forced', 'forced']);
+    expect(third).not.toBe(second);
+  });
+
+  it('finish a forced recovery that crashed before it wrote identity.json', async () => {
+    await stoppedCluster();
+    const file = join(folder, 'a', 'identity.json');
+    const before = readFileSync(file);
+    await start('a', undefined, FORCE);
+    const forced = await clusterIdAt('a').finally(stopAll);
+    writeFileSync(file, before);
+    await start('a', undefined, FORCE);
+    await write('a', 'v');
+    expect(await clusterIdAt('a')).toBe(forced);
+  });
 
   it('wait for each other to bootstrap, and can be stopped while waiting', async () => {
     const stopping = new AbortController();

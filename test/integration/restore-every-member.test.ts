@@ -9,6 +9,7 @@ import { connect } from '../../client/index.js';
 import type { ServerDependencies } from '../../server/bootstrap/start.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
+import { successionOf } from '../../common/cluster-lineage.js';
 import { createDeferred } from '../../common/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { fetchDescription } from '../../server/rpc/peer/describe.js';
@@ -271,4 +272,15 @@ it('a restored member that starts late can join even if the member that bootstra
   await a.stop();
   const c = await start('c', 'late');
   await expect.poll(() => namesAt(c)).toEqual(['b', 'c']);
+});
+
+it('every restore gets a new cluster ID that names the cluster of its backup', async () => {
+  const ids: bigint[] = [];
+  for (const run of ['source', 'successor', 'second-successor']) {
+    if (run !== 'source') await restore('a', run);
+    ids.push((await callMember(await start('a', run), memberList, { linearizable: false })).header?.clusterId ?? 0n);
+    await stopAll();
+  }
+  expect(new Set(ids).size).toBe(3);
+  expect(ids.map((id) => successionOf(id, ids[0] ?? 0n))).toEqual([undefined, 'restored', 'restored']);
 });

@@ -3,11 +3,18 @@
  * because a silent one may have data. In that case this member lost its disk, and must not vote under its old id after
  * forgetting its log and its vote.
  */
+import { hashToId } from '../../config/cluster-ids.js';
 import type { InitialMember } from '../../config/config.js';
 import { shareAddress } from '../../lib/endpoint-url.js';
 import type { MemberRecord } from '../../state/model/result.js';
 import type { Description } from '../../storage/codec/description.js';
-import { areSameDisks, type BootstrapDisks, isDated } from '../../storage/data-dir/bootstrap-disks.js';
+import {
+  areSameDisks,
+  type BootstrapDisks,
+  isDated,
+  SEED_MARK,
+  seedsClusterId,
+} from '../../storage/data-dir/bootstrap-disks.js';
 import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identity.js';
 
 /**
@@ -63,8 +70,17 @@ export function decideBootstrap({ question, reported: before, responses }: Empty
 }
 
 /**
- * Returns the peers that have a timestamped disk id and have not reported the same set of disk ids as `bootstrapDisks`. The
- * cluster's first revision derives from those timestamps, so all initial members must use the same set. A peer that
+ * Returns the ID of the cluster that bootstraps on these disks. Disk IDs are random, so it differs from every earlier
+ * cluster's. If an initial member has an older release, all must use `configuredId`, which follows from the flags.
+ */
+export function bootstrappedId(configuredId: bigint, bootstrapDisks: BootstrapDisks): bigint {
+  if (!seedsClusterId(bootstrapDisks)) return configuredId;
+  return hashToId(Buffer.from([configuredId, ...[...bootstrapDisks.values()].sort()].join('\n')));
+}
+
+/**
+ * Returns the peers that have not reported the same disk IDs as `bootstrapDisks`, except those that derive nothing from
+ * them. The cluster's ID and first revision depend on the set, so all initial members must use the same. A peer that
  * has agreed cannot bootstrap with another set later, because that would need this member's agreement.
  */
 function disagreeingPeers(
@@ -75,7 +91,8 @@ function disagreeingPeers(
   return others.filter(({ id, name }) => {
     const answer = answers.get(name);
     const isAgreed = typeof answer === 'object' && areSameDisks(answer.bootstrapDisks, bootstrapDisks);
-    return isDated(bootstrapDisks.get(id) ?? '') && !isAgreed;
+    const disk = bootstrapDisks.get(id) ?? '';
+    return (isDated(disk) || disk.startsWith(SEED_MARK)) && !isAgreed;
   });
 }
 
@@ -93,8 +110,8 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
     }
     const theirs = answer.bootstrapDisks.get(other.id);
     if (answer.members.length > 0) {
-      if (answer.clusterId === clusterId && answer.bootstrapDisks.get(memberId) === disk)
-        bootstrapped = answer.bootstrapDisks;
+      const hasSameFlags = answer.clusterId === bootstrappedId(clusterId, answer.bootstrapDisks);
+      if (hasSameFlags && answer.bootstrapDisks.get(memberId) === disk) bootstrapped = answer.bootstrapDisks;
       // The peer knows this member under another disk ID, so this member has lost its data, whatever other peers
       // report.
       else if (knows(answer, question) || isOfSameSet(answer, other, question)) return { kind: 'lost' };

@@ -1,20 +1,23 @@
 /**
- * Every decision about which cluster a member belongs to: bootstrap, join, restore, import, and stopping beside another
- * cluster. The function is pure, so that test/verification/sim/bootstrap can enumerate it. Its callers poll peers and write files.
+ * Every decision about which cluster a member belongs to: bootstrap, join, restore, import, forced recovery, and
+ * stopping after a removal or beside another cluster. The function is pure, so that test/verification/sim/bootstrap can
+ * enumerate it. Its callers poll peers and write files.
  */
 import { type BootstrapDecision, decideBootstrap, type EmptyDisk } from './bootstrap-rules.js';
 import { decideGuard, type GuardDecision, type GuardedMember } from './guard-rules.js';
 import { decideJoin, type JoinDecision, type JoiningMember } from './join-rules.js';
+import { decideStart, type StartDecision, type UsedDisk } from './removal-rules.js';
 import { decideRestore, type RestoreDecision, type RestoredDisk } from './restore-rules.js';
 
-export type Situation = EmptyDisk | JoiningMember | RestoredDisk | GuardedMember;
-export type Decision = BootstrapDecision | JoinDecision | RestoreDecision | GuardDecision;
+export type Situation = EmptyDisk | JoiningMember | RestoredDisk | GuardedMember | UsedDisk;
+export type Decision = BootstrapDecision | JoinDecision | RestoreDecision | GuardDecision | StartDecision;
 
 /** Returns a member's next step, given its disk, its flags and the latest responses of its peers. */
 export function decide(situation: EmptyDisk): BootstrapDecision;
 export function decide(situation: JoiningMember): JoinDecision;
 export function decide(situation: RestoredDisk): RestoreDecision;
 export function decide(situation: GuardedMember): GuardDecision;
+export function decide(situation: UsedDisk): StartDecision;
 export function decide(situation: Situation): Decision {
   switch (situation.kind) {
     case 'empty':
@@ -23,6 +26,8 @@ export function decide(situation: Situation): Decision {
       return decideJoin(situation);
     case 'restored':
       return decideRestore(situation);
+    case 'used':
+      return decideStart(situation);
     case 'guarded':
       return decideGuard(situation);
   }

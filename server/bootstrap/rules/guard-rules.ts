@@ -1,4 +1,5 @@
 /** Decides whether a cluster that started without a majority of its members may keep serving. */
+import { successionOf } from '#common/cluster-lineage.js';
 import { shareAddress } from '../../lib/endpoint-url.js';
 import type { MemberInfo } from '../../state/model/result.js';
 import type { ClusterConflict, ClusterGuard } from '../../storage/data-dir/identity.js';
@@ -32,7 +33,10 @@ export function decideGuard(member: GuardedMember): GuardDecision {
   const { guard, clusterId, isConfirmed } = member;
   if (guard?.conflict !== undefined && !isConfirmed) return { kind: 'stop', conflict: guard.conflict };
   if (guard !== undefined && guard.conflict === undefined && hasGrown(guard, member)) return { kind: 'confirm' };
-  const others = inOtherClusters(relatedPeers(member), clusterId);
+  // The members that `--force-new-cluster` has removed stop by themselves.
+  const others = inOtherClusters(relatedPeers(member), clusterId).filter(
+    ({ description }) => successionOf(clusterId, description.clusterId) !== 'forced',
+  );
   // A restore replaces a cluster on purpose, so stale members are expected. After a bootstrap, any member of an earlier
   // cluster proves that this member has lost its disk.
   const toleratesStale = guard?.origin !== 'bootstrap' || isConfirmed;

@@ -1,6 +1,7 @@
 /** Encodes and decodes the gRPC messages (frames) between peers: the hello handshake and all later traffic. */
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { assertNever } from '#common/assert.js';
+import { successionOf } from '#common/cluster-lineage.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
 import { memberName } from '../../lib/member-name.js';
@@ -85,10 +86,12 @@ export function helloRefusal(
   if (hello.protocolVersion !== versionFor(hello.toDirectoryId)) {
     return `peer protocol version ${hello.protocolVersion}, this member speaks ${PEER_PROTOCOL_VERSION}`;
   }
+  const foreign = installationRefusal(hello, identity);
+  // `--force-new-cluster` has removed all members of the predecessor, even those that its log did not have yet.
+  if (successionOf(identity.clusterId, hello.clusterId) === 'forced') return foreign ?? removalMessage(hello.from);
   if (hello.clusterId !== identity.clusterId) {
     return `cluster id mismatch: ${hello.clusterId.toString(16)}, this member's is ${identity.clusterId.toString(16)}`;
   }
-  const foreign = installationRefusal(hello, identity);
   if (foreign !== undefined) return foreign;
   // Report a removal before a wrong recipient: all peers that a removed member knows may have been replaced since.
   if (isRemoved(hello.from)) return removalMessage(hello.from);

@@ -38,6 +38,14 @@ const SMALL_FIRST_REVISION_MAX = 9 * 10 ** 13;
 /** Precedes the creation time in a disk ID, where releases without `--small-revisions` take it as part of the name. */
 const SMALL_MARK = '+small';
 
+/** Begins the disk ID of a member that derives the cluster ID from the disk IDs. Releases up to 0.3 do not. */
+export const SEED_MARK = 'seed-';
+
+/** Returns whether the releases of all initial members derive the cluster ID from the disk IDs. */
+export function seedsClusterId(bootstrapDisks: BootstrapDisks): boolean {
+  return bootstrapDisks.size > 0 && [...bootstrapDisks.values()].every((disk) => disk.startsWith(SEED_MARK));
+}
+
 /** Returns a disk ID that consists of the unique `name`, the member's `--small-revisions` and the creation time. */
 export function datedDisk(name: string, createdMs: number, smallRevisions = false): string {
   return `${name}${smallRevisions ? SMALL_MARK : ''}@${Math.max(0, createdMs)}`;

@@ -5,7 +5,7 @@
  */
 import type { NodeId } from '../../raft/types.js';
 import type { EngineName } from '../engine/engine.js';
-import { type BootstrapDisks, hasSmallRevisions, isDated } from './bootstrap-disks.js';
+import { type BootstrapDisks, hasSmallRevisions, isDated, seedsClusterId } from './bootstrap-disks.js';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 /** The format version of the identity file. The database is versioned separately, in formats.ts. */
@@ -14,6 +14,8 @@ const IDENTITY_FORMAT = 1;
 const PENDING_RESTORE_FORMAT = 2;
 /** The format version while releases up to 0.2 would start the member in an unsafe way. */
 const HELD_FORMAT = 3;
+/** The format version while releases up to 0.3 would serve a removed member, or bootstrap with another cluster ID. */
+const LASTING_FORMAT = 4;
 
 export interface MemberIdentity {
   readonly clusterId: bigint;
@@ -91,6 +93,8 @@ export interface StoredIdentity extends MemberIdentity {
   readonly bootstrapDisks: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;
+  /** Set once this member has learned that it was removed from its cluster. */
+  readonly isRemoved?: boolean;
 }
 
 /** Returns the identity of a member that bootstraps or joins a cluster, and has no store yet. */
@@ -101,6 +105,11 @@ export function foundingIdentity(
   guard?: ClusterGuard,
 ): StoredIdentity {
   return { clusterId, memberId, engine, phase: 'founding', bootstrapDisks, isAlone: false, guard };
+}
+
+/** Returns the identity after `--force-new-cluster` has made the member the only one of the cluster `clusterId`. */
+export function forcedIdentity(identity: StoredIdentity, clusterId: bigint): StoredIdentity {
+  return { ...identity, clusterId, isAlone: true, isRemoved: false };
 }
 
 /** The storage of identity.json: a real file, or memory. */
@@ -133,7 +142,7 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
-  const { clusterId, memberId, engine, phase, bootstrapDisks, isAlone, pendingRestore, guard } = identity;
+  const { clusterId, memberId, engine, phase, bootstrapDisks, isAlone, isRemoved, pendingRestore, guard } = identity;
   const content = {
     formatVersion: formatOf(identity),
     clusterId,
@@ -143,6 +152,7 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
     pendingRestore,
     guard,
     ...(isAlone && { isAlone }),
+    ...(isRemoved === true && { isRemoved }),
     ...(bootstrapDisks.size > 0 && {
       [bootstrapDisksField(bootstrapDisks)]: Object.fromEntries(
         [...bootstrapDisks].map(([id, disk]) => [hexId(id), disk]),
@@ -153,7 +163,8 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
   await file.write(`${JSON.stringify(content, withHexIds, 2)}\n`);
 }
 
-function formatOf({ phase, pendingRestore, guard, bootstrapDisks }: StoredIdentity): number {
+function formatOf({ phase, pendingRestore, guard, bootstrapDisks, isRemoved }: StoredIdentity): number {
+  if (isRemoved === true || (phase !== 'ready' && seedsClusterId(bootstrapDisks))) return LASTING_FORMAT;
   // An older release would finish this bootstrap at another revision than its peers.
   if (phase !== 'ready' && hasSmallRevisions(bootstrapDisks)) return HELD_FORMAT;
   if (pendingRestore?.waitsFor === 'majority' || guard?.conflict !== undefined) return HELD_FORMAT;
@@ -180,8 +191,8 @@ export function parseIdentity(text: string): StoredIdentity {
   const fields = parseObject(text);
   const found = fields['formatVersion'];
   if (typeof found !== 'number') throw unreadable('formatVersion is not a number');
-  if (![IDENTITY_FORMAT, PENDING_RESTORE_FORMAT, HELD_FORMAT].includes(found)) {
-    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} to ${HELD_FORMAT} only`;
+  if (![IDENTITY_FORMAT, PENDING_RESTORE_FORMAT, HELD_FORMAT, LASTING_FORMAT].includes(found)) {
+    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} to ${LASTING_FORMAT} only`;
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
@@ -194,6 +205,7 @@ export function parseIdentity(text: string): StoredIdentity {
     ...((phase === 'joining' || pending !== undefined) && { pendingRestore: parsePendingRestore(pending) }),
     ...(fields['guard'] !== undefined && { guard: parseGuard(Object(fields['guard'])) }),
     isAlone: fields['isAlone'] === true,
+    ...(fields['isRemoved'] === true && { isRemoved: true }),
     bootstrapDisks: parseBootstrapDisks(fields['datedFounders'] ?? fields['founders'] ?? {}),
   };
 }

@@ -12,17 +12,21 @@ import type { BackupReader, StateRecords } from '../member-store.js';
 import { StateScan } from '../state-scan.js';
 import { boltFileOf, byKey, type Slices } from './bolt-file.js';
 import type { LeafElement } from './bolt-page.js';
+import type { BoltReader } from './bolt-reader.js';
 import { leaseElement, number64, packedElement, revisionKey, roleElement } from './etcd-records.js';
 import { settingElement, userElement } from './etcd-records.js';
 import { appliedElement, OWN_BUCKET, ownElement } from './own-state.js';
 
 const SLICE_RECORDS = 512;
+/** The key of the cluster ID in the `meta` bucket. Its value is text, because older releases read 8 bytes as an integer. */
+const CLUSTER_ID_KEY = 'quorateClusterId';
 
 /** Locates the current copy (generation) of the replicated state in the files of an open engine. */
 export interface BackupSource {
   readonly engine: EngineName;
   readonly location: string;
   readonly generation: number;
+  readonly clusterId: bigint;
 }
 
 /** Optional hooks through which the server takes part in a store's long-running operations. */
@@ -43,16 +47,21 @@ export interface StateHost {
  * Opens a backup, through `host.openBackup` if possible. `generation` returns the number of the state's active copy in
  * the database.
  */
-export async function openBackupOf(engine: Engine, generation: () => number, host: StateHost): Promise<BackupReader> {
+export async function openBackupOf(
+  engine: Engine,
+  clusterId: bigint,
+  generation: () => number,
+  host: StateHost,
+): Promise<BackupReader> {
   const { name, location } = engine;
   const openHere = (): Promise<BackupReader> => {
     const range = stateRange(generation());
     // Both iterators are created synchronously, so that they see the same state.
-    return openBackup([engine.iterate(range), engine.iterate(range)]);
+    return openBackup([engine.iterate(range), engine.iterate(range)], clusterId);
   };
   const closed = host.snapshotOpened?.();
   try {
-    const source = location === undefined ? undefined : { engine: name, location, generation: generation() };
+    const source = location === undefined ? undefined : { engine: name, location, generation: generation(), clusterId };
     const reader = (source && (await host.openBackup?.(source))) ?? (await openHere());
     return {
       ...reader,
@@ -71,7 +80,11 @@ export async function openBackupOf(engine: Engine, generation: () => number, hos
  * Builds a backup from two iterators over the same state: one to count the file's pages, one to write them. Closes both
  * if it rejects. `spare` is a buffer pool.
  */
-export async function openBackup(iterators: readonly EngineIterator[], spare?: Buffer[]): Promise<BackupReader> {
+export async function openBackup(
+  iterators: readonly EngineIterator[],
+  clusterId: bigint,
+  spare?: Buffer[],
+): Promise<BackupReader> {
   const close = async (): Promise<void> => {
     await Promise.all(iterators.map((iterator) => iterator.close()));
   };
@@ -80,7 +93,11 @@ export async function openBackup(iterators: readonly EngineIterator[], spare?: B
       iterators.map((iterator) => StateScan.open({ iterator, upTo: Number.MAX_SAFE_INTEGER })),
     );
     assert(first !== undefined && second !== undefined, 'a backup reads the state twice');
-    const { bytes, pieces } = await boltFileOf(slicesOf(first, true), slicesOf(second, false), spare);
+    const { bytes, pieces } = await boltFileOf(
+      slicesOf(first, clusterId, true),
+      slicesOf(second, clusterId, false),
+      spare,
+    );
     return { revision: second.applied.revision, bytes, pieces, close };
   } catch (error) {
     await close();
@@ -88,7 +105,7 @@ export async function openBackup(iterators: readonly EngineIterator[], spare?: B
   }
 }
 
-async function* slicesOf(records: StateScan, isSizingPass: boolean): Slices {
+async function* slicesOf(records: StateScan, clusterId: bigint, isSizingPass: boolean): Slices {
   yield* slices(
     'key',
     () => records.nextPacked(SLICE_RECORDS, !isSizingPass),
@@ -110,7 +127,7 @@ async function* slicesOf(records: StateScan, isSizingPass: boolean): Slices {
   ];
   yield ['authUsers', auth.flatMap((each) => (each.kind === 'putUser' ? userElement(each.user) : [])).toSorted(byKey)];
   yield ['authRoles', auth.flatMap((each) => (each.kind === 'putRole' ? roleElement(each.role) : [])).toSorted(byKey)];
-  yield ['meta', metaElements(records)];
+  yield ['meta', metaElements(records, clusterId)];
 }
 
 /** Yields a bucket's elements in slices. The last slice is empty, so that an empty bucket is created too. */
@@ -147,7 +164,7 @@ function authSettings({ settings }: AuthRecord & { readonly kind: 'authSettings'
 }
 
 /** Returns the entries of etcd's `meta` bucket, sorted by key. */
-function metaElements({ applied, compactedRevision }: StateRecords): readonly LeafElement[] {
+function metaElements({ applied, compactedRevision }: StateRecords, clusterId: bigint): readonly LeafElement[] {
   const compacted = revisionKey({ main: Math.max(compactedRevision, 0), sub: 0 });
   const isCompacted = compactedRevision > 0;
   return [
@@ -156,5 +173,15 @@ function metaElements({ applied, compactedRevision }: StateRecords): readonly Le
       ? [settingElement('finishedCompactRev', compacted), settingElement('scheduledCompactRev', compacted)]
       : []),
     settingElement('term', number64(applied.term)),
-  ];
+    settingElement(CLUSTER_ID_KEY, Buffer.from(clusterId.toString(16).padStart(16, '0'))),
+  ].toSorted(byKey);
+}
+
+/** Returns the ID of the cluster that a backup was taken from. Backups of etcd and of releases up to 0.3 have none. */
+export function clusterIdOfBackup(backup: BoltReader): bigint | undefined {
+  for (const elements of backup.entries('meta')) {
+    const text = elements.find(({ key }) => key.toString() === CLUSTER_ID_KEY)?.value.toString() ?? '';
+    if (/^[0-9a-f]{16}$/.test(text)) return BigInt(`0x${text}`);
+  }
+  return undefined;
 }

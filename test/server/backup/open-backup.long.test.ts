@@ -37,7 +37,7 @@ describe.each(ENGINES)('a backup in a worker thread with the storage engine %s',
   afterEach(() => rm(location, { recursive: true }));
 
   it('fails with CORRUPT if an SST file is corrupt, and names that file', async () => {
-    const open = () => openThreadedBackup({ engine, location, generation: 1 }, silentLogger);
+    const open = () => openThreadedBackup({ engine, location, generation: 1, clusterId: 1n }, silentLogger);
     const whole = await open();
     expect(whole?.revision).toBe(ENTRIES + 1);
     await whole?.close();
@@ -58,7 +58,7 @@ describe.each(ENGINES)('a backup in a worker thread with the storage engine %s',
     async () => {
       const program = `
       const { openThreadedBackup } = await import(process.argv[1]);
-      const backup = await openThreadedBackup(JSON.parse(process.argv[2]), { warn: console.error });
+      const backup = await openThreadedBackup({ ...JSON.parse(process.argv[2]), clusterId: 1n }, { warn: console.error });
       console.log(backup.revision);
       await backup.close();`;
       const forbidden = ['-f', '-o', '/dev/null', '-e', 'inject=setpriority:error=EPERM'];

@@ -82,6 +82,7 @@ describe('the simulation of bootstrap with crashes and disk loss', () => {
       25_000,
     ],
     ['members need not agree on the disk IDs', 'begins at', disagreeing],
+    ['members need not agree on the cluster ID', 'has another cluster ID', disagreeing],
   ])('detects the injected bug: %s', (_, violation, roundsOf, from = 1) => {
     expect(isFound(violation, { roundsOf }, from)).toBe(true);
   });

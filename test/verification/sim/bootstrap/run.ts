@@ -2,7 +2,12 @@
  * A small separate simulator for cluster bootstrap. In an order drawn from the seed, members start, query each other,
  * crash and lose their disks. The decisions come from the real bootstrap code; disks and responses are simulated.
  */
-import type { Question, Responses, Verdict } from '../../../../server/bootstrap/rules/bootstrap-rules.js';
+import {
+  bootstrappedId,
+  type Question,
+  type Responses,
+  type Verdict,
+} from '../../../../server/bootstrap/rules/bootstrap-rules.js';
 import { decide } from '../../../../server/bootstrap/rules/decide.js';
 import { noPeerHasData } from '../../../../server/bootstrap/rules/join-rules.js';
 import type { Random } from '../../../../server/lib/random.js';
@@ -13,6 +18,7 @@ import {
   firstNumberOf,
   type BootstrapDisks,
   isDated,
+  SEED_MARK,
 } from '../../../../server/storage/data-dir/bootstrap-disks.js';
 import { chance, pick, streamOf } from '../../../../testing/virtual/draws.js';
 
@@ -94,6 +100,8 @@ class BootstrapRun {
   readonly #random: Random;
   readonly #options: BootstrapOptions;
   readonly #members: readonly SimMember[];
+  /** Whether the members of the current release are pods, whose disk IDs have a creation time. */
+  readonly #arePods: boolean;
   #slow: number;
   readonly #crash: number;
   readonly #loss: number;
@@ -104,6 +112,7 @@ class BootstrapRun {
   constructor(seed: number, options: BootstrapOptions) {
     this.#options = options;
     this.#random = streamOf(seed, 'founding');
+    this.#arePods = chance(streamOf(seed, 'pods'), 0.5);
     const size = 2 + this.#random.below(4);
     const oldReleases = pick(this.#random, [0, 0.3, 1]);
     this.#members = Array.from({ length: size }, (_, place) => ({
@@ -177,7 +186,8 @@ class BootstrapRun {
     const { id, disks } = member;
     if (disks.length === 0 || disks.at(-1)?.lostAt !== undefined) {
       const plain = `d${id}.${disks.length + 1}`;
-      const name = member.isOldRelease ? plain : datedDisk(plain, FIRST_STEP_MS + this.#step);
+      const current = SEED_MARK + (this.#arePods ? datedDisk(plain, FIRST_STEP_MS + this.#step) : plain);
+      const name = member.isOldRelease ? plain : current;
       disks.push({ name, decided: undefined, votesFrom: undefined, lostAt: undefined });
     }
     const { name: disk } = diskOf(member);
@@ -210,9 +220,13 @@ class BootstrapRun {
     }
   }
 
-  /** Checks that all voters start at the same first revision, and above anything that a lost disk may have reached. */
+  /** Checks that all voters have one cluster ID and first revision, above any that a lost disk may have reached. */
   #checkNumbers(member: SimMember, disk: Disk): void {
     const first = numberOf(disk);
+    const voting = this.#members
+      .flatMap(({ disks }) => disks)
+      .filter(({ votesFrom, lostAt }) => votesFrom !== undefined && lostAt === undefined);
+    if (new Set(voting.map(clusterIdOf)).size > 1) this.#violation = `m${member.id} has another cluster ID than a peer`;
     for (const { id, disks } of this.#members) {
       for (const other of disks) {
         if (other.votesFrom === undefined || numberOf(other) === first) continue;
@@ -248,6 +262,10 @@ function numberOf({ decided }: Disk): number {
   return firstNumberOf(decided ?? new Map());
 }
 
+function clusterIdOf({ decided }: Disk): bigint {
+  return bootstrappedId(CLUSTER_ID, decided ?? new Map());
+}
+
 function diskOf({ disks }: SimMember): Disk {
   const disk = disks.at(-1);
   if (disk === undefined) throw new Error('the member was never started');
@@ -259,7 +277,8 @@ function describe(member: SimMember): Description | string {
   if (member.incarnation === undefined) return 'no answer';
   const { name, decided, votesFrom } = diskOf(member);
   const info = { id: member.id, name: `m${member.id}`, peerUrls: [], clientUrls: [] };
-  if (votesFrom !== undefined) return { clusterId: CLUSTER_ID, members: [info], bootstrapDisks: decided ?? new Map() };
+  if (votesFrom !== undefined)
+    return { clusterId: clusterIdOf(diskOf(member)), members: [info], bootstrapDisks: decided ?? new Map() };
   if (decided !== undefined || member.incarnation.isLost) return 'no answer';
   const bootstrapDisks = member.isOldRelease ? new Map([[member.id, name]]) : member.incarnation.rounds.bootstrapDisks;
   return { clusterId: CLUSTER_ID, members: [], bootstrapDisks };

@@ -4,8 +4,9 @@
  * to its result: a cluster accepts writes while a majority of its voters runs.
  */
 import { descriptionOf, withMembersOfFlags } from '../../../../server/bootstrap/restored-cluster.js';
-import type { decide as realDecide, Decision } from '../../../../server/bootstrap/rules/decide.js';
+import type { decide as realDecide, Decision as AnyDecision } from '../../../../server/bootstrap/rules/decide.js';
 import { joinedAs } from '../../../../server/bootstrap/rules/join-rules.js';
+import type { StartDecision } from '../../../../server/bootstrap/rules/removal-rules.js';
 import { createConfig } from '../../../../server/config/config.js';
 import type { MemberRecord } from '../../../../server/state/model/result.js';
 import type { Description } from '../../../../server/storage/codec/description.js';
@@ -13,6 +14,8 @@ import type { BootstrapDisks } from '../../../../server/storage/data-dir/bootstr
 import type { PendingRestore, StoredIdentity } from '../../../../server/storage/data-dir/identity.js';
 
 export type Decide = typeof realDecide;
+/** Removal and forced recovery have their own model, in lifetime.ts. */
+type Decision = Exclude<AnyDecision, StartDecision>;
 
 /** How each restored disk differs from one that `quorate restore --initial-cluster=a,b,c` wrote. */
 const RESTORES = {
