@@ -190,7 +190,7 @@ describe('three initial members', () => {
     await startAll();
     const [a, c] = [(await running.get('a')) as RunningServer, await running.get('c')];
     await write('c', 'v');
-    await changeMembership(a, memberRemove, { ID: await idOf(a, 'c') });
+    await changeMembership(a, memberRemove, { ID: await idOf(a, urls['c'] ?? '') });
     expect(await c?.done).toBe('removed');
     await stopAll();
     await expectRemoved('c');

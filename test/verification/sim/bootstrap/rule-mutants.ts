@@ -254,3 +254,80 @@ export const RULE_MUTANTS: readonly RuleMutant[] = [
     violation: 'the new cluster runs beside',
   },
 ];
+
+const CLIENT = '../../../client/core/cluster-rule.ts';
+const HANDSHAKE = '../../rpc/peer/peer-frames.ts';
+
+/** The bugs that lifetime.ts must report. */
+export const LIFETIME_MUTANTS: readonly Omit<RuleMutant, 'scenario'>[] = [
+  {
+    bug: 'a restart forgets the removal',
+    file: 'removal-rules.ts',
+    find: 'identity.isRemoved === true',
+    replace: 'false',
+    violation: 'a removed member serves again',
+  },
+  {
+    bug: 'a removed member ignores --force-new-cluster',
+    file: 'removal-rules.ts',
+    find: 'if (isForced)',
+    replace: 'if (isForced && !identity.isRemoved)',
+    violation: 'a member cannot be recovered',
+  },
+  {
+    bug: 'a forced cluster does not report the removal to former members',
+    file: HANDSHAKE,
+    find: "=== 'forced'",
+    replace: "=== 'never'",
+    violation: 'a removed member keeps running',
+  },
+  {
+    bug: 'a restored cluster removes the members of its source',
+    file: HANDSHAKE,
+    find: "=== 'forced'",
+    replace: '!== undefined',
+    violation: 'a healthy member stops',
+  },
+  {
+    bug: 'the cluster ID follows from the flags',
+    file: 'bootstrap-rules.ts',
+    find: '!seedsClusterId(bootstrapDisks)',
+    replace: 'true',
+    violation: 'a client uses two histories',
+  },
+  {
+    bug: 'a forced recovery keeps the cluster ID',
+    file: 'removal-rules.ts',
+    find: "successorId(identity.clusterId, 'forced', random)",
+    replace: 'identity.clusterId',
+    violation: 'a client uses two histories',
+  },
+  {
+    bug: 'a client ignores the members of its cluster',
+    file: CLIENT,
+    find: 'if (sightings.some(mayBeOwn)) return own.clusterId;',
+    replace: '',
+    violation: 'a client leaves a cluster that responds',
+  },
+  {
+    bug: 'a client follows any cluster',
+    file: CLIENT,
+    find: 'hasReplaced(own, id, sightings)',
+    replace: 'true',
+    violation: 'has not replaced its own',
+  },
+  {
+    bug: 'a client follows no cluster',
+    file: CLIENT,
+    find: 'hasReplaced(own, id, sightings)',
+    replace: 'false',
+    violation: 'does not follow the replacement',
+  },
+  {
+    bug: 'a client returns to the members that a forced recovery has removed',
+    file: CLIENT,
+    find: "=== 'forced'",
+    replace: "=== 'never'",
+    violation: 'has not replaced its own',
+  },
+];

@@ -164,7 +164,7 @@ class BootstrapRun {
     }
     const next = this.#members.find((other) => other !== member && !incarnation.answers.has(`m${other.id}`));
     if (next !== undefined) {
-      incarnation.answers.set(`m${next.id}`, describe(next));
+      incarnation.answers.set(`m${next.id}`, describe(next, this.#members));
       if (chance(this.#random, this.#slow)) incarnation.waitsUntil = this.#step + this.#random.below(SLOW_STEPS_MAX);
       return;
     }
@@ -273,12 +273,12 @@ function diskOf({ disks }: SimMember): Disk {
 }
 
 /** Returns the member's current response to a bootstrap query. It does not respond while it opens its store. */
-function describe(member: SimMember): Description | string {
+function describe(member: SimMember, all: readonly SimMember[]): Description | string {
   if (member.incarnation === undefined) return 'no answer';
   const { name, decided, votesFrom } = diskOf(member);
-  const info = { id: member.id, name: `m${member.id}`, peerUrls: [], clientUrls: [] };
+  const members = all.map(({ id }) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] }));
   if (votesFrom !== undefined)
-    return { clusterId: clusterIdOf(diskOf(member)), members: [info], bootstrapDisks: decided ?? new Map() };
+    return { clusterId: clusterIdOf(diskOf(member)), members, bootstrapDisks: decided ?? new Map() };
   if (decided !== undefined || member.incarnation.isLost) return 'no answer';
   const bootstrapDisks = member.isOldRelease ? new Map([[member.id, name]]) : member.incarnation.rounds.bootstrapDisks;
   return { clusterId: CLUSTER_ID, members: [], bootstrapDisks };

@@ -1,0 +1,40 @@
+/** Older releases take the cluster ID from the flags, and the current one from the disks of the initial members. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../client/index.js';
+import { memberArguments, planMembers, quorateMain, untilServing } from '../../harness/etcd.js';
+import { startProcess } from '../../harness/process.js';
+import { buildRelease, needsHistory } from './old-release.js';
+
+it.runIf(needsHistory()).each([0, 1, 2])(
+  'three members, %i of them of release 0.3.0, bootstrap one cluster, which keeps its ID when each changes its release',
+  { timeout: 600_000 },
+  async (oldCount) => {
+    const oldMain = await buildRelease('4933b45a');
+    const root = await mkdtemp(join(tmpdir(), 'quorate-mixed-bootstrap-'));
+    onTestFinished(() => rm(root, { recursive: true }));
+    const specs = await planMembers(3, root);
+    const ids = new Set<string>();
+    for (const [first, rest] of [
+      [oldMain, quorateMain],
+      [quorateMain, oldMain],
+    ] as const) {
+      const members = specs.map(async (spec, at) => {
+        const args = [at < oldCount ? first : rest, ...memberArguments(spec)];
+        const member = await startProcess({ command: process.execPath, args, logFile: spec.logFile });
+        onTestFinished(async () => {
+          await member.stop();
+        });
+        await untilServing(member, spec.endpoint);
+        await using client = await connect(spec.endpoint, { timeout: 60_000, connectTimeout: 60_000 });
+        await client.kv.put(spec.name, 'v');
+        ids.add((await client.admin.maintenance.status()).header.clusterId);
+        return member;
+      });
+      await Promise.all((await Promise.all(members)).map((member) => member.stop()));
+    }
+    expect(ids.size).toBe(1);
+  },
+);
