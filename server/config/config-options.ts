@@ -50,7 +50,7 @@ const bootstrapOptions = {
     .describe('Bootstrap a cluster (new) or join a running cluster (existing)'),
   'initial-cluster-token': matching(/^[!-~]{1,128}$/, '1 to 128 printable ASCII characters without spaces')
     .prefault(DEFAULT_CLUSTER_TOKEN)
-    .describe('Token that gives clusters with the same peer URLs different IDs. The console shows it as their name'),
+    .describe('Token that all the initial members of a cluster must have in common. The console shows it as a name'),
   'discovery-srv': matching(/^([a-zA-Z0-9._-]{1,200})?$/, 'a DNS domain')
     .prefault('')
     .describe('DNS domain whose SRV records list the initial members. Replaces --initial-cluster'),

@@ -36,7 +36,7 @@ export function clusterFindings({
       headline,
       what: `${headline}: ${list.join('; ')}`,
       effect:
-        'if more than one has a quorum, their data diverges and a lock can have two holders; SDK clients with these endpoints fail with MULTIPLE_CLUSTERS',
+        'if more than one has a quorum, their data diverges and a lock can have two holders; new SDK clients with these endpoints fail with MULTIPLE_CLUSTERS',
       advice:
         'if an endpoint is listed by mistake, remove it. Otherwise choose the cluster to keep, back up the others and stop their members. Then add those members to the kept cluster with empty data directories (`quoratectl members replace` or `members add`)',
     },
