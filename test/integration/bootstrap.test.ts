@@ -163,7 +163,9 @@ describe('three initial members', () => {
   async function stoppedCluster(): Promise<bigint> {
     await startAll();
     for (const name of ['a', 'b', 'c']) await write(name, 'kept');
-    return clusterIdAt('a').finally(stopAll);
+    const clusterId = await clusterIdAt('a');
+    await stopAll();
+    return clusterId;
   }
 
   async function expectRemoved(name: string, flags = {}): Promise<void> {
@@ -207,8 +209,8 @@ describe('three initial members', () => {
     for (const name of ['b', 'c']) await expectRemoved(name);
     await start('b', undefined, FORCE);
     await stop('b');
-    const client = await connect(await start('b'), { timeout: 30_000 });
-    expect((await client.kv.get('k').finally(() => client.close()))?.text()).toBe('kept');
+    await using client = await connect(await start('b'), { timeout: 30_000 });
+    expect((await client.kv.get('k'))?.text()).toBe('kept');
     const third = await clusterIdAt('b');
     expect([successionOf(second, first), successionOf(third, first)]).toEqual(['forced', 'forced']);
     expect(third).not.toBe(second);
@@ -219,7 +221,8 @@ describe('three initial members', () => {
     const file = join(folder, 'a', 'identity.json');
     const before = readFileSync(file);
     await start('a', undefined, FORCE);
-    const forced = await clusterIdAt('a').finally(stopAll);
+    const forced = await clusterIdAt('a');
+    await stopAll();
     writeFileSync(file, before);
     await start('a', undefined, FORCE);
     await write('a', 'v');
