@@ -1,6 +1,5 @@
 import { createDeferred } from '#common/deferred.js';
 import type { Admin } from './admin/admin.js';
-import type { AdminRpc } from './admin/rpc.js';
 import type { Caller, CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { GrantNotices } from './calls/session/grant-notices.js';
@@ -34,6 +33,7 @@ import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
 import { checkOptions, type OptionPolicy } from './core/option-names.js';
+import type { TokenMonitor } from './core/token-monitor.js';
 import type { Clock } from './lib/clock.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
@@ -61,8 +61,7 @@ import type { WorkDeps } from './recipes/runtime/worker.js';
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientDeps extends OptionPolicy {
   readonly admin: Admin;
-  /** Sends the calls that the session does not offer. Unlike `admin.rpc`, it stays on the client's cluster. */
-  readonly rpc: AdminRpc;
+  readonly tokenMonitor: TokenMonitor;
   readonly waitForOwnLocks?: boolean | undefined;
   readonly caller: Caller;
   readonly notices: GrantNotices;
@@ -155,7 +154,7 @@ export class Client implements AsyncDisposable {
       tasks: this.#tasks,
     };
     const storedName = (name: string): Buffer => this.#inNamespace(`mutex/${name}`);
-    this.locks = new WebLocks({ ...this.#grants, rpc: deps.rpc, storedName });
+    this.locks = new WebLocks({ ...this.#grants, rpc: deps.admin.rpc, storedName });
     this.#recipeDeps = {
       ...deps,
       kv: this.kv,

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { decodeSavedSecret } from '#common/saved-text.js';
 import { Admin, type AdminClient } from './admin/admin.js';
-import { AdminRpc, type AdminRpcDeps } from './admin/rpc.js';
+import type { AdminRpcDeps } from './admin/rpc.js';
 import { retryLoop } from './calls/retry-loop.js';
 import { Client, type ClientDeps } from './client.js';
 import {
@@ -48,12 +48,13 @@ import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
 import { checkOptions, findUnknownOptions, rejectUnshared, type OptionPolicy } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
+import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { randomId, systemRandom } from './lib/random.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
-import type { MemberConnection } from './transport/transport.js';
+import type { MemberConnection, Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import { namespaceFrom } from './wire/key-range.js';
@@ -102,7 +103,7 @@ export async function connect(
     if (signal?.aborted === true) throw canceled(signal);
     if (typeof options.tls === 'object' && options.transport === undefined) await checkTlsMaterial(options.tls);
     if (deps.renewer !== undefined) await orAborted(deps.renewer.started(), signal);
-    return await (deps.needsGuard ? openGuardedClient(deps, options) : openClient(deps, options));
+    return await openClient(deps, options);
   } catch (error) {
     deps.renewer?.close();
     deps.end();
@@ -112,51 +113,17 @@ export async function connect(
 
 async function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
-  const leftMs = options.auth === undefined ? connectTimeout : await logIn(deps, connectTimeout, signal);
-  const { caller, isExactlyOnce } = await openCaller(deps, options, leftMs);
-  return assembleClient(deps, caller, () => isExactlyOnce);
-}
-
-/** @internal Keeps the connections on one cluster. Admin calls are exempt, because they diagnose and repair a conflict. */
-export function withGuard(
-  deps: SharedDeps,
-  options: ConnectOptions,
-  isConnected: () => boolean,
-): { readonly guard: ClusterGuard; readonly deps: SharedDeps } {
-  const { connectionTo, leaseConnectionTo, logger } = deps;
-  const guard = new ClusterGuard({
-    addresses: deps.rotation.addresses,
-    clock: deps.clock,
-    probe: (address) => probe({ ...deps, auth: options.auth }, address),
-    hasResponded: (address) => (connectionTo(address).bytesReceived ?? 0) > 0,
-    onConflict(detail) {
-      if (deps.closed.aborted) return;
-      deps.renewer?.setPaused(detail !== undefined);
-      if (detail === undefined) logger.info('the endpoints no longer belong to different clusters');
-      else if (isConnected()) logger.error(detail);
-    },
-  });
-  const guarded: SharedDeps = {
-    ...deps,
-    adminConnectionTo: connectionTo,
-    connectionTo: (address) => new GuardedConnection(guard, address, connectionTo(address)),
-    leaseConnectionTo: (address) => new GuardedConnection(guard, address, leaseConnectionTo(address)),
-  };
-  return { guard, deps: guarded };
-}
-
-/** Opens a client that uses only one cluster. */
-async function openGuardedClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
-  let isConnected = false;
-  const { guard, deps: guarded } = withGuard(deps, options, () => isConnected);
-  const assertOneCluster = (): Promise<void> => orAborted(guard.assertOneCluster(options.signal), options.signal);
+  const { guard } = deps;
+  const assertOneCluster = (): Promise<void> | undefined => guard && orAborted(guard.assertOneCluster(signal), signal);
   let client: Client | undefined;
   // With credentials, the probes start after the login, so that members do not count them as denied calls.
-  if (options.auth === undefined) guard.poll();
+  guard?.beginOpening(options.auth === undefined);
   try {
-    client = await openClient(guarded, options);
-    await assertOneCluster();
-    isConnected = true;
+    const leftMs = options.auth === undefined ? connectTimeout : await logIn(deps, connectTimeout, signal);
+    const { caller, isExactlyOnce } = await openCaller(deps, options, leftMs);
+    client = assembleClient(deps, caller, () => isExactlyOnce);
+    if (guard !== undefined) await assertOneCluster();
+    guard?.endOpening();
     return client;
   } catch (error) {
     await client?.close({ timeout: 0 });
@@ -232,10 +199,9 @@ export interface SharedDeps
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
   readonly leaseConnectionTo: (address: string) => MemberConnection;
-  /** The connections for admin calls. Default: `connectionTo`. */
-  readonly adminConnectionTo?: (address: string) => MemberConnection;
-  /** Whether the endpoints could belong to different clusters. */
-  readonly needsGuard: boolean;
+  /** Undefined if the transport can reach only one cluster. */
+  readonly guard: ClusterGuard | undefined;
+  readonly tokenMonitor: TokenMonitor;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
@@ -248,7 +214,7 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
     const inProcess = server.inProcess ?? server.door;
     if (inProcess === undefined) return createDeps(target, options);
-    const transport = new MemoryTransport(new Map([[IN_PROCESS, inProcess]]));
+    const transport = Object.assign(new MemoryTransport(new Map([[IN_PROCESS, inProcess]])), { isSingleCluster: true });
     return { ...createDeps(IN_PROCESS, { ...options, transport }), memberEnded: server.done };
   } catch (error) {
     if (isQuorateError(error)) throw error;
@@ -263,6 +229,51 @@ function checkOptionNames(policy: OptionPolicy, options: ConnectOptions): void {
   checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
 }
 
+interface RoutingDeps extends Pick<SharedDeps, 'clock' | 'random' | 'logger'> {
+  readonly addresses: readonly string[];
+  readonly transport: Transport;
+  readonly auth: ConnectOptions['auth'];
+}
+
+interface Routing
+  extends Pick<SharedDeps, 'rotation' | 'watchRotation' | 'leaseRotation' | 'connectionTo' | 'leaseConnectionTo'>,
+    Pick<SharedDeps, 'guard' | 'tokens' | 'authenticator'> {
+  readonly discovered: DiscoveredMembers;
+  readonly closeConnections: () => void;
+}
+
+/** Creates the parts that choose a member, connect to it and log in. */
+function createRouting({ addresses, transport, auth, clock, random, logger }: RoutingDeps): Routing {
+  const connections = new Connections(transport, clock);
+  // Keepalives use separate connections, so that other traffic cannot delay them.
+  const leaseConnections = new Connections(transport, clock);
+  const discovered: DiscoveredMembers = { addresses: [] };
+  const rotation = new MemberRotation(addresses, random, discovered);
+  const guarded = (pool: Connections, address: string): MemberConnection =>
+    guard === undefined ? pool.to(address) : new GuardedConnection(guard, address, pool.to(address));
+  const connectionTo = (address: string): MemberConnection => guarded(connections, address);
+  const authenticator = auth === undefined ? undefined : new Authenticator(auth, rotation, connectionTo);
+  const tokens = authenticator ?? noTokens;
+  const guard =
+    transport.isSingleCluster === true
+      ? undefined
+      : new ClusterGuard({
+          ...{ endpoints: addresses, discovered, clock, logger },
+          connectionTo: (address) => connections.to(address),
+          probe: (connection) => probe({ tokens, auth }, connection),
+        });
+  return {
+    ...{ discovered, rotation, connectionTo, guard, tokens, authenticator },
+    watchRotation: new StreamRotation(addresses, random, discovered),
+    leaseRotation: new StreamRotation(addresses, random, discovered),
+    leaseConnectionTo: (address) => guarded(leaseConnections, address),
+    closeConnections() {
+      connections.close();
+      leaseConnections.close();
+    },
+  };
+}
+
 function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS } = options;
   const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
@@ -275,14 +286,15 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   checkOptionNames(policy, options);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
-  const connections = new Connections(transport, clock);
-  // Keepalives use separate connections, so that other traffic cannot delay them.
-  const leaseConnections = new Connections(transport, clock);
-  const discovered: DiscoveredMembers = { addresses: [] };
-  const rotation = new MemberRotation(addresses, random, discovered);
-  const connectionTo = (address: string): MemberConnection => connections.to(address);
-  const authenticator =
-    options.auth === undefined ? undefined : new Authenticator(options.auth, rotation, connectionTo);
+  const { discovered, closeConnections, ...routing } = createRouting({
+    addresses,
+    transport,
+    auth: options.auth,
+    clock,
+    random,
+    logger,
+  });
+  const tokenMonitor = new TokenMonitor(logger);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
   const closing = new AbortController();
@@ -290,6 +302,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, reconnects: 0, seenRevision: 0 };
   const onReplaced = (change: HistoryChange): void => {
     logger.warn(historyWarning(change), change);
+    tokenMonitor.historyReplaced(change.revision);
     historyChannel.publish(change);
     board.emit(change);
     openStreams.resetHistory(change.revision);
@@ -298,14 +311,8 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortClientName(instance)) };
   const renewerData = { addresses, tls, auth: options.auth, proxy: options.proxy, identity };
   return {
-    rotation,
-    watchRotation: new StreamRotation(addresses, random, discovered),
-    leaseRotation: new StreamRotation(addresses, random, discovered),
-    connectionTo,
-    leaseConnectionTo: (address) => leaseConnections.to(address),
-    needsGuard: addresses.length > 1 && options.transport?.isSingleCluster !== true,
-    tokens: authenticator ?? noTokens,
-    authenticator,
+    ...routing,
+    tokenMonitor,
     closed: closing.signal,
     requests,
     namespaceLength: requests.namespace?.length ?? 0,
@@ -329,8 +336,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     end() {
       closing.abort();
       openStreams.close();
-      connections.close();
-      leaseConnections.close();
+      closeConnections();
     },
   };
 }
@@ -411,20 +417,22 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
   const streams = { ...deps, rotation: watchRotation, onReconnect };
   deps.history.begin(() => newestRevision(caller, requests));
   const watches = new WatchStream({ ...streams, namespace: requests.namespace });
+  const renewals = { rotation: leaseRotation, connectionTo: leaseConnectionTo, borrowConnectionTo: deps.connectionTo };
+  const leaseKeeper = deps.renewer ?? new LeaseKeeper({ ...deps, ...renewals });
+  deps.guard?.listeners.add((clusterId, isReplacement) => {
+    if (isReplacement) {
+      // A restored cluster may have a lease, but not the locks and keys that were attached to it after the backup.
+      for (const lease of leaseKeeper.leases) lease.lose();
+      deps.history.clusterReplaced();
+    }
+    deps.renewer?.useCluster(clusterId);
+  });
   return new Client({
     ...deps,
-    admin: new Admin({ ...deps, connectionTo: deps.adminConnectionTo ?? deps.connectionTo }),
-    rpc: new AdminRpc(deps),
+    admin: new Admin(deps),
     caller: new TracedCaller(caller),
     isExactlyOnce,
-    leaseKeeper:
-      deps.renewer ??
-      new LeaseKeeper({
-        ...deps,
-        rotation: leaseRotation,
-        connectionTo: leaseConnectionTo,
-        borrowConnectionTo: deps.connectionTo,
-      }),
+    leaseKeeper,
     onLeaseEvent(event) {
       leaseChannel.publish(event);
       const warning = leaseWarning(event);

@@ -13,7 +13,6 @@ import {
   openCaller,
   readEnvironment,
   type SharedDeps,
-  withGuard,
 } from './connect.js';
 import { ConnectFailures } from './connect-failures.js';
 import { invalid } from './core/numbers.js';
@@ -53,24 +52,16 @@ export function createClient(options: CreateClientOptions = {}): Client {
   const { endpoints: given, ...own } = options;
   const { endpoints, ...environment } = given === undefined ? readEnvironment(own) : { endpoints: given };
   const settings: ConnectOptions = { ...environment, ...own };
-  const unguarded = createCheckedDeps(endpoints, settings);
-  const caller = new DeferredCaller(unguarded);
-  const { guard, deps } = unguarded.needsGuard
-    ? withGuard(unguarded, settings, () => caller.state !== 'connecting')
-    : { guard: undefined, deps: unguarded };
+  const deps = createCheckedDeps(endpoints, settings);
+  const caller = new DeferredCaller(deps);
   deps.openStreams.hold();
-  void keepConnecting(deps, settings, caller, () => guard?.assertOneCluster(deps.closed));
+  void keepConnecting(deps, settings, caller);
   return assembleClient(deps, caller, () => caller.isExactlyOnce);
 }
 
 /** Repeats the first connection until it succeeds or the client closes. Never rejects. */
-async function keepConnecting(
-  deps: SharedDeps,
-  options: ConnectOptions,
-  deferred: DeferredCaller,
-  assertOneCluster: () => Promise<void> | undefined,
-): Promise<void> {
-  const { clock, closed, rotation } = deps;
+async function keepConnecting(deps: SharedDeps, options: ConnectOptions, deferred: DeferredCaller): Promise<void> {
+  const { clock, closed, rotation, guard } = deps;
   const failures = new ConnectFailures(deps, deferred);
   let member: string | undefined;
   const onEvent = (event: CallerEvent): void => {
@@ -83,16 +74,18 @@ async function keepConnecting(
   };
   while (!closed.aborted) {
     let opened: Opened | undefined;
+    guard?.beginOpening(options.auth === undefined);
     try {
       await prepare(deps, options).catch(async (error: unknown) => {
         // The login may have reached a cluster that has other users.
-        if (isQuorateError(error, 'AUTHENTICATION_FAILED')) await assertOneCluster();
+        if (isQuorateError(error, 'AUTHENTICATION_FAILED')) await guard?.assertOneCluster(closed);
         throw error;
       });
       if (closed.aborted) return;
       opened = await openCaller({ ...deps, onEvent }, { ...options, signal: closed }, Infinity);
-      await assertOneCluster();
+      await guard?.assertOneCluster(closed);
       closed.throwIfAborted();
+      guard?.endOpening();
       void deferred.open(opened.caller, opened.isExactlyOnce);
       deps.openStreams.release();
       failures.end();

@@ -9,7 +9,7 @@ import { deadlineAfter, invalid } from '../core/numbers.js';
 import { checkOptions, type OptionPolicy, rejectUnshared, warnOrThrow } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
-import type { CallStatus, Stream } from '../transport/transport.js';
+import type { CallStatus, Connection, Stream } from '../transport/transport.js';
 import type { Authenticator } from '../calls/authenticator.js';
 
 /** Options of every admin call. */
@@ -196,7 +196,7 @@ export class AdminRpc {
       await this.#login(call.signal, call.deadlineAt, endpoint);
       const member = endpoint ?? rotation.current;
       const timeoutMs = Math.min(this.#msUntil(call.deadlineAt), call.isWrite || endpoint ? 2 ** 31 : READ_ATTEMPT_MS);
-      const [status, bytes] = await this.#send(call, member, timeoutMs);
+      const [status, bytes] = await this.#send(call, this.#connectionTo(member, endpoint !== undefined), timeoutMs);
       if (status.name === 'OK' && bytes !== undefined) {
         if (endpoint === undefined) rotation.answered(member);
         return [bytes, member];
@@ -214,12 +214,18 @@ export class AdminRpc {
     }
   }
 
-  #send(call: Call, member: string, timeoutMs: number): Promise<[CallStatus, Uint8Array | undefined]> {
+  /** A call that names its endpoint may reach another cluster than the client's, so that tools can diagnose both. */
+  #connectionTo(member: string, isNamed: boolean): Connection {
+    const connection = this.#deps.connectionTo(member);
+    return (isNamed ? connection.pooled : undefined) ?? connection;
+  }
+
+  #send(call: Call, connection: Connection, timeoutMs: number): Promise<[CallStatus, Uint8Array | undefined]> {
     const { path, body, signal } = call;
     this.#throwIfAborted(signal);
     return new Promise((resolve) => {
       const metadata = this.#deps.authenticator?.metadata() ?? {};
-      const cancel = this.#deps.connectionTo(member).unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
+      const cancel = connection.unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
         forget();
         resolve([status, bytes]);
       });
@@ -233,9 +239,11 @@ export class AdminRpc {
     start: (stream: Stream) => void,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const { connectionTo, authenticator } = this.#deps;
-    const metadata = authenticator?.metadata() ?? {};
-    const reader = new StreamReader((handler) => connectionTo(member).stream(path, metadata, handler), BUFFERED_MAX);
+    const metadata = this.#deps.authenticator?.metadata() ?? {};
+    const reader = new StreamReader(
+      (handler) => this.#connectionTo(member, true).stream(path, metadata, handler),
+      BUFFERED_MAX,
+    );
     const { stream } = reader;
     const forget = onAbort(signal, () => stream.cancel());
     try {

@@ -4,7 +4,7 @@ import type { MemberRotation } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
-import type { Connection, Metadata } from '../transport/transport.js';
+import type { Connection, MemberConnection, Metadata } from '../transport/transport.js';
 import { classifyStatus, type Fault } from './call-faults.js';
 
 const ATTEMPT_MS = 3_000;
@@ -32,14 +32,14 @@ export const noTokens: Tokens = {
 export class Authenticator implements Tokens {
   readonly #credentials: Credentials;
   readonly #rotation: MemberRotation;
-  readonly #connectionTo: (address: string) => Connection;
+  readonly #connectionTo: (address: string) => MemberConnection;
   #metadata: Metadata = {};
   /** The logins in flight, by preferred connection or member. */
   readonly #logins = new Map<Connection | string | undefined, Promise<void>>();
   /** The `resolve` functions of the pending `login` calls. */
   readonly #waiters = new Set<() => void>();
 
-  constructor(credentials: Credentials, rotation: MemberRotation, connectionTo: (address: string) => Connection) {
+  constructor(credentials: Credentials, rotation: MemberRotation, connectionTo: (address: string) => MemberConnection) {
     this.#credentials = credentials;
     this.#rotation = rotation;
     this.#connectionTo = connectionTo;
@@ -82,7 +82,9 @@ export class Authenticator implements Tokens {
     for (let attempt = 1; ; attempt += 1) {
       const isPreferred = attempt === 1 && preferredMember !== undefined;
       const member = isPreferred ? preferredMember : this.#rotation.current;
-      const result = await this.#authenticate((isPreferred ? connection : undefined) ?? this.#connectionTo(member));
+      // The preferred member may belong to another cluster, as the `endpoint` of an admin call.
+      const unguarded = isPreferred ? (connection ?? this.#connectionTo(member).pooled) : undefined;
+      const result = await this.#authenticate(unguarded ?? this.#connectionTo(member));
       if (typeof result === 'string') {
         this.#metadata = { token: result };
         return;

@@ -89,10 +89,8 @@ export const failoverCodes: ReadonlySet<ErrorCode> = new Set([
 const TOO_LARGE = /^grpc: received message larger than max/;
 
 export function classifyStatus(status: CallStatus): Fault {
-  if (!status.wasSent) {
-    const code = status.quorateCode === 'MULTIPLE_CLUSTERS' ? status.quorateCode : 'UNAVAILABLE';
-    return { code, detail: status.text, end: 'notSent', retryable: true, shouldFailOver: true };
-  }
+  if (!status.wasSent)
+    return { code: 'UNAVAILABLE', detail: status.text, end: 'notSent', retryable: true, shouldFailOver: true };
   const named = knownCode(status.quorateCode ?? '') ?? codeOfText(status.text);
   const code = named ?? statuses[status.name] ?? 'UNRECOGNIZED';
   const { outcome, retryable } = errorCodes[code];

@@ -46,7 +46,6 @@ export class History {
   readonly #options: HistoryOptions;
   /** Fetches the cluster's current revision with a linearizable read. */
   #newest: (() => Promise<Revision>) | undefined;
-  #clusterId: bigint | undefined;
   #hasNewClusterId = false;
   #isVerifying = false;
   /** The readers that are ahead of their member, and wait for the result of `verify`. */
@@ -79,11 +78,8 @@ export class History {
     if (revision > stats.seenRevision) stats.seenRevision = revision;
   }
 
-  /** Records a response's cluster ID, and calls `verify` if it has changed. */
-  observeClusterId(clusterId: bigint): void {
-    const isOther = this.#clusterId !== undefined && this.#clusterId !== clusterId;
-    this.#clusterId = clusterId;
-    if (!isOther) return;
+  /** Records that the client has followed a new cluster. */
+  clusterReplaced(): void {
     this.#hasNewClusterId = true;
     this.verify();
   }

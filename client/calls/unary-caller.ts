@@ -139,7 +139,6 @@ export class UnaryCaller implements Caller {
     }
     call.outcome = outcomeAfter(call.outcome, fault.end);
     if (fault.end === 'notSent') call.attempts -= 1;
-    if (fault.code === 'MULTIPLE_CLUSTERS') return this.#reject(call, fault.code, fault.detail);
     call.failures += 1;
     if (fault.shouldFailOver) this.#options.rotation.failed(member, fault.detail);
     if (fault.code === 'INVALID_AUTH_TOKEN' && this.#mayRetry(call)) return this.#retryWithNewToken(call);

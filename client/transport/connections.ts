@@ -111,6 +111,11 @@ class PoolEntry implements PooledConnection {
     this.#closeIfUnused();
   }
 
+  keepOpenFor(work: Promise<unknown>): void {
+    this.#calls += 1;
+    void work.finally(() => this.#callEnded());
+  }
+
   prefer(): void {
     const { current, open } = this.#pool;
     if (!open.has(this)) return;

@@ -101,6 +101,8 @@ export interface PooledConnection extends MemberConnection {
   readonly deliveredBytes: number;
   /** Gives later calls a new connection, and closes this one after its last call. Idempotent. */
   retire(): void;
+  /** Keeps the connection open between the calls of `work`, even if it is retired. */
+  keepOpenFor(work: Promise<unknown>): void;
   /** Makes this connection the current one of its address, because it leads to a member that is serving. */
   prefer(): void;
 }

@@ -12,9 +12,13 @@ export interface Heartbeat {
 /** The two bytes of the tag of `HeartbeatFrame.heartbeat`. */
 const TAG = [0x82, 0x7d] as const;
 
+export function isHeartbeat(bytes: Uint8Array): boolean {
+  return bytes[0] === TAG[0] && bytes[1] === TAG[1];
+}
+
 /** Returns the heartbeat in a message, or undefined for any other message. Throws MalformedMessage. */
 export function readHeartbeat(bytes: Uint8Array): Heartbeat | undefined {
-  if (bytes[0] !== TAG[0] || bytes[1] !== TAG[1]) return undefined;
+  if (!isHeartbeat(bytes)) return undefined;
   const { heartbeat } = decoded(HeartbeatFrame, bytes);
   if (heartbeat === undefined) return undefined;
   if (heartbeat.state === ServingState.SERVING) return { ...heartbeat, state: 'serving' };

@@ -1,5 +1,4 @@
 /** Encodes lease requests and decodes their responses, using the generated protobuf code. */
-import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -34,9 +33,9 @@ export function leaseGrant(ttlMs: number, id?: LeaseId): Request<Granted> {
     isWrite: true,
     body: bufferFrom(LeaseGrantRequest.encode(message).finish()),
     decode(reader) {
-      const { ID, TTL, header } = readResponse(LeaseGrantResponse, reader);
+      const { ID, TTL } = readResponse(LeaseGrantResponse, reader);
       const { revision } = reader;
-      return { id: leaseIdFrom(ID), ttlMs: Number(TTL) * 1_000, revision, clusterId: clusterIdIn(header) };
+      return { id: leaseIdFrom(ID), ttlMs: Number(TTL) * 1_000, revision };
     },
   };
 }
@@ -104,18 +103,11 @@ export interface Renewed {
   readonly id: LeaseId;
   /** The TTL, or 0 if the lease no longer exists. */
   readonly ttlMs: number;
-  /** The cluster ID in hexadecimal, or '' if the response has none. */
-  readonly clusterId: string;
   /** The epoch that binds the lease to the stream. Undefined if no binding was requested or the cluster has none. */
   readonly epoch?: string | undefined;
 }
 
 export function readKeepAliveResponse(bytes: Uint8Array): Renewed {
-  const { ID, TTL, header, bindingEpoch: epoch } = decoded(LeaseKeepAliveResponse, bytes);
-  return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, clusterId: clusterIdIn(header), epoch };
-}
-
-/** Returns the cluster ID as a string, because tracers may serialize results as JSON, which has no bigint. */
-function clusterIdIn(header: ResponseHeader | undefined): string {
-  return header === undefined || header.clusterId === 0n ? '' : header.clusterId.toString(16);
+  const { ID, TTL, bindingEpoch: epoch } = decoded(LeaseKeepAliveResponse, bytes);
+  return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, epoch };
 }

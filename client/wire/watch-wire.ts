@@ -1,9 +1,8 @@
 /** Encodes watch requests and decodes watch responses. Field numbers follow proto/etcd/watch.proto. */
-import { WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import type { Revision } from '../core/ids.js';
 import { printedBytes } from '../lib/printing.js';
 import { ResponseReader } from './response-reader.js';
-import { decoded } from './generated-message.js';
 import { KeyValue } from './key-value.js';
 import { boundsOf, type KeyRange, type Namespace } from './key-range.js';
 
@@ -67,8 +66,6 @@ export interface DecodedWatchResponse {
   readonly watchId: bigint;
   /** The revision in the response header. */
   readonly revision: Revision;
-  /** The cluster ID, which is only decoded when `created` is true. */
-  readonly clusterId: bigint | undefined;
   readonly created: boolean;
   readonly canceled: boolean;
   /** If positive, the watcher was canceled by a compaction, and this is the oldest available revision. */
@@ -122,7 +119,6 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
   return {
     watchId,
     revision: reader.revision,
-    clusterId: created ? decoded(WatchResponse, bytes).header?.clusterId : undefined,
     created,
     canceled,
     compactRevision: compactRevision as Revision,

@@ -126,29 +126,28 @@ for (const program of ['etcd', 'etcd 3.4'] as const) {
 }
 
 describe.runIf(requirePeer('quorate'))('a second cluster that appears among the endpoints of a client', () => {
-  it.each([
-    ['loop', 'second', 'events'],
-    ['worker', 'first', 'resync'],
-  ] as const)(
-    'makes requests and lease keepalives fail until one cluster stops (keepalive mode: %s, stopped: %s)',
-    async (leaseRenewer, stopped, kind) => {
-      const [first, place] = [await start(await plan('a')), await plan('b')];
-      const client = await connected([first.address, place.address], { leaseRenewer });
-      const lease = await client.lease.grant({ ttl: 3_000 });
-      const watch = client.watch('k')[Symbol.asyncIterator]();
-      await watch.next();
-      const second = await start(place);
+  it.each(['loop', 'worker'] as const)(
+    "is skipped, and followed only at the address of the client's stopped cluster (keepalive mode: %s)",
+    async (leaseRenewer) => {
+      const [home, retired] = [await plan('a'), await plan('b')];
+      const first = await start(home);
+      const errors: string[] = [];
+      const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
+      const client = await connected([home.address, retired.address], { leaseRenewer, logger, timeout: 60_000 });
+      const second = await start(retired);
+      // Such a lease is renewed at once, and on two streams.
+      const bound = { ttl: 600_000, releaseOnDisconnect: { grace: 60_000 } };
+      const lease = await client.lease.grant(bound);
+      await expect
+        .poll(() => errors.join())
+        .toContain(`skipping ${retired.address}: it belongs to cluster ${second.id}`);
+      await client.kv.put('k', 'v', { lease });
+      expect(lease.signal.aborted).toBe(false);
 
-      await expect.poll(() => errorOf(client.kv.get('k'))).toMatchObject(REFUSED);
-      await expect(client.kv.put('k', 'refused')).rejects.toMatchObject(REFUSED);
-      const acquired = client.mutex('m').acquire();
-      await expect.poll(() => lease.signal.aborted).toBe(true);
-
-      await { first, second }[stopped].server.stop();
-      await (await acquired).release();
-      expect(await client.kv.get('k')).toBeNull();
-      await client.kv.put('k', 'v');
-      expect((await watch.next()).value).toMatchObject({ kind });
+      await first.server.stop();
+      const third = await start({ ...(await plan('c')), address: home.address });
+      expect([await client.kv.get('k'), lease.signal.aborted]).toEqual([null, true]);
+      expect((await client.admin.maintenance.status()).header.clusterId).toBe(third.id);
     },
   );
 

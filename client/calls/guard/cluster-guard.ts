@@ -1,177 +1,240 @@
 /**
- * Keeps a client on one cluster. When a probe or a response shows another cluster ID, a survey probes all endpoints at
- * once, and `chooseCluster` decides. The client's own traffic triggers the probes, so no timer keeps a process alive.
+ * Keeps a client with its cluster. A response of another cluster is refused and starts a survey of all addresses, from
+ * which `nextCluster` decides. The client's own traffic triggers the probes, so no timer keeps an idle process alive.
  */
-import { chooseCluster } from '../../core/cluster-choice.js';
+import { nextCluster, servingClusters, type Sighting } from '../../core/cluster-rule.js';
+import type { DiscoveredMembers } from '../../core/member-rotation.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
+import type { Connection, MemberConnection } from '../../transport/transport.js';
 import { pause, waitAtMost } from '../waiting.js';
 import type { ProbeResult } from './probe.js';
 
-/**
- * Once an endpoint has responded, `connect` waits for silent endpoints as long again as that took, within these limits.
- * Later responses still count.
- */
+/** Once an endpoint has responded, `connect` waits for silent endpoints as long again as that took, within these limits. */
 const CONNECT_GRACE_MIN_MS = 200;
 const CONNECT_GRACE_MAX_MS = 1_000;
-/** The minimum interval between the probes of an endpoint that is down. */
+/** The interval between the probes of an endpoint that is down or belongs to another cluster. */
 const REPROBE_MS = 5_000;
-/** The minimum interval between surveys during a conflict. */
-const RESURVEY_MS = 1_000;
-/** How long a survey waits for a member to get a leader, so that an election does not make its cluster look replaced. */
-const ELECTION_MS = 2_000;
-const ELECTION_POLL_MS = 250;
+/** How long a response verifies its connection. An idle connection can reconnect to another cluster without notice. */
+const VERIFIED_MS = 5_000;
+/** The client follows a cluster after this many rounds of probes, because a load balancer may lead to both clusters. */
+const SURVEY_ROUNDS = 8;
+const ROUND_PAUSE_MS = 25;
+const SURVEY_INTERVAL_MS = 1_000;
 
 export interface ClusterGuardDeps {
-  readonly addresses: readonly string[];
+  readonly endpoints: readonly string[];
+  readonly discovered: DiscoveredMembers;
   readonly clock: Clock;
-  readonly probe: (address: string) => Promise<ProbeResult>;
-  /** Returns whether the endpoint has sent any bytes, which shows that its probe is only slow. */
-  readonly hasResponded: (address: string) => boolean;
-  /** Called with the description of a conflict when it begins, and with undefined when it ends. */
-  readonly onConflict: (detail: string | undefined) => void;
+  readonly logger: Pick<Logger, 'error'>;
+  /** Returns a connection without a guard. */
+  readonly connectionTo: (address: string) => MemberConnection;
+  readonly probe: (connection: Connection) => Promise<ProbeResult>;
+  /** True in the renewer thread, whose guard runs no surveys: the main thread chooses the cluster. */
+  readonly isPassive?: boolean;
 }
 
-/** A cluster ID that the member at `address` has sent. */
-interface Sighting {
-  readonly address: string;
-  readonly clusterId: bigint;
+export interface Verification {
+  readonly isOwn: boolean;
+  readonly leftMs: number;
 }
 
 export class ClusterGuard {
-  /** Called after each survey, so that open streams can end if their cluster is no longer allowed. */
-  readonly listeners = new Set<() => void>();
+  /** Called when the client has chosen a cluster, before any of its responses is delivered. */
+  readonly listeners = new Set<(clusterId: bigint, isReplacement: boolean) => void>();
   /** The open session streams whose handshake has named the client's cluster. */
   readonly sessions = new Set<object>();
   readonly #deps: ClusterGuardDeps;
-  readonly #createdAt: number;
   #clusterId: bigint | undefined;
-  #conflict: string | undefined;
-  /** The addresses that need no further probe until a connection fails. */
-  readonly #verified = new Set<string>();
-  readonly #probes = new Map<string, Promise<void>>();
-  #survey: Promise<void> | undefined;
-  /** When `poll` next sends probes. Infinity while every endpoint is verified. */
-  #dueAt = -Infinity;
+  /** Set during a first connection, which accepts every cluster. */
+  #opening: { readonly startedAt: number; lastSeen?: bigint } | undefined;
+  /** The cluster ID that each address has last sent. */
+  readonly #seen = new Map<string, bigint>();
+  /** The latest probe of each address that responds. */
+  readonly #sightings = new Map<string, Sighting>();
+  /** Whether a member of the client's cluster has advertised the address, for each address at which one was reached. */
+  readonly #members = new Map<string, boolean>();
+  #advertised: readonly string[] = [];
+  /** The other cluster that was last logged for each address. */
+  readonly #reported = new Map<string, bigint>();
+  #verifiedAt = new WeakMap<Connection, number>();
+  #respondedAt = -Infinity;
+  readonly #probes = new Map<Connection, Promise<void>>();
+  #pollAt = Infinity;
+  #surveyAt = -Infinity;
 
   constructor(deps: ClusterGuardDeps) {
     this.#deps = deps;
-    this.#createdAt = deps.clock.now();
   }
 
-  /** The cluster that the client uses. Undefined before the first response. */
-  get clusterId(): bigint | undefined {
-    return this.#clusterId;
+  /** Begins a first connection. Without `probesNow`, the endpoints are probed only by `assertOneCluster`. */
+  beginOpening(probesNow: boolean): void {
+    this.#opening = { startedAt: this.#deps.clock.now() };
+    this.#sightings.clear();
+    if (probesNow) for (const address of this.#unknownEndpoints) void this.#probe(address);
   }
 
-  /** Names the clusters and their endpoints while more than one has a quorum. */
-  get conflict(): string | undefined {
-    return this.#conflict;
-  }
-
-  /** The survey in progress, if any. */
-  get survey(): Promise<void> | undefined {
-    return this.#survey;
-  }
-
-  isVerified(address: string): boolean {
-    return this.#verified.has(address);
-  }
-
-  /** Returns whether a response is from the client's cluster. If not, it starts a survey. */
-  accepts(address: string, clusterId: bigint): boolean {
-    this.#clusterId ??= clusterId;
-    if (clusterId === this.#clusterId) return true;
-    this.#startSurvey({ address, clusterId });
-    return false;
-  }
-
-  /** Records a lost connection. After an outage, any endpoint may belong to another cluster. */
-  failed(address: string): void {
-    if (this.#conflict !== undefined || !this.#verified.has(address)) return;
-    this.#verified.clear();
-    this.#dueAt = -Infinity;
-  }
-
-  /** Sends the probes that are due. */
-  poll(): void {
-    if (this.#dueAt === Infinity || this.#deps.clock.now() < this.#dueAt) return;
-    if (this.#conflict !== undefined) return this.#startSurvey();
-    const unverified = this.#deps.addresses.filter((address) => !this.#verified.has(address));
-    this.#dueAt = unverified.length === 0 ? Infinity : this.#deps.clock.now() + REPROBE_MS;
-    for (const address of unverified) void this.verify(address);
-  }
-
-  /** Probes an address unless it is verified. Concurrent calls share one probe. */
-  async verify(address: string): Promise<void> {
-    if (this.#verified.has(address)) return;
-    const pending =
-      this.#probes.get(address) ??
-      this.#deps.probe(address).then((result) => {
-        this.#probes.delete(address);
-        if (result === 'unsupported' || (typeof result === 'bigint' && this.accepts(address, result)))
-          this.#verified.add(address);
-      });
-    this.#probes.set(address, pending);
-    await pending;
-  }
-
-  /** Waits briefly for the probes of all endpoints, and rejects with MULTIPLE_CLUSTERS if they show a conflict. */
+  /** Waits briefly for the probes of all endpoints, and rejects with MULTIPLE_CLUSTERS if several clusters serve. */
   async assertOneCluster(signal: AbortSignal | undefined): Promise<void> {
-    const { addresses, clock, hasResponded } = this.#deps;
-    const graceMs = Math.min(Math.max(clock.now() - this.#createdAt, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
-    await waitAtMost(clock, graceMs, Promise.all(addresses.map((address) => this.verify(address))), signal);
-    await Promise.all(addresses.filter(hasResponded).map(async (address) => this.#probes.get(address)));
-    await this.#survey;
-    if (this.#conflict !== undefined)
-      throw new QuorateError('MULTIPLE_CLUSTERS', { outcome: 'notApplied', detail: this.#conflict });
-  }
-
-  #startSurvey(sighting?: Sighting): void {
-    this.#survey ??= this.#findLive(sighting).then((live) => {
-      this.#survey = undefined;
-      this.#apply(live);
+    const { endpoints, clock, connectionTo } = this.#deps;
+    if (endpoints.length === 1) return;
+    const elapsedMs = clock.now() - (this.#opening?.startedAt ?? 0);
+    const graceMs = Math.min(Math.max(elapsedMs, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
+    const unknown = endpoints.filter((address) => this.#sightings.get(address)?.hasLeader !== true);
+    await waitAtMost(clock, graceMs, Promise.all(unknown.map((address) => this.#probe(address))), signal);
+    // An endpoint that has sent any bytes is only slow.
+    const slow = unknown.map(connectionTo).filter(({ bytesReceived = 0 }) => bytesReceived > 0);
+    await Promise.all(slow.map(async (connection) => this.#probes.get(connection)));
+    const sightings = endpoints.toSorted().flatMap((address) => this.#sightings.get(address) ?? []);
+    const clusters = servingClusters(sightings).map((id) => {
+      const addresses = sightings.filter(({ clusterId }) => clusterId === id).map(({ address }) => address);
+      return `${nameOf(id)} at ${addresses.join(', ')}`;
     });
+    if (clusters.length <= 1) return;
+    const detail = `the endpoints belong to different clusters: ${clusters.join('; ')}. Stop the wrong cluster, or remove its endpoints`;
+    throw new QuorateError('MULTIPLE_CLUSTERS', { outcome: 'notApplied', detail });
   }
 
-  /** Uses only new probes, because an earlier response may be from a cluster that has been replaced since. */
-  async #findLive(sighting: Sighting | undefined): Promise<ReadonlyMap<string, bigint>> {
-    const addresses = new Set(this.#deps.addresses);
-    if (sighting !== undefined) addresses.add(sighting.address);
-    this.#verified.clear();
-    const live = new Map<string, bigint>();
-    const probes = [...addresses].map(async (address) => {
-      const result = await this.#probeThroughElection(address);
-      if (typeof result === 'bigint') live.set(address, result);
-      // A proxy that blocks the probe must not keep the client from following a replaced cluster.
-      else if (result === 'unsupported' && address === sighting?.address) live.set(address, sighting.clusterId);
-    });
-    await Promise.all(probes);
-    return live;
+  /** Ends a first connection after `assertOneCluster`, and chooses the cluster that serves. */
+  endOpening(): void {
+    const [clusterId = this.#opening?.lastSeen] = servingClusters([...this.#sightings.values()]);
+    this.#opening = undefined;
+    this.#pollAt = this.#deps.clock.now() + REPROBE_MS;
+    if (clusterId !== undefined) this.use(clusterId);
   }
 
-  async #probeThroughElection(address: string): Promise<ProbeResult> {
-    const { clock, probe } = this.#deps;
-    const giveUpAt = clock.now() + ELECTION_MS;
-    for (;;) {
-      const result = await probe(address);
-      if (result !== 'leaderless' || clock.now() >= giveUpAt) return result;
-      await pause(clock, ELECTION_POLL_MS, undefined);
+  /** Makes `clusterId` the client's cluster. */
+  use(clusterId: bigint): void {
+    const isReplacement = this.#clusterId !== undefined;
+    const sightings = [...this.#sightings.values()];
+    this.#clusterId = clusterId;
+    if (isReplacement || sightings.some((one) => one.clusterId !== clusterId)) this.#verifiedAt = new WeakMap();
+    this.#members.clear();
+    for (const one of sightings) if (one.clusterId === clusterId) this.#members.set(one.address, false);
+    for (const listener of [...this.listeners]) listener(clusterId, isReplacement);
+  }
+
+  /** Returns whether a response is from the client's cluster. */
+  accepts(address: string, connection: Connection, clusterId: bigint): boolean {
+    this.#seen.set(address, clusterId);
+    if (this.#opening !== undefined) this.#opening.lastSeen = clusterId;
+    else if (this.#clusterId === undefined) this.use(clusterId);
+    if (this.#isOther(clusterId)) {
+      this.#verifiedAt.delete(connection);
+      void this.#survey(address, clusterId);
+      return false;
+    }
+    this.#respondedAt = this.#deps.clock.now();
+    this.#verifiedAt.set(connection, this.#respondedAt);
+    if (!this.#members.has(address)) this.#members.set(address, this.#advertised.includes(address));
+    this.#updateMembers();
+    if (this.#respondedAt >= this.#pollAt) {
+      this.#pollAt = this.#respondedAt + REPROBE_MS;
+      for (const unknown of this.#unknownEndpoints) void this.#probe(unknown);
+    }
+    return true;
+  }
+
+  /** Returns whether `connection` needs no probe, because it has just led to the client's cluster or none is chosen. */
+  isVerified(connection: Connection): boolean {
+    if (this.#clusterId === undefined) return true;
+    return this.#deps.clock.now() - (this.#verifiedAt.get(connection) ?? -Infinity) < VERIFIED_MS;
+  }
+
+  /** Probes `connection` for at most `timeoutMs`. `isOwn` is false if its address has last led to another cluster. */
+  async verify(address: string, connection: MemberConnection, timeoutMs: number): Promise<Verification> {
+    const { clock } = this.#deps;
+    const deadlineAt = clock.now() + timeoutMs;
+    await waitAtMost(clock, timeoutMs, this.#probe(address, connection));
+    const isOwn = this.isVerified(connection) || !this.#isOther(this.#seen.get(address));
+    return { isOwn, leftMs: Math.floor(deadlineAt - clock.now()) };
+  }
+
+  /** Records a failed call or stream. After an outage, any connection may lead to another cluster. */
+  failed(connection: Connection): void {
+    if (this.#verifiedAt.has(connection)) this.#verifiedAt = new WeakMap();
+  }
+
+  #isOther(clusterId: bigint | undefined): boolean {
+    return clusterId !== undefined && this.#clusterId !== undefined && clusterId !== this.#clusterId;
+  }
+
+  get #unknownEndpoints(): readonly string[] {
+    const { endpoints } = this.#deps;
+    const isUnknown = (address: string): boolean =>
+      !this.#sightings.has(address) || this.#isOther(this.#sightings.get(address)?.clusterId);
+    return endpoints.length === 1 ? [] : endpoints.filter(isUnknown);
+  }
+
+  /** Forgets the addresses of removed members. An advertised address such as localhost counts only if it is in use. */
+  #updateMembers(): void {
+    const { discovered, endpoints } = this.#deps;
+    if (this.#advertised === discovered.addresses || this.#opening !== undefined) return;
+    this.#advertised = discovered.addresses;
+    for (const address of [...endpoints, ...this.#members.keys()]) {
+      if (this.#advertised.includes(address)) this.#members.set(address, true);
+      else if (this.#members.get(address) === true) this.#members.delete(address);
     }
   }
 
-  #apply(live: ReadonlyMap<string, bigint>): void {
-    const choice = chooseCluster(live);
-    const hadConflict = this.#conflict !== undefined;
-    const hasConflict = choice.kind === 'several';
-    this.#conflict = choice.kind === 'several' ? choice.detail : undefined;
-    this.#dueAt = this.#deps.clock.now() + (hasConflict ? RESURVEY_MS : 0);
-    this.#verified.clear();
-    if (choice.kind === 'one') {
-      this.#clusterId = choice.clusterId;
-      for (const address of live.keys()) this.#verified.add(address);
-    }
-    if (hadConflict !== hasConflict) this.#deps.onConflict(this.#conflict);
-    for (const listener of [...this.listeners]) listener();
+  /** Concurrent calls share one probe. */
+  #probe(address: string, connection = this.#deps.connectionTo(address)): Promise<void> {
+    const shared = this.#probes.get(connection);
+    if (shared !== undefined) return shared;
+    const pending = this.#deps.probe(connection).then((result) => {
+      if (result === undefined) this.#sightings.delete(address);
+      else this.#sightings.set(address, { address, ...result });
+      // A stale member without a leader must not decide the cluster of a first connection.
+      if (result?.clusterId !== undefined && (result.hasLeader || this.#clusterId !== undefined))
+        this.accepts(address, connection, result.clusterId);
+      this.#probes.delete(connection);
+    });
+    this.#probes.set(connection, pending);
+    connection.pooled?.keepOpenFor(pending);
+    return pending;
   }
+
+  /** Follows the cluster that has replaced the client's, or else reports that `address` has sent the ID `seen`. */
+  async #survey(address: string, seen: bigint): Promise<void> {
+    const { clock, logger, isPassive } = this.#deps;
+    const own = this.#clusterId;
+    if (own === undefined || isPassive === true || clock.now() < this.#surveyAt) return;
+    if (this.sessions.size === 0) {
+      this.#surveyAt = Infinity;
+      const next = await this.#findSuccessor(own, address);
+      this.#surveyAt = clock.now() + SURVEY_INTERVAL_MS;
+      if (next !== own) return this.use(next);
+    }
+    if (this.#reported.get(address) === seen) return;
+    this.#reported.set(address, seen);
+    logger.error(
+      `skipping ${address}: it belongs to ${nameOf(seen)}, but this client uses ${nameOf(own)}. ` +
+        'Stop the wrong cluster, or remove its endpoints and restart the application',
+    );
+  }
+
+  async #findSuccessor(own: bigint, trigger: string): Promise<bigint> {
+    const { endpoints, discovered, clock, connectionTo } = this.#deps;
+    const startedAt = clock.now();
+    this.#updateMembers();
+    let addresses = [...new Set([trigger, ...endpoints, ...discovered.addresses])];
+    for (let round = 1; ; round += 1) {
+      await pause(clock, ROUND_PAUSE_MS, undefined);
+      await Promise.all(addresses.map((address) => this.#probe(address)));
+      if (this.#respondedAt > startedAt) return own;
+      const sightings = addresses
+        .flatMap((address) => this.#sightings.get(address) ?? [])
+        // Where a proxy or a login blocks the probe, the latest response is the only evidence.
+        .map((one) => (one.hasLeader ? { ...one, clusterId: one.clusterId ?? this.#seen.get(one.address) } : one));
+      const next = nextCluster({ clusterId: own, endpoints, memberAddresses: [...this.#members.keys()] }, sightings);
+      if (next === own || round === SURVEY_ROUNDS) return next;
+      addresses = sightings.map(({ address }) => address);
+      for (const address of addresses) connectionTo(address).pooled?.retire();
+    }
+  }
+}
+
+function nameOf(clusterId: bigint): string {
+  return `cluster ${clusterId.toString(16).padStart(16, '0')}`;
 }

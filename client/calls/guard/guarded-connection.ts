@@ -1,4 +1,7 @@
-/** A Connection that delivers only responses of the cluster that a ClusterGuard allows. */
+/**
+ * A Connection on which a member of another cluster looks unavailable. Responses name their cluster. Errors do not, and a
+ * write cannot be taken back, so both wait for a probe unless the connection is verified.
+ */
 import type {
   CallStatus,
   MemberConnection,
@@ -10,13 +13,12 @@ import type {
   UnaryOptions,
 } from '../../transport/transport.js';
 import { clusterIdOfFrame, clusterIdOfResponse } from '../../wire/cluster-id.js';
+import { isHeartbeat } from '../../wire/heartbeat-wire.js';
 import { classifyStatus } from '../call-faults.js';
-import type { ClusterGuard } from './cluster-guard.js';
+import type { ClusterGuard, Verification } from './cluster-guard.js';
 
 const SESSION = '/quorate.v1.Session/Exchange';
-const RANGE = '/etcdserverpb.KV/Range';
-const RANGE_STREAM = '/etcdserverpb.KV/RangeStream';
-const ignore = (): void => undefined;
+const READS: ReadonlySet<string> = new Set(['/etcdserverpb.KV/Range', '/etcdserverpb.Maintenance/Status']);
 
 export class GuardedConnection implements MemberConnection {
   readonly #guard: ClusterGuard;
@@ -38,7 +40,6 @@ export class GuardedConnection implements MemberConnection {
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
-    const guard = this.#guard;
     let cancel: (() => void) | undefined;
     let wasSent = false;
     let isOver = false;
@@ -46,24 +47,22 @@ export class GuardedConnection implements MemberConnection {
       if (!isOver) done(status, response);
       isOver = true;
     };
-    const send = (): void => {
+    const send = ({ isOwn, leftMs }: Verification): void => {
       if (isOver) return;
-      if (guard.conflict !== undefined) return end(this.#refusal(false), undefined);
+      if (!isOwn) return end(this.#refusal(false), undefined);
+      if (leftMs <= 0) return end({ name: 'DEADLINE_EXCEEDED', text: 'no answer in time', wasSent }, undefined);
       wasSent = true;
-      cancel = this.#inner.unary(method, request, options, (status, response) => {
+      cancel = this.#inner.unary(method, request, { ...options, timeoutMs: leftMs }, (status, response) => {
         cancel = undefined;
-        this.#checkResponse(status, response, end);
+        if (response === undefined) return this.#checkStatus(status, (checked) => end(checked, undefined));
+        const clusterId = clusterIdOfResponse(response);
+        if (clusterId === undefined || this.#accepts(clusterId)) end(status, response);
+        // A discarded read has had no effect, so its retry does not use the retry budget.
+        else end(this.#refusal(!READS.has(method)), undefined);
       });
     };
-    guard.poll();
-    // A read from another cluster can be discarded afterwards. A write cannot, so the member is verified first.
-    if (guard.conflict !== undefined) void Promise.resolve(guard.survey).then(send);
-    else if (method === RANGE || guard.isVerified(this.#address)) send();
-    else
-      void guard
-        .verify(this.#address)
-        .then(() => guard.survey)
-        .then(send);
+    if (READS.has(method)) send({ isOwn: true, leftMs: options.timeoutMs });
+    else this.#verify(send, options.timeoutMs);
     return () => {
       if (cancel !== undefined || isOver) return cancel?.();
       isOver = true;
@@ -71,56 +70,50 @@ export class GuardedConnection implements MemberConnection {
     };
   }
 
-  #checkResponse(status: CallStatus, response: Uint8Array | undefined, end: UnaryDone): void {
-    const guard = this.#guard;
-    if (isMemberFailure(status)) guard.failed(this.#address);
-    const clusterId = response && clusterIdOfResponse(response);
-    if (clusterId === undefined || guard.accepts(this.#address, clusterId)) return end(status, response);
-    void guard.survey?.then(() =>
-      guard.clusterId === clusterId ? end(status, response) : end(this.#refusal(true), undefined),
-    );
-  }
-
   stream(method: string, metadata: Metadata, handler: StreamHandler): Stream {
     const guard = this.#guard;
-    // Only the last chunk of a range stream has a header. If the stream is refused, the scan reads pages instead.
-    if (guard.conflict !== undefined || (method === RANGE_STREAM && !guard.isVerified(this.#address))) {
-      const status = this.#refusal(false);
-      guard.poll();
-      queueMicrotask(() => handler.onEnd(status));
-      return { send: ignore, pause: ignore, resume: ignore, cancel: ignore };
-    }
-    let clusterId = method === RANGE_STREAM ? guard.clusterId : undefined;
+    let clusterId: bigint | undefined;
     let refusal: CallStatus | undefined;
-    const endIfRefused = (): void => {
-      if (guard.conflict === undefined && (clusterId === undefined || clusterId === guard.clusterId)) return;
+    /** The events that wait for a probe, because the first message has not named its cluster. The stream is paused. */
+    let held: (() => void)[] | undefined;
+    let isFirst = true;
+    const refuse = (): void => {
       refusal ??= this.#refusal(true);
       stream.cancel();
     };
-    const stream = this.#inner.stream(method, metadata, {
-      onMessage: (bytes) => {
-        if (clusterId === undefined) {
-          clusterId = method === SESSION ? clusterIdOfFrame(bytes) : clusterIdOfResponse(bytes);
-          if (clusterId !== undefined && !guard.accepts(this.#address, clusterId)) endIfRefused();
-          else if (clusterId !== undefined && method === SESSION) guard.sessions.add(stream);
-        }
-        if (refusal !== undefined) return;
-        handler.onMessage(bytes);
-        guard.poll();
-      },
-      onEnd: (status) => {
-        guard.listeners.delete(endIfRefused);
-        guard.sessions.delete(stream);
-        // A canceled stream shows an outage only if it leaves the client without a session stream.
-        const isOutage =
-          status.name === 'CANCELLED'
-            ? method === SESSION && guard.sessions.size === 0
-            : method === SESSION || isMemberFailure(status);
-        if (isOutage) guard.failed(this.#address);
-        handler.onEnd(refusal ?? status);
-      },
-    });
-    guard.listeners.add(endIfRefused);
+    const onChosen = (chosen: bigint): void => {
+      if (!isFirst && chosen !== clusterId) refuse();
+    };
+    const identify = (bytes: Uint8Array): void => {
+      isFirst = false;
+      clusterId = method === SESSION ? clusterIdOfFrame(bytes) : clusterIdOfResponse(bytes);
+      if (clusterId !== undefined || guard.isVerified(this.#inner)) return;
+      const events: (() => void)[] = (held = []);
+      stream.pause();
+      this.#verify(({ isOwn }) => {
+        if (isOwn) stream.resume();
+        else refuse();
+        held = undefined;
+        for (const event of events) event();
+      });
+    };
+    const onMessage = (bytes: Uint8Array): void => {
+      if (isFirst && !isHeartbeat(bytes)) identify(bytes);
+      if (held !== undefined) return void held.push(() => onMessage(bytes));
+      if (refusal !== undefined) return;
+      if (clusterId !== undefined && !this.#accepts(clusterId)) return refuse();
+      if (clusterId !== undefined && method === SESSION) guard.sessions.add(stream);
+      handler.onMessage(bytes);
+    };
+    const onEnd = (status: CallStatus): void => {
+      if (held !== undefined) return void held.push(() => onEnd(status));
+      guard.listeners.delete(onChosen);
+      if (guard.sessions.delete(stream) && guard.sessions.size === 0) guard.failed(this.#inner);
+      if (refusal !== undefined) return handler.onEnd(refusal);
+      this.#checkStatus(status, (checked) => handler.onEnd(checked), !isFirst);
+    };
+    const stream = this.#inner.stream(method, metadata, { onMessage, onEnd });
+    guard.listeners.add(onChosen);
     return stream;
   }
 
@@ -128,16 +121,29 @@ export class GuardedConnection implements MemberConnection {
     this.#inner.close();
   }
 
-  #refusal(wasSent: boolean): CallStatus {
-    const { conflict } = this.#guard;
-    if (conflict === undefined) return { name: 'UNAVAILABLE', text: 'the member belongs to another cluster', wasSent };
-    return { name: 'UNAVAILABLE', text: conflict, wasSent, quorateCode: 'MULTIPLE_CLUSTERS', quorateDetail: conflict };
+  #accepts(clusterId: bigint): boolean {
+    return this.#guard.accepts(this.#address, this.#inner, clusterId);
   }
-}
 
-/** A rejected token counts too, because every other cluster rejects it. */
-function isMemberFailure(status: CallStatus): boolean {
-  if (status.name === 'OK') return false;
-  const { shouldFailOver, code } = classifyStatus(status);
-  return shouldFailOver || code === 'INVALID_AUTH_TOKEN';
+  #verify(done: (result: Verification) => void, timeoutMs = Infinity): void {
+    if (this.#guard.isVerified(this.#inner)) return done({ isOwn: true, leftMs: timeoutMs });
+    const verified = this.#guard.verify(this.#address, this.#inner, timeoutMs).then(done);
+    this.pooled?.keepOpenFor(verified);
+  }
+
+  /** Replaces an error of another cluster, unless the error causes a failover anyway. */
+  #checkStatus(status: CallStatus, done: (status: CallStatus) => void, isIdentified = false): void {
+    if (status.name === 'OK' || status.name === 'CANCELLED') return done(status);
+    const { shouldFailOver, code, end } = classifyStatus(status);
+    // Every other cluster rejects the client's token.
+    if (shouldFailOver || code === 'INVALID_AUTH_TOKEN') this.#guard.failed(this.#inner);
+    if (shouldFailOver || isIdentified) done(status);
+    else this.#verify(({ isOwn }) => done(isOwn ? status : this.#refusal(end !== 'refused')));
+  }
+
+  /** Also retires the connection, because a new one may reach the client's cluster behind the same address. */
+  #refusal(wasSent: boolean): CallStatus {
+    this.pooled?.retire();
+    return { name: 'UNAVAILABLE', text: 'the member belongs to another cluster', wasSent };
+  }
 }

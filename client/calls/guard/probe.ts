@@ -1,28 +1,45 @@
 /** Finds out to which cluster a member belongs, and whether it has a leader. */
 import { AUTHENTICATE, encodeLogin } from '../../wire/auth-wire.js';
 import { clusterIdOfResponse } from '../../wire/cluster-id.js';
-import type { CallStatus } from '../../transport/transport.js';
-import type { Credentials } from '../authenticator.js';
+import type { Sighting } from '../../core/cluster-rule.js';
+import type { CallStatus, Connection, UnaryOptions } from '../../transport/transport.js';
+import type { Credentials, Tokens } from '../authenticator.js';
 import { classifyStatus } from '../call-faults.js';
-import type { CallerOptions } from '../caller.js';
 
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const AUTH_STATUS = '/etcdserverpb.Auth/AuthStatus';
 const EMPTY = new Uint8Array();
 const PROBE_MS = 2_000;
+/** A member without a leader responds at once, unless it waits for one to check the token. */
+const LEADERLESS_PROBE_MS = 500;
 
-export interface ProbeDeps extends Pick<CallerOptions, 'connectionTo' | 'tokens'> {
+export interface ProbeDeps {
+  readonly tokens: Tokens;
   readonly auth: Credentials | undefined;
 }
 
-/** The cluster ID of a member that has a leader. `unsupported` means that the member or a proxy rejects the probe. */
-export type ProbeResult = bigint | 'leaderless' | 'down' | 'unsupported';
+/** Undefined if no member responds. A member or proxy that rejects the probe counts as having a leader. */
+export type ProbeResult = Omit<Sighting, 'address'> | undefined;
 
-export async function probe({ connectionTo, tokens, auth }: ProbeDeps, address: string): Promise<ProbeResult> {
+export async function probe(deps: ProbeDeps, connection: Connection): Promise<ProbeResult> {
+  const result = await requestId(deps, connection, { timeoutMs: PROBE_MS, metadata: { hasleader: 'true' } });
+  if (typeof result === 'bigint') return { clusterId: result, hasLeader: true };
+  const { code, retryable } = classifyStatus(result);
+  if (!retryable) return { clusterId: undefined, hasLeader: true };
+  if (code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED' || code === 'STOPPED') return undefined;
+  const second = await requestId(deps, connection, { timeoutMs: LEADERLESS_PROBE_MS });
+  return { clusterId: typeof second === 'bigint' ? second : undefined, hasLeader: false };
+}
+
+async function requestId(
+  { tokens, auth }: ProbeDeps,
+  connection: Connection,
+  { timeoutMs, metadata }: UnaryOptions,
+): Promise<bigint | CallStatus> {
   const call = (method: string, request: Uint8Array, token = {}): Promise<bigint | CallStatus> =>
     new Promise((resolve) => {
-      const options = { timeoutMs: PROBE_MS, metadata: { ...token, hasleader: 'true' } };
-      connectionTo(address).unary(method, request, options, (status, response) =>
+      const options = { timeoutMs, metadata: { ...token, ...metadata } };
+      connection.unary(method, request, options, (status, response) =>
         resolve((response && clusterIdOfResponse(response)) ?? status),
       );
     });
@@ -32,8 +49,5 @@ export async function probe({ connectionTo, tokens, auth }: ProbeDeps, address: 
     if (result.quorateCode !== undefined) result = await call(AUTH_STATUS, EMPTY);
     else if (auth !== undefined) result = await call(AUTHENTICATE, encodeLogin(auth));
   }
-  if (typeof result === 'bigint') return result;
-  const { code, retryable } = classifyStatus(result);
-  if (code === 'NO_LEADER' || code === 'LEADER_CHANGED') return 'leaderless';
-  return retryable ? 'down' : 'unsupported';
+  return result;
 }

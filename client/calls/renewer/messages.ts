@@ -16,8 +16,8 @@ export interface RenewerData {
 export type ToRenewer =
   | { readonly kind: 'keep'; readonly slot: number; readonly granted: GrantedLease }
   | { readonly kind: 'release' | 'verify'; readonly slot: number }
-  /** Stops or resumes all renewals. */
-  | { readonly kind: 'pause'; readonly isPaused: boolean }
+  /** The client's cluster. The thread skips the members of any other. */
+  | { readonly kind: 'cluster'; readonly clusterId: bigint }
   /** The member that serves the main thread's calls, if it is not one of the configured `addresses`. */
   | { readonly kind: 'fallbackMember'; readonly address: string | undefined };
 

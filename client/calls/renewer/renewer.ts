@@ -4,10 +4,14 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Authenticator, noTokens } from '../authenticator.js';
+import { ClusterGuard } from '../guard/cluster-guard.js';
+import { GuardedConnection } from '../guard/guarded-connection.js';
+import { probe } from '../guard/probe.js';
 import type { KeptLease } from '../stream/kept-lease.js';
 import { LeaseKeeper } from '../stream/lease-keeper.js';
 import { MemberRotation, type DiscoveredMembers } from '../../core/member-rotation.js';
 import { StreamRotation } from '../../core/stream-rotation.js';
+import { silentLogger } from '../../lib/logger.js';
 import { systemRandom } from '../../lib/random.js';
 import { Connections } from '../../transport/connections.js';
 import type { MemberConnection } from '../../transport/transport.js';
@@ -18,19 +22,29 @@ import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 const { memory, addresses, tls, auth, proxy, identity } = workerData as RenewerData;
 const table = new LeaseTable(memory);
 const connections = new Connections(new GrpcTransport(tls, proxy), sharedClock);
-const connectionTo = (address: string): MemberConnection => connections.to(address);
+const connectionTo = (address: string): MemberConnection =>
+  new GuardedConnection(guard, address, connections.to(address));
 const discovered: DiscoveredMembers = { addresses: [] };
 const loginRotation = new MemberRotation(addresses, systemRandom, discovered);
-let isPaused = false;
+const tokens = auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo);
+const guard = new ClusterGuard({
+  endpoints: addresses,
+  discovered,
+  clock: sharedClock,
+  logger: silentLogger,
+  connectionTo: (address) => connections.to(address),
+  probe: (connection) => probe({ tokens, auth }, connection),
+  isPassive: true,
+});
 const keeper = new LeaseKeeper({
   rotation: new StreamRotation(addresses, systemRandom, discovered),
   connectionTo,
   identity,
-  tokens: auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo),
+  tokens,
   logger: { warn: (text) => post({ kind: 'warning', text }) },
   clock: sharedClock,
   random: systemRandom,
-  mayRenew: ({ ttlMs }) => !isPaused && sharedClock.now() - table.tickedAt < ttlMs / 2,
+  mayRenew: ({ ttlMs }) => sharedClock.now() - table.tickedAt < ttlMs / 2,
 });
 const leases = new Map<number, KeptLease>();
 
@@ -59,10 +73,7 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
 
 parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
-  if (message.kind === 'pause') {
-    ({ isPaused } = message);
-    return;
-  }
+  if (message.kind === 'cluster') return guard.use(message.clusterId);
   if (message.kind === 'fallbackMember') {
     const { address } = message;
     discovered.fallbackMember = address;

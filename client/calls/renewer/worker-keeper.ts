@@ -103,7 +103,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #discovered: Pick<DiscoveredMembers, 'fallbackMember'>;
   /** The advertised member in use while no configured endpoint is reachable, as last sent to the renewer thread. */
   #fallbackMember: string | undefined;
-  #isPaused = false;
+  #clusterId: bigint | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #table = new LeaseTable();
@@ -202,17 +202,22 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     this.#worker.postMessage(message);
   }
 
-  /** Stops or resumes all renewals. They stop while the endpoints belong to several clusters. */
-  setPaused(isPaused: boolean): void {
-    this.#isPaused = isPaused;
-    this.#worker?.postMessage({ kind: 'pause', isPaused } satisfies ToRenewer);
+  get leases(): readonly WorkerLease[] {
+    return [...this.#leases.values()];
+  }
+
+  /** Restricts the renewals to one cluster. */
+  useCluster(clusterId: bigint): void {
+    this.#clusterId = clusterId;
+    this.#worker?.postMessage({ kind: 'cluster', clusterId } satisfies ToRenewer);
   }
 
   #start(): Worker {
     this.#fallbackMember = undefined;
     const workerData: RenewerData = { ...this.#data, memory: this.#table.memory };
     const worker = newWorker(workerData);
-    if (this.#isPaused) worker.postMessage({ kind: 'pause', isPaused: true } satisfies ToRenewer);
+    if (this.#clusterId !== undefined)
+      worker.postMessage({ kind: 'cluster', clusterId: this.#clusterId } satisfies ToRenewer);
     worker.on('message', (message: FromRenewer) => this.#onMessage(message));
     worker.on('error', (error) => {
       this.#starting.reject(error);

@@ -22,7 +22,6 @@ export function detectProtocol(end: LinkEnd): Protocol | QuorateError | undefine
   if (end.kind === 'status') {
     const { code, detail } = classifyStatus(end.status);
     if (code === 'UNIMPLEMENTED') return 'plain';
-    if (code === 'MULTIPLE_CLUSTERS') return new QuorateError(code, { detail, outcome: 'notApplied' });
     const isRefused = code === 'PERMISSION_DENIED' || code === 'AUTHENTICATION_FAILED';
     return isRefused ? new QuorateError(code, { detail }) : undefined;
   }

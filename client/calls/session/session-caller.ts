@@ -263,7 +263,6 @@ export class SessionCaller implements Caller {
     this.#streamLost();
     this.#drainTimer?.cancel();
     this.#successor = undefined;
-    this.#options.history.observeClusterId(welcome.clusterId);
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
     this.#clusterId = welcome.clusterId;
@@ -287,8 +286,6 @@ export class SessionCaller implements Caller {
       this.#options.rotation.select(link.member);
       this.#leaveSession();
     }
-    if (end.kind === 'status' && end.status.quorateCode === 'MULTIPLE_CLUSTERS')
-      this.#rejectAll(this.#ledger.pendingEntries(), 'MULTIPLE_CLUSTERS', end.status.text);
     // If the main stream remains, a move to another member has failed. Try again later.
     if (this.#current !== undefined) this.#leaderMove.missed();
     else this.#reportLoss(link.member, describeEnd(end), wasCurrent);

@@ -33,8 +33,6 @@ export interface GrantedLease {
   /** The time just before the LeaseGrant request was first sent. */
   readonly sent: Moment;
   readonly ttlMs: number;
-  /** The ID of the cluster that granted the lease, or '' if the response had none. */
-  readonly clusterId: string;
   /** The grace period of `releaseOnDisconnect`, or undefined without that option. */
   readonly graceMs?: number | undefined;
 }
@@ -67,13 +65,11 @@ export class KeptLease implements HeldLease {
   #lossTimer: Timer | undefined;
   #riskTimer: Timer | undefined;
   #isOver = false;
-  readonly #clusterId: string;
   /** Undefined without `releaseOnDisconnect`. */
   readonly binding: LeaseBinding<object> | undefined;
 
-  constructor({ id, sent, ttlMs, clusterId, graceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
+  constructor({ id, sent, ttlMs, graceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
     this.id = id;
-    this.#clusterId = clusterId;
     this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
     this.binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
     this.#acknowledged = sent;
@@ -167,12 +163,9 @@ export class KeptLease implements HeldLease {
   }
 
   /** Handles the response to a renewal. Of the responses on several streams, the first extends the deadline. */
-  answered(stream: object, { sent, binding }: Renewal, { ttlMs, clusterId, epoch }: Renewed): void {
+  answered(stream: object, { sent, binding }: Renewal, { ttlMs, epoch }: Renewed): void {
     if (this.#isOver) return;
-    // A different cluster ID means a restored or different cluster. The lease may exist there, but without the locks
-    // and keys attached to it after the backup, so treat it as lost.
-    const isElsewhere = this.#clusterId !== '' && clusterId !== '' && clusterId !== this.#clusterId;
-    if (ttlMs === 0 || isElsewhere) return this.lose();
+    if (ttlMs === 0) return this.lose();
     const marginMs = this.remainingMs;
     this.#deadline.renewed(sent, ttlMs);
     // A response after the end of the grace period must not be reported as a renewal.

@@ -34,7 +34,7 @@ const REFUSALS = 10;
 export interface WatchStreamOptions extends MemberStreamOptions {
   readonly namespace: Namespace;
   readonly logger: Pick<Logger, 'warn'>;
-  readonly history: Pick<History, 'isChanging' | 'observeClusterId' | 'saw' | 'verify'>;
+  readonly history: Pick<History, 'isChanging' | 'saw' | 'verify'>;
 }
 
 export class WatchStream {
@@ -213,7 +213,6 @@ export class WatchStream {
     if (feed === undefined) throw new MalformedMessage('unexpected watch creation response');
     this.#stream?.resetBackoff();
     const { history } = this.#options;
-    if (response.clusterId !== undefined) history.observeClusterId(response.clusterId);
     const isWanted = this.#feeds.has(feed);
     if (response.canceled) {
       if (isWanted) this.#onCanceled(feed, response);

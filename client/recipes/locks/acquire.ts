@@ -9,6 +9,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
+import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
@@ -32,6 +33,7 @@ export interface GrantDeps extends EventDeps, SharedLeaseDeps, OptionPolicy {
   readonly cachedLocks: { count: number };
   /** The number of the client's open `election.observe` iterators. */
   readonly observers: { count: number };
+  readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
@@ -170,6 +172,7 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
   const { writes } = deps.caller;
   const { unknownOutcomes } = writes;
   lease.locks.mayDelay ||= (options.lockDelay ?? 0) > 0;
+  const checkToken = deps.tokenMonitor.expectGrant();
   try {
     const either = attempt.signal === deps.tasks.stopSignal ? deps.tasks.stopSignalOr(lease.signal) : undefined;
     const granted = await underLease(lease, attempt.signal, (signal) => queued(deps, attempt, lease, signal), either);
@@ -180,6 +183,7 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
     lease.assertAlive();
     const { response, hasWaited } = granted;
     const { token, slots, change } = response;
+    checkToken(token);
     const { names, keep } = spec;
     // With `keepFor`, the client keeps a released lock for reuse. Do not keep it if this acquire had to wait, as other
     // waiters are likely. Nor keep it after a write with an unknown outcome: only a release in the Raft log ensures

@@ -237,6 +237,7 @@ class PartitionWorker {
       if (kv === undefined) continue;
       owners.set(index, kv.lease);
       if (kv.lease !== lease.id || this.#owned.has(index)) continue;
+      this.#worker.deps.tokenMonitor.assigned(kv.modRevision);
       const partition = Object.assign(new Assignment(kv.key, kv.modRevision, lease), { index });
       this.#owned.set(index, { partition, running: this.#work(partition) });
     }

@@ -73,6 +73,7 @@ export class Attempt<Value> {
     this.#deps = deps;
     this.#kv = kv;
     this.#job = job;
+    deps.worker.deps.tokenMonitor.assigned(kv.modRevision);
     this.assignment = new Assignment(kv.key, kv.modRevision, deps.worker.lease);
   }
 

@@ -16,6 +16,7 @@ import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason } from './stopping.js';
 import { isLoss } from './under-lease.js';
+import type { TokenMonitor } from '../../core/token-monitor.js';
 import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
@@ -23,6 +24,7 @@ import type { KeyRange, Namespace } from '../../wire/key-range.js';
 export interface WorkDeps extends RecipeDeps {
   readonly leases: Leases;
   readonly requests: { readonly namespace: Namespace };
+  readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
   readonly logger: Logger;
   readonly timeoutMs: number;

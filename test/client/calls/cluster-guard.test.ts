@@ -40,7 +40,7 @@ class Setup {
       bytesReceived: this[name].state === 'slow' ? 1 : 0,
       close: () => undefined,
       stream: () => expect.unreachable(),
-      unary: (path, _request, { timeoutMs }, done) => {
+      unary: (path, _request, { timeoutMs, metadata }, done) => {
         const { clusterId = 1n, state } = this[name];
         const method = path.split('/').at(-1);
         this.calls.push(`${method} ${name}`);
@@ -48,7 +48,8 @@ class Setup {
           done({ name: code, text, wasSent: state !== 'down' }, undefined);
         const respond = (): void => {
           if (state === 'down' || state === 'silent') return fail('UNAVAILABLE');
-          if (state === 'leaderless' && method !== 'Range') return fail('UNAVAILABLE', 'etcdserver: no leader');
+          if (state === 'leaderless' && (method === 'Put' || metadata?.['hasleader'] === 'true'))
+            return fail('UNAVAILABLE', 'etcdserver: no leader');
           if (state === 'withoutStatus' && method === 'Status') return fail('UNIMPLEMENTED');
           const response = StatusResponse.fromPartial({ header: { clusterId, revision: clusterId } });
           done({ name: 'OK', text: '', wasSent: true }, StatusResponse.encode(response).finish());
@@ -60,12 +61,12 @@ class Setup {
   }
 }
 
-it('the client checks the cluster ID of each healthy endpoint once, however many calls follow', async () => {
+it('the client checks the cluster ID of each healthy endpoint once, while calls keep following', async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   for (let count = 0; count < 3; count += 1) {
     await setup.run(kv.put('k', 'v'));
-    await setup.clock.advance(60_000);
+    await setup.clock.advance(4_000);
   }
   expect(setup.calls.filter((call) => call.startsWith('Status'))).toEqual(['Status b', 'Status a']);
 });
@@ -84,18 +85,13 @@ it.each([
   },
 );
 
-it.each([
-  ['a stale member', { state: 'leaderless' }, { clusterId: 2n }],
-  ['a proxy that blocks probes', { state: 'down' }, { clusterId: 2n, state: 'withoutStatus' }],
-] as const)(
-  'the client switches to a new cluster that has replaced the old one at its endpoints, despite %s',
-  async (_, a, b) => {
-    const setup = new Setup({}, {});
-    const { kv } = await setup.connect();
-    Object.assign(setup, { a, b });
-    expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 2 });
-  },
-);
+it('the client follows a cluster at all of its addresses, despite a proxy that blocks probes', async () => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  setup.a = setup.b = { clusterId: 2n, state: 'withoutStatus' };
+  await setup.run(kv.get('k'));
+  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 2 });
+});
 
 it("connect waits for a slow endpoint's cluster ID, and fails with MULTIPLE_CLUSTERS if that ID differs", async () => {
   await expect(new Setup({}, { clusterId: 2n, state: 'slow' }).connect()).rejects.toMatchObject({
@@ -107,8 +103,9 @@ it('during a leader election, a write does not fail over to an endpoint that bel
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   Object.assign(setup, { a: { state: 'leaderless' }, b: { clusterId: 2n } });
-  setup.clock.setTimer(() => (setup.a = {}), 1_500);
-  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ code: 'MULTIPLE_CLUSTERS', outcome: 'notApplied' });
+  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ outcome: 'notApplied' });
+  setup.a = {};
+  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 1 });
   expect(setup.calls).not.toContain('Put b');
 });
 
@@ -121,13 +118,19 @@ it('a write that times out while the cluster IDs of the endpoints are checked is
   expect(setup.calls).not.toContain('Put b');
 });
 
-it("a write fails with MULTIPLE_CLUSTERS and an unknown outcome if its response has another cluster's ID", async () => {
+it("a write fails with an unknown outcome if its response has another cluster's ID", async () => {
   const setup = new Setup({}, {});
   const { kv } = await setup.connect();
   setup.a = { clusterId: 2n };
-  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ code: 'MULTIPLE_CLUSTERS', outcome: 'unknown' });
-  await expect(setup.run(kv.get('k'))).rejects.toThrow('0000000000000002 at a:1; cluster 0000000000000001 at b:1');
-  setup.a = { state: 'down' };
-  await setup.clock.advance(1_000);
+  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
   expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 1 });
+});
+
+it('a write on an idle connection is not sent to another cluster that has taken over the address', async () => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  await setup.clock.advance(5_000);
+  setup.a = { clusterId: 2n };
+  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 1 });
+  expect(setup.calls).not.toContain('Put a');
 });

@@ -41,7 +41,7 @@ async function lossesOf({
     random: { below: (bound) => bound - 1 },
   });
   const grant = (place: number, ttlMs: number): void => {
-    const granted = { id: leaseIdFrom(BigInt(place + 1)), sent: momentOf(clock), ttlMs, clusterId: '7' };
+    const granted = { id: leaseIdFrom(BigInt(place + 1)), sent: momentOf(clock), ttlMs };
     const onLost = (): void => void losses.push(`the lease of ${ttlMs} ms after ${clock.now()} ms`);
     keeper.keep(granted, { onRenewed: () => undefined, onRisk: () => undefined, onLost });
   };

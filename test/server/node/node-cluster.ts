@@ -62,6 +62,9 @@ export interface DiskProbe {
 }
 
 export interface ClusterOptions extends Partial<NodeOptions> {
+  /** Lets several clusters share one clock. */
+  readonly clock?: VirtualClock;
+  readonly clusterId?: bigint;
   /** Creates the storage engine on a member's disk. Default: MemoryEngine. */
   readonly engineOn?: (disk: MemoryDisk, id: bigint) => Engine;
   /** Creates a member's disk. Default: a MemoryDisk without faults. */
@@ -95,7 +98,7 @@ const LATENCY_MS = 1;
 const noop = (): void => undefined;
 
 export class NodeCluster {
-  readonly clock = new VirtualClock();
+  readonly clock: VirtualClock;
   readonly ids: readonly bigint[];
   readonly fatals: ({ readonly id: bigint } & Fatal)[] = [];
   /**
@@ -119,6 +122,7 @@ export class NodeCluster {
   readonly #engineOn: (disk: MemoryDisk, id: bigint) => Engine;
   readonly #diskOf: (hooks: MemoryDiskHooks) => MemoryDisk;
   readonly #seed: number;
+  readonly #clusterId: bigint;
   readonly #disks = new Map<bigint, MemoryDisk>();
   readonly #probes = new Map<bigint, DiskProbe>();
   readonly #identities = new Map<bigint, MemoryIdentityFile>();
@@ -129,7 +133,9 @@ export class NodeCluster {
   readonly #cut = new Set<string>();
   readonly #transfers = new Set<Transfer>();
 
-  constructor(size: number, { engineOn, diskOf, seed = 1, ...options }: ClusterOptions = {}) {
+  constructor(size: number, { engineOn, diskOf, seed = 1, clock, clusterId, ...options }: ClusterOptions = {}) {
+    this.clock = clock ?? new VirtualClock();
+    this.#clusterId = clusterId ?? CLUSTER_ID;
     this.ids = Array.from({ length: size }, (_, place) => BigInt(place + 1));
     this.#nodeOptions = { ...TEST_OPTIONS, ...options };
     this.#engineOn = engineOn ?? ((disk) => new MemoryEngine(disk));
@@ -139,6 +145,7 @@ export class NodeCluster {
 
   /** Starts or restarts a member. One that is not an initial member waits until the cluster adds it. */
   async start(id: bigint): Promise<RunningMember> {
+    const clusterId = this.#clusterId;
     const process = this.clock.process();
     const features = this.releaseOf(id);
     const identityFile = this.#identities.get(id) ?? new MemoryIdentityFile();
@@ -146,7 +153,7 @@ export class NodeCluster {
     const store = await openMemberStore({
       engine: this.#engineOn(this.disk(id), id),
       identityFile,
-      identity: { clusterId: CLUSTER_ID, memberId: id },
+      identity: { clusterId, memberId: id },
       bootstrap: {
         conf: { voters: this.ids.includes(id) ? this.ids : [], learners: [] },
         members: this.ids.map((member) => ({ id: member, name: `m${member}`, peerUrls: [], clientUrls: [] })),
@@ -175,20 +182,20 @@ export class NodeCluster {
     heap?.track(() => node.machine);
     const random = seededRandom(this.#seed * 1_000_000 + Number(id) * 1000 + loaded.boot + 500);
     const { electionMs } = this.#nodeOptions;
-    const leases = new NodeLeaseMember({ node, clock: process, random, clusterId: CLUSTER_ID, electionMs });
-    const kv = new KvMember(node, store, process, CLUSTER_ID);
-    const sessions = new NodeSessionMember({ node, clock: process, clusterId: CLUSTER_ID, kv, leases });
-    const grants = new NodeGrantMember({ node, clock: process, clusterId: CLUSTER_ID });
+    const leases = new NodeLeaseMember({ node, clock: process, random, clusterId, electionMs });
+    const kv = new KvMember(node, store, process, clusterId);
+    const sessions = new NodeSessionMember({ node, clock: process, clusterId, kv, leases });
+    const grants = new NodeGrantMember({ node, clock: process, clusterId });
     const auth = new NodeAuthMember({
       node,
       clock: process,
-      clusterId: CLUSTER_ID,
+      clusterId,
       secrets: plainSecrets,
       tokens: new Tokens({ secrets: plainSecrets, ttlMs: 300_000 }),
       logger: silentLogger,
     });
     const diagnosis = plainDiagnosis({
-      ...{ node, store, kv, transport, stats, electionMs, clock: process, clusterId: CLUSTER_ID },
+      ...{ node, store, kv, transport, stats, electionMs, clock: process, clusterId },
       problemOf: (peer) => this.problemOf(id, peer),
       diskCallMs: () => this.diskCallMsOf(id),
     });

@@ -19,7 +19,7 @@ describe('lease renewal in a worker thread', () => {
     const end = performance.now() + 30;
     const call = async (): Promise<unknown> => {
       while (performance.now() < end);
-      return { id: 7n, ttlMs: 20, revision: 1, clusterId: '' };
+      return { id: 7n, ttlMs: 20, revision: 1 };
     };
     const leases = new Leases({
       caller: { call } as unknown as Caller,

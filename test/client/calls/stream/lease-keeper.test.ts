@@ -45,7 +45,7 @@ class Setup {
   });
 
   keep(id = 1n, ttlMs = 9_000, graceMs?: number): KeptLease {
-    const granted = { id: leaseIdFrom(id), sent: momentOf(this.clock), ttlMs, clusterId: this.clusterId.toString(16) };
+    const granted = { id: leaseIdFrom(id), sent: momentOf(this.clock), ttlMs };
     return this.keeper.keep(
       { ...granted, graceMs },
       {
@@ -60,11 +60,10 @@ class Setup {
     return stream.sent.map((bytes) => LeaseKeepAliveRequest.decode(bytes).ID);
   }
 
-  clusterId = 7n;
   bindingEpoch: string | undefined;
 
   answer(id: bigint, ttl = 9n, stream: ScriptedStream = this.members.last): void {
-    const answer = { header: { clusterId: this.clusterId }, ID: id, TTL: ttl, bindingEpoch: this.bindingEpoch };
+    const answer = { ID: id, TTL: ttl, bindingEpoch: this.bindingEpoch };
     stream.deliver(LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial(answer)).finish());
   }
 }
@@ -120,25 +119,6 @@ describe("LeaseKeeper (the SDK's keepalive loop)", () => {
     await setup.clock.advance(1);
     expect(setup.members.streams.map(({ member }) => member)).toEqual(['a:1', 'b:1']);
     expect(setup.requested()).toEqual([1n]);
-  });
-
-  it('reports a lease as lost if its keepalive response has another cluster ID, as after a restore', async () => {
-    const setup = new Setup();
-    setup.keep(1n);
-    await setup.clock.advance(3_000);
-    setup.answer(1n);
-    // This lease is never renewed by the cluster that granted it.
-    setup.keep(2n);
-    setup.clusterId = 8n;
-    setup.keep(3n);
-    await setup.clock.advance(3_000);
-    for (const id of [1n, 2n, 3n]) setup.answer(id);
-    expect(setup.events).toEqual([
-      '3000 1 renewed, 5910 left',
-      '6000 1 lost',
-      '6000 2 lost',
-      '6000 3 renewed, 5910 left',
-    ]);
   });
 
   it('loses only the lease whose renewal is denied, and keeps renewing the others', async () => {

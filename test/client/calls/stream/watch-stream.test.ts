@@ -60,8 +60,8 @@ class Setup {
     this.members.last.deliver(WatchResponse.encode(WatchResponse.fromPartial(answer)).finish());
   }
 
-  created(revision: number, watchId = 0, clusterId = 0): void {
-    const header = { revision: BigInt(revision), clusterId: BigInt(clusterId) };
+  created(revision: number, watchId = 0): void {
+    const header = { revision: BigInt(revision) };
     this.deliver({ header, created: true, watchId: BigInt(watchId) });
   }
 
@@ -104,7 +104,7 @@ async function watchOfFormerCluster() {
   const setup = new Setup();
   const newest = createDeferred<Revision>();
   setup.history.begin(() => newest.promise);
-  setup.created(7, 0, 1);
+  setup.created(7);
   setup.members.last.end();
   await setup.clock.advance(10);
   return { setup, newest };
@@ -372,15 +372,16 @@ describe('the watch stream', () => {
 
   it('reports missed events only once after it reconnects to a cluster restored from a backup', async () => {
     const { setup, newest } = await watchOfFormerCluster();
-    setup.created(100, 0, 2);
+    setup.history.clusterReplaced();
+    setup.created(100);
     setup.deliver({ watchId: 0n, canceled: true, compactRevision: 100n });
-    setup.created(100, 1, 2);
+    setup.created(100, 1);
     setup.eventsOf(1, 101, 102);
     // The revision is read before the second event, but the response arrives after it.
     newest.resolve(revision(101));
     await setup.clock.advance(10);
     expect(setup.requested).toBe('+103');
-    setup.created(102, 0, 2);
+    setup.created(102);
     setup.events(103);
     const notifications = [await setup.next(), await setup.next(), await setup.next(), await setup.next()];
     expect(notifications).toEqual(['began 7', 'compacted 100', 'k101 k102', 'k103']);
@@ -388,7 +389,8 @@ describe('the watch stream', () => {
 
   it('delivers no event twice after the cluster is replaced by one that continues its revision numbers', async () => {
     const { setup, newest } = await watchOfFormerCluster();
-    setup.created(9, 0, 2);
+    setup.history.clusterReplaced();
+    setup.created(9);
     setup.events(8, 9);
     newest.resolve(revision(8));
     await setup.clock.advance(10);

@@ -10,6 +10,7 @@ import { Election } from '../../../../client/recipes/locks/election.js';
 import { RunningTasks } from '../../../../client/recipes/runtime/running-tasks.js';
 import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
 import { isQuorateError, QuorateError } from '../../../../client/index.js';
+import { TokenMonitor } from '../../../../client/core/token-monitor.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
 import type { AcquireResponse } from '../../../../client/wire/grant-wire.js';
 import type { Request } from '../../../../client/wire/request.js';
@@ -46,6 +47,7 @@ class Setup {
       random: this.random,
       logger: silentLogger,
       timeoutMs: 5_000,
+      tokenMonitor: new TokenMonitor(silentLogger),
       cachedLocks: { count: 0 },
       observers: { count: 0 },
       instance: 'test',
