@@ -4,8 +4,8 @@ import { finished } from 'node:stream/promises';
 import type { FastifyReply } from 'fastify';
 import { createDeferred } from '#common/deferred.js';
 import { afterRouteHooks, beforeRouteHooks } from './payload-hooks.js';
-import { observe, recordResponse } from './raw-response.js';
-import { BODY_BYTES_MAX, decompress, type RawResponse } from './stored-response.js';
+import { normalizeHeaders, observe, recordResponse } from './raw-response.js';
+import { BODY_BYTES_MAX, decompress, type HeaderValues, type RawResponse } from './stored-response.js';
 
 export interface HandlerRunDeps {
   readonly reply: FastifyReply;
@@ -21,6 +21,8 @@ export interface Recording {
   readonly isRetryable: boolean;
   /** Undefined if the response is too large, incomplete or missing. */
   readonly response: RawResponse | undefined;
+  /** The response headers when the handler sent its result, before the hooks ran. */
+  readonly handled: HeaderValues;
   /** Whether the route's `onSend` hooks may have changed the body, other than by compressing it. */
   readonly isRewritten: boolean;
 }
@@ -39,6 +41,12 @@ export function runHandler(deps: HandlerRunDeps): HandlerRun {
   const incomplete = createDeferred<undefined>();
   const hold = (): Promise<unknown> | undefined => (isRetryStatus(reply.statusCode) ? undefined : wait(stored));
   const responded = Promise.race([incomplete.promise, recordResponse(reply.raw, hold)]);
+  let handled: HeaderValues | undefined;
+  const sendReply = reply.send.bind(reply);
+  reply.send = (payload) => {
+    handled ??= normalizeHeaders(reply.getHeaders());
+    return sendReply(payload);
+  };
   let original: unknown;
   beforeRouteHooks.set(reply, (payload, send) => {
     original = payload;
@@ -61,7 +69,8 @@ export function runHandler(deps: HandlerRunDeps): HandlerRun {
     const isRetryable = isRetryStatus(response?.status ?? reply.statusCode);
     // After a `handlerTimeout` the handler is still running, and a retry must wait for it.
     if (isRetryable) await returned;
-    return { isRetryable, response, isRewritten: response !== undefined && !hasBody(response, original ?? '') };
+    const isRewritten = response !== undefined && !hasBody(response, original ?? '');
+    return { isRetryable, response, handled: handled ?? response?.headers ?? {}, isRewritten };
   };
   return { result, recording: record() };
 }

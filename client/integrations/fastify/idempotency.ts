@@ -29,7 +29,7 @@ export interface IdempotencyOptions {
   readonly timeout?: number;
   /** Returns the JSON data that must be equal in a repeated request, besides its URL. Default: `request.body`. */
   readonly fingerprint?: (request: FastifyRequest) => unknown;
-  /** Whether `Set-Cookie` is stored and replayed. Anyone who can read the record can use the cookies. Default: false. */
+  /** Whether `Set-Cookie`, `Authorization` and other credentials are stored and replayed. Readers of the record can use them. Default: false. */
   readonly replayCookies?: boolean;
 }
 
@@ -158,7 +158,7 @@ function responseFields(
   context: ResponseContext,
 ): Pick<Outcome, 'response' | 'rewritten'> {
   if (recording.isRetryable) throw RETRYABLE;
-  const response = recording.response && toRecord(recording.response, context);
+  const response = recording.response && toRecord(recording.response, recording.handled, context);
   if (response !== undefined) return recording.isRewritten ? { rewritten: response } : { response };
   request.log.warn('the response is too large, incomplete or missing: a retry gets 409');
   return {};

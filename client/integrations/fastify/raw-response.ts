@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from 'node:http';
 import type { FastifyReply } from 'fastify';
-import { BODY_BYTES_MAX, type HeaderValues, type RawResponse } from './stored-response.js';
+import { BODY_BYTES_MAX, type HeaderValues, type RawResponse, toPayload } from './stored-response.js';
 
 /** Calls `listener` with the arguments of each successful call of a method. */
 export function observe<Target extends object>(
@@ -21,6 +21,42 @@ export function observe<Target extends object>(
 }
 
 /**
+ * Collects what is written to `raw`. The returned function takes the arguments of `end`, and returns the response.
+ * A body that is too large to store is truncated, and reported to `onOverflow`.
+ */
+function capture(raw: ServerResponse, onOverflow?: () => void): (args: readonly unknown[]) => RawResponse {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  let head: Pick<RawResponse, 'status' | 'headers'> | undefined;
+  let trailers: HeaderValues | undefined;
+  const readHead = ([status = raw.statusCode, second, third]: readonly unknown[]): NonNullable<typeof head> => ({
+    status: Number(status),
+    headers: { ...normalizeHeaders(raw.getHeaders()), ...normalizeHeaders(third ?? second) },
+  });
+  const collect = ([chunk, second]: readonly unknown[]): void => {
+    if (typeof chunk !== 'string' && !(chunk instanceof Uint8Array)) return;
+    const encoding = typeof second === 'string' && Buffer.isEncoding(second) ? second : 'utf8';
+    bytes += Buffer.byteLength(chunk, encoding);
+    if (bytes > BODY_BYTES_MAX) onOverflow?.();
+    else chunks.push(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : Buffer.from(chunk));
+  };
+  const writeHead = raw.writeHead.bind(raw) as (...args: unknown[]) => ServerResponse;
+  raw.writeHead = (...args: unknown[]): ServerResponse => {
+    // Middleware inside `writeHead` adds headers for its own output, such as Content-Encoding, and repeats that in a replay.
+    const first = head ?? readHead(args);
+    const result = writeHead(...args);
+    head = first;
+    return result;
+  };
+  observe(raw, 'addTrailers', (args) => (trailers = normalizeHeaders(args[0])));
+  observe(raw, 'write', collect);
+  return (args) => {
+    collect(args);
+    return { ...(head ?? readHead([])), body: Buffer.concat(chunks), trailers };
+  };
+}
+
+/**
  * Resolves with the response when it ends, or with undefined as soon as its body is too large to store. The end of the
  * response is delayed by the promise that `hold` returns, if any.
  */
@@ -29,29 +65,11 @@ export function recordResponse(
   hold: () => Promise<unknown> | undefined,
 ): Promise<RawResponse | undefined> {
   return new Promise((resolve) => {
-    const chunks: Buffer[] = [];
-    let bytes = 0;
-    let head: Pick<RawResponse, 'status' | 'headers'> | undefined;
-    let trailers: HeaderValues | undefined;
-    const readHead = (headers?: unknown): NonNullable<typeof head> => ({
-      status: raw.statusCode,
-      headers: { ...raw.getHeaders(), ...normalizeHeaders(headers) },
-    });
-    const collect = ([chunk, second]: readonly unknown[]): void => {
-      if (typeof chunk !== 'string' && !(chunk instanceof Uint8Array)) return;
-      const encoding = typeof second === 'string' && Buffer.isEncoding(second) ? second : 'utf8';
-      bytes += Buffer.byteLength(chunk, encoding);
-      if (bytes > BODY_BYTES_MAX) resolve(undefined);
-      else chunks.push(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : Buffer.from(chunk));
-    };
-    observe(raw, 'writeHead', (args) => (head = readHead(args[2] ?? args[1])));
-    observe(raw, 'addTrailers', (args) => (trailers = normalizeHeaders(args[0])));
-    observe(raw, 'write', collect);
+    const finish = capture(raw, () => resolve(undefined));
     const end = raw.end.bind(raw) as (...args: unknown[]) => ServerResponse;
     let held: Promise<unknown> | undefined;
     raw.end = (...args: unknown[]): ServerResponse => {
-      collect(args);
-      resolve({ ...(head ?? readHead()), body: Buffer.concat(chunks), trailers });
+      resolve(finish(args));
       held ??= hold();
       if (held === undefined) return end(...args);
       // This makes `reply.sent` true at once, so that Fastify rejects a second response as usual.
@@ -67,30 +85,37 @@ export function recordResponse(
   });
 }
 
-/** Discards the next response of `reply` except for its cookies, and sends `response` instead. */
-export function replaceResponse(reply: FastifyReply, response: RawResponse): void {
+/** Discards the next response of `reply`, and sends the result of `replace` instead. */
+export function replaceResponse(reply: FastifyReply, replace: (discarded: RawResponse) => RawResponse): void {
   const { raw } = reply;
   const methods = { writeHead: raw.writeHead.bind(raw), write: raw.write.bind(raw), end: raw.end.bind(raw) };
-  const end = (): ServerResponse => {
-    Object.assign(raw, methods);
-    const { status, body, trailers } = response;
-    const cookies = reply.getHeader('set-cookie');
-    const headers = { ...response.headers, ...(cookies !== undefined && { 'set-cookie': distinct(cookies) }) };
-    for (const name of Object.keys(reply.getHeaders())) void reply.removeHeader(name);
-    for (const [name, value] of Object.entries(headers)) raw.setHeader(name, value);
-    if (trailers !== undefined) raw.setHeader('trailer', Object.keys(trailers).join(', '));
-    else if (status !== 204 && status !== 304) raw.setHeader('content-length', String(body.length));
-    // HTTP/1.0 has no trailers, and Node.js throws if a response announces them.
-    if (reply.request.raw.httpVersion === '1.0' || status === 204 || status === 304) raw.removeHeader('trailer');
-    raw.writeHead(status);
-    if (trailers !== undefined) raw.addTrailers(trailers);
-    return raw.end(body);
+  const rawNames = raw.getHeaderNames();
+  const write = (...args: unknown[]): boolean => {
+    const callback = args.at(-1);
+    if (typeof callback === 'function') process.nextTick(callback);
+    return true;
   };
-  Object.assign(raw, { writeHead: () => raw, write: () => true, end });
-}
-
-function distinct(cookies: number | string | string[]): number | string | string[] {
-  return Array.isArray(cookies) ? [...new Set(cookies)] : cookies;
+  Object.assign(raw, { writeHead: () => raw, write });
+  const finish = capture(raw);
+  raw.end = (...args: unknown[]): ServerResponse => {
+    Object.assign(raw, methods);
+    const response = replace(finish(args));
+    const { status, body, trailers } = response;
+    const headers = { ...response.headers };
+    if (status !== 204 && status !== 304) {
+      if (trailers === undefined) headers['content-length'] = String(body.length);
+      // HTTP/1.0 has no trailers, and Node.js throws if a response announces them.
+      else if (reply.request.raw.httpVersion !== '1.0') headers['trailer'] = Object.keys(trailers).join(', ');
+    }
+    for (const name of Object.keys(reply.getHeaders())) void reply.removeHeader(name);
+    // As in any response of Fastify, middleware finds its own headers on `raw`, and the others in the arguments.
+    for (const name of rawNames) if (headers[name] !== undefined) raw.setHeader(name, headers[name]);
+    const others = Object.fromEntries(Object.entries(headers).filter(([name]) => !rawNames.includes(name)));
+    void reply.code(status).headers(others);
+    raw.writeHead(status, others);
+    if (trailers !== undefined) raw.addTrailers(trailers);
+    return raw.end(toPayload(response));
+  };
 }
 
 /** Copies headers from any form that Node.js accepts: an object, a list of pairs, or a flat list of names and values. */

@@ -1,10 +1,11 @@
 /** Converts between a response and the JSON record that is stored under its idempotency key. */
 import { isUtf8 } from 'node:buffer';
 import zlib from 'node:zlib';
+import { isCredential, RESULT_HEADERS, TRANSPORT_HEADER } from './header-kinds.js';
 
 export type HeaderValues = Readonly<Record<string, number | string | string[] | undefined>>;
 
-/** A response as Node.js receives it, after all hooks. */
+/** A response after all hooks, and before the middleware that wrapped `reply.raw` ahead of the handler. */
 export interface RawResponse {
   readonly status: number;
   readonly headers: HeaderValues;
@@ -21,6 +22,8 @@ export interface StoredResponse {
   readonly final?: {
     /** The headers that were set before the handler ran, but were not sent. */
     readonly removed: readonly string[];
+    /** The stored headers that the handler did not set. Absent in records of 0.3.0. */
+    readonly fromHooks?: readonly string[];
     /** The `Accept-Encoding` header of the first request. */
     readonly accepted: string;
     readonly trailers?: HeaderValues | undefined;
@@ -42,9 +45,6 @@ export const BODY_BYTES_MAX = 65_536;
 const HEADERS_LENGTH_MAX = 65_536;
 /** Bounds the time for which decompressing a stored body blocks the event loop. */
 const DECODED_BYTES_MAX = 4 * 1_024 * 1_024;
-/** A replay takes these headers only from the record. */
-export const RESULT_HEADERS: readonly string[] = ['content-type', 'content-encoding', 'location'];
-const TRANSPORT_HEADER = /^(:status|connection|content-length|date|keep-alive|trailer|transfer-encoding)$/;
 const BINARY_TYPE = /^(application\/octet-stream|audio\/|image\/(?!svg)|video\/)/;
 const DECODERS = new Map<unknown, typeof zlib.gunzipSync | undefined>([
   ['gzip', zlib.gunzipSync],
@@ -54,12 +54,20 @@ const DECODERS = new Map<unknown, typeof zlib.gunzipSync | undefined>([
   ['zstd', Reflect.get(zlib, 'zstdDecompressSync') as typeof zlib.gunzipSync | undefined],
 ]);
 
-/** Returns the record of a response, or undefined if its headers are too large. */
-export function toRecord(sent: RawResponse, context: ResponseContext): StoredResponse | undefined {
+/** Returns the record of a response, or undefined if its headers are too large. `handled` has the headers before the hooks. */
+export function toRecord(
+  sent: RawResponse,
+  handled: HeaderValues,
+  context: ResponseContext,
+): StoredResponse | undefined {
   const { before, accepted, replayCookies } = context;
-  const { status, body, trailers } = sent;
-  const kept = Object.entries(sent.headers).filter(([name, value]) => {
-    if (TRANSPORT_HEADER.test(name) || (name === 'set-cookie' && !replayCookies)) return false;
+  const { status, body } = sent;
+  const storable = (fields: HeaderValues = {}): [string, HeaderValues[string]][] =>
+    Object.entries(fields).filter(([name, value]) => replayCookies || !isCredential(name, value));
+  const keptTrailers = storable(sent.trailers);
+  const trailers = keptTrailers.length > 0 ? Object.fromEntries(keptTrailers) : undefined;
+  const kept = storable(sent.headers).filter(([name, value]) => {
+    if (TRANSPORT_HEADER.test(name)) return false;
     return RESULT_HEADERS.includes(name) || String(value) !== String(before[name]);
   });
   const headers = Object.fromEntries(
@@ -67,7 +75,10 @@ export function toRecord(sent: RawResponse, context: ResponseContext): StoredRes
   );
   if (JSON.stringify([headers, trailers]).length > HEADERS_LENGTH_MAX) return undefined;
   const removed = Object.keys(before).filter((name) => sent.headers[name] === undefined);
-  const final = { removed, accepted, trailers };
+  const fromHooks = Object.keys(headers).filter(
+    (name) => !RESULT_HEADERS.includes(name) && String(handled[name]) === String(before[name]),
+  );
+  const final = { removed, fromHooks, accepted, trailers };
   return { status, headers, ...(body.length > 0 && { body: body.toString('base64') }), final };
 }
 
@@ -92,7 +103,7 @@ export function decompress(response: RawResponse): RawResponse {
   }
 }
 
-/** Returns the body for `onSend` hooks, which expect JSON and other text as a string. */
+/** Returns the body for `onSend` hooks and middleware, which expect JSON and other text as a string. */
 export function toPayload({ headers, body }: RawResponse): string | Buffer | undefined {
   const type = headers['content-type'];
   if (body.length === 0 && type === undefined) return undefined;

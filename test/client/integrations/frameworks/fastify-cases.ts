@@ -1,5 +1,7 @@
 /** The ways in which a Fastify handler can reply or fail, and the hooks that can surround it. */
+import type { OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
+import { createGzip, type Gzip } from 'node:zlib';
 import { fastifyCompress } from '@fastify/compress';
 import { fastifyEtag } from '@fastify/etag';
 import type { FastifyInstance, FastifyReply, RouteHandlerMethod, RouteShorthandOptions } from 'fastify';
@@ -88,7 +90,7 @@ export const continuingHandlers: Record<string, RouteHandlerMethod> = {
 
 export const mask = async (_request: unknown, _reply: unknown, payload: unknown): Promise<unknown> =>
   typeof payload === 'string' ? payload.replace(/\d{12}/, '****') : payload;
-const wrap = async (_request: unknown, reply: FastifyReply, payload: unknown): Promise<unknown> => {
+export const wrap = async (_request: unknown, reply: FastifyReply, payload: unknown): Promise<unknown> => {
   if (typeof payload !== 'string') return payload;
   void reply.header('x-length', payload.length);
   // JSON.parse throws if this hook receives its own output.
@@ -105,6 +107,50 @@ export interface Setup {
 }
 
 export const compress = (app: FastifyInstance): unknown => app.register(fastifyCompress, { threshold: 1 });
+
+/** Runs `listener` just before the head is written, as the package on-headers does for Express middleware. */
+function onHeaders(raw: ServerResponse, listener: () => unknown): void {
+  const writeHead = raw.writeHead.bind(raw);
+  const wrapped = (status: number, headers: OutgoingHttpHeaders = {}): unknown => {
+    for (const [name, value = ''] of Object.entries(headers)) raw.setHeader(name, value);
+    listener();
+    return writeHead(status);
+  };
+  Object.assign(raw, { writeHead: wrapped });
+}
+
+/** Middleware that wraps the methods of the raw response. */
+export const rawMiddleware: Record<string, (raw: ServerResponse, requestId: string) => void> = {
+  'compresses the body': (raw) => {
+    const [write, end] = [raw.write.bind(raw), raw.end.bind(raw)];
+    let gzip: Gzip | undefined;
+    onHeaders(raw, () => {
+      if (raw.hasHeader('content-encoding')) return;
+      raw.setHeader('content-encoding', 'gzip').removeHeader('content-length');
+      gzip = createGzip().on('data', write).on('end', end);
+    });
+    Object.assign(raw, { end: (chunk: unknown) => gzip?.end(chunk) ?? end(chunk) });
+  },
+  'sets a missing header': (raw, id) => onHeaders(raw, () => raw.hasHeader('x-took') || raw.setHeader('x-took', id)),
+  'appends a header': (raw, id) => onHeaders(raw, () => raw.appendHeader('via', id)),
+  'renews a session': (raw, id) => onHeaders(raw, () => raw.appendHeader('set-cookie', `session=${id}`)),
+  'edits the arguments of writeHead': (raw, id) => {
+    const writeHead = raw.writeHead.bind(raw);
+    const wrapped = (status: number, headers: object): unknown =>
+      writeHead(status, Object.assign(headers, { via: id }));
+    Object.assign(raw, { writeHead: wrapped });
+  },
+  'masks text': (raw) => {
+    const end = raw.end.bind(raw);
+    Object.assign(raw, {
+      end: (chunk: unknown) => end(typeof chunk === 'string' ? chunk.replaceAll('1', '*') : chunk),
+    });
+  },
+  'waits for its write': (raw) => {
+    const end = raw.end.bind(raw);
+    Object.assign(raw, { end: (chunk: unknown) => raw.write(chunk, () => end()) });
+  },
+};
 
 export const setups: Record<string, Setup> = {
   'no hooks': {},

@@ -4,12 +4,28 @@ import { type IncomingMessage, request as httpRequest } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { PassThrough, Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
-import { fastify, type FastifyInstance, type RouteHandlerMethod } from 'fastify';
+import {
+  fastify,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+  type RouteHandlerMethod,
+} from 'fastify';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../../client/index.js';
 import { fastifyQuorate, type IdempotencyOptions } from '../../../../client/integrations/fastify/index.js';
 import { startServer } from '../../../../server/index.js';
-import { CARD, compress, continuingHandlers, handlers, mask, type Setup, setups } from './fastify-cases.js';
+import {
+  CARD,
+  compress,
+  continuingHandlers,
+  handlers,
+  mask,
+  rawMiddleware,
+  type Setup,
+  setups,
+  wrap,
+} from './fastify-cases.js';
 
 let member: Awaited<ReturnType<typeof startServer>>;
 let client: Client;
@@ -139,6 +155,77 @@ describe('a repeated request', () => {
     await post(app);
     expect((await post(app)).content.headers).toMatchObject({ 'x-request-id': 'req-2', 'set-cookie': ['seen=req-2'] });
     expect(payloads).toEqual(['text', 201, 'text', 201]);
+  });
+
+  /** Returns two responses of an idempotent route, and two of a plain route. */
+  async function sendTwice(setup: Setup): Promise<unknown[][]> {
+    const route: RouteHandlerMethod = (_, reply) => reply.header('link', '<a>').send(CARD);
+    const plain = await listen(setup, { route });
+    onTestFinished(() => plain.close());
+    const both = [await start(setup, route), plain];
+    return Promise.all(both.map(async (app) => [(await post(app)).content, (await post(app)).content]));
+  }
+
+  describe.each(['onRequest', 'onSend'] as const)('with middleware that wraps the raw response in %s', (hook) => {
+    it.each(Object.entries(rawMiddleware))('gets the plain response if the middleware %s', async (_, middleware) => {
+      const run = async ({ id }: FastifyRequest, { raw }: FastifyReply): Promise<void> => middleware(raw, id);
+      const [actual, expected] = await sendTwice({ route: { [hook]: run } });
+      expect([actual, runs]).toEqual([expected, 3]);
+    });
+  });
+
+  it.each<[string, string, Setup]>([
+    ['x-signature', 'no other hook', {}],
+    ['x-signature', 'compression', { after: compress }],
+    ['x-signature', 'a masking hook', { route: { onSend: mask } }],
+    ['x-request-id', 'a wrapping hook', { route: { onSend: wrap } }],
+    ['authorization', 'a wrapping hook', { route: { onSend: wrap } }],
+  ])('gets its own %s from an onSend hook, beside %s', async (name, _, setup) => {
+    const before: Setup['before'] = (app) =>
+      app.addHook('onSend', async ({ id }, reply) => {
+        void reply.header(name, reply.getHeader(name) ?? id).header('link', `${String(reply.getHeader('link'))}, <b>`);
+      });
+    const [actual, expected] = await sendTwice({ ...setup, before });
+    expect([actual, runs]).toEqual([expected, 3]);
+  });
+
+  it('gets the stored header if its hook depends on state that the handler sets', async () => {
+    const orders = new WeakMap<object, number>();
+    const route: Setup['route'] = {
+      onSend: async (request, reply) =>
+        void reply.header('x-order', orders.get(request)).header('link', `</orders/${orders.get(request)}>`),
+    };
+    const app = await start({ route }, (request) => String(orders.set(request, 17).has(request)));
+    await post(app);
+    expect((await post(app)).content.headers).toMatchObject({ 'x-order': '17', link: '</orders/17>' });
+  });
+
+  it.each([
+    ['authorization', 'sample-1', false],
+    ['x-auth-token', 'sample-2', false],
+    ['x-csrftoken', 'sample-3', false],
+    ['x-api-key', 'sample-4', false],
+    ['x-session-id', 'sample-5', false],
+    ['x-renewed', 'Bearer sample-6', false],
+    ['x-login', 'eyJh.eyJz.sample-7', false],
+    ['www-authenticate', 'Bearer realm=sample-8', true],
+    ['x-next-page-token', 'sample-9', true],
+    ['x-author', 'sample-0', true],
+  ])("gets the handler's %s: %s with replayCookies (and without: %s)", async (name, value, isPublic) => {
+    for (const replayCookies of [false, true]) {
+      const handler: RouteHandlerMethod = (_, reply) =>
+        reply
+          .header(name, value)
+          .trailer('x-token', async () => value)
+          .send('text');
+      const app = await start({}, handler, { replayCookies });
+      await post(app);
+      const isReplayed = (await post(app)).content.headers[name] === value;
+      const isStored = (await client.kv.list({ prefix: 'once/' })).entries.some((entry) =>
+        entry.text().includes(value),
+      );
+      expect([isReplayed, isStored]).toEqual([isPublic || replayCookies, isPublic || replayCookies]);
+    }
   });
 
   it.each(['gzip', 'deflate', 'br'])('gets a decompressed body if it no longer accepts %s', async (encoding) => {
