@@ -1,7 +1,6 @@
 import type { Client } from '../../client.js';
 import { invalidArgument } from '../../core/quorate-error.js';
-import type { RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
-import { HitCounter, type RateLimitStoreOptions, unsupported } from './hit-counter.js';
+import { HitCounter, parseRule, type RateLimitStoreOptions, type Rule, unsupported } from './hit-counter.js';
 
 /** The `store` option of `express-rate-limit`, which calls these methods. */
 export interface ExpressRateLimitStore {
@@ -25,8 +24,8 @@ export interface ExpressRateLimitStore {
 type Settings = Parameters<ExpressRateLimitStore['init']>[0];
 
 /**
- * Returns a store for one `express-rate-limit` middleware. With `skipFailedRequests`, `skipSuccessfulRequests` or a
- * function as `limit`, the store's initialization and every request fail with UNSUPPORTED.
+ * Returns a store for one `express-rate-limit` middleware. With `skipFailedRequests` or `skipSuccessfulRequests`,
+ * the store's initialization and every request fail with UNSUPPORTED.
  *
  * @throws INVALID_ARGUMENT for an invalid option, or UNSUPPORTED on etcd.
  */
@@ -39,11 +38,11 @@ export function expressRateLimitStore(client: Client, options: RateLimitStoreOpt
     init(settings) {
       received = settings;
       users += 1;
-      counter.check(limiterOptions(received, users));
+      parseSettings(received, users);
     },
     async increment(key) {
       // The middleware only logs an error of `init`, so each request checks the settings again.
-      const { current, ttl } = await counter.hit([key], limiterOptions(received, users));
+      const { current, ttl } = await counter.hit([key], parseSettings(received, users));
       return { totalHits: current, resetTime: new Date(Date.now() + ttl) };
     },
     decrement() {
@@ -55,10 +54,9 @@ export function expressRateLimitStore(client: Client, options: RateLimitStoreOpt
   };
 }
 
-function limiterOptions(settings: Settings | undefined, users: number): RateLimiterOptions {
+function parseSettings(settings: Settings | undefined, users: number): Rule {
   if (settings === undefined || users > 1) throw invalidArgument(`a store belongs to 1 middleware, not to ${users}`);
   if (settings.skipFailedRequests) throw unsupported('skipFailedRequests');
   if (settings.skipSuccessfulRequests) throw unsupported('skipSuccessfulRequests');
-  if (typeof settings.limit === 'function') throw unsupported('a function as limit');
-  return { limit: settings.limit as number, window: settings.windowMs };
+  return parseRule(settings.limit, settings.windowMs);
 }

@@ -1,5 +1,5 @@
 import type { Client } from '../../client.js';
-import { HitCounter, type Hits, type RateLimitStoreOptions, unsupported } from './hit-counter.js';
+import { HitCounter, type Hits, parseRule, type RateLimitStoreOptions, unsupported } from './hit-counter.js';
 
 /** An instance of the `store` option of `@fastify/rate-limit`, which calls these methods. */
 export interface FastifyRateLimitStore {
@@ -46,12 +46,13 @@ export function fastifyRateLimitStore(
       if (ban > 0) throw unsupported('ban');
       if (settings.continueExceeding) throw unsupported('continueExceeding');
       if (settings.exponentialBackoff) throw unsupported('exponentialBackoff');
-      if (typeof max === 'number' && typeof timeWindow === 'number') counter.check({ limit: max, window: timeWindow });
+      if ('timeWindow' in settings && typeof timeWindow !== 'function') parseRule(max, timeWindow);
       this.#scope = formatScope(settings);
     }
 
     incr(key: string, done: (error: Error | null, hits?: Hits) => void, window: number, limit: number): void {
-      counter.hit([this.#scope, key], { limit, window }).then((hits) => done(null, hits), done);
+      const count = async (): Promise<Hits> => counter.hit([this.#scope, key], parseRule(limit, window));
+      count().then((hits) => done(null, hits), done);
     }
 
     child(settings: Settings): FastifyRateLimitStore {

@@ -1,9 +1,9 @@
 /** Presents `client.rateLimiter` as the request counter that rate limit middleware expects. */
 import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, rejectAll, warnOrThrow } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import type { RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
+import { COUNT_ONLY, LIMIT_MAX, WINDOW_MS_MAX, WINDOW_MS_MIN } from '../../recipes/data/rate-limiter.js';
 import { computeDigest } from '../digest.js';
 import { unavailableError } from '../http-error.js';
 
@@ -13,6 +13,13 @@ export interface RateLimitStoreOptions {
   readonly name: string;
   /** How many ms a request waits for the cluster before it fails with status 503. Default: 1,000. */
   readonly timeout?: number;
+}
+
+export interface Rule {
+  readonly limit: number;
+  readonly window: number;
+  /** Whether the middleware computes the limit of a request only after the store has counted it. */
+  readonly isCountOnly: boolean;
 }
 
 export interface Hits {
@@ -42,22 +49,48 @@ export class HitCounter {
     checkMs('timeout', this.#timeout);
   }
 
-  /** Throws INVALID_ARGUMENT if the limiter does not support these settings. */
-  check({ limit, window }: RateLimiterOptions): void {
-    if (limit !== 0) this.#client.rateLimiter('http', { limit, window });
-  }
-
-  /** Counts one request. A limit of 0 refuses every request. */
-  async hit(key: readonly unknown[], { limit, window }: RateLimiterOptions): Promise<Hits> {
-    if (limit === 0) return { current: 1, ttl: window };
-    const limiter = this.#client.rateLimiter(`http/${computeDigest(this.#name, key)}`, { limit, window });
+  /** Counts one request. */
+  async hit(key: readonly unknown[], rule: Rule): Promise<Hits> {
+    const { limit, window, isCountOnly } = rule;
+    // The middleware's decision does not depend on the count in these cases.
+    if (limit < 1 || limit === Infinity || window <= 0) return { current: 1, ttl: Math.max(0, window) };
+    // Windows that are too short for the limiter are counted together, which keeps the rate.
+    const windows = Math.ceil(WINDOW_MS_MIN / window);
+    const permits = Math.min(limit * windows, LIMIT_MAX);
+    const options = { limit: permits, window: window * windows, ...(isCountOnly && { [COUNT_ONLY]: true }) };
+    const limiter = this.#client.rateLimiter(`http/${computeDigest(this.#name, key)}`, options);
     try {
       const { ok, remaining, resetAfter, retryAfter } = await limiter.take(1, { timeout: this.#timeout });
-      return ok ? { current: limit - remaining, ttl: resetAfter } : { current: limit + 1, ttl: retryAfter };
+      if (!ok) return { current: Math.min(limit, LIMIT_MAX) + 1, ttl: retryAfter };
+      return { current: Math.ceil((permits - remaining) / windows), ttl: resetAfter };
     } catch (cause) {
       throw unavailableError(cause);
     }
   }
+}
+
+/**
+ * Converts the settings of a middleware as its comparison `count > limit` does, which accepts text and fractions.
+ *
+ * @throws INVALID_ARGUMENT if the window is not numeric.
+ */
+export function parseRule(givenLimit: unknown, givenWindow: unknown): Rule {
+  const isCountOnly = typeof givenLimit === 'function';
+  const limit = isCountOnly ? LIMIT_MAX : Math.floor(Number(givenLimit));
+  const window = Math.ceil(Number(givenWindow));
+  if (Number.isNaN(window)) throw invalid('window must be a number of milliseconds', givenWindow);
+  if (Number.isNaN(limit)) {
+    const error = invalid('the middleware allows every request, because its limit must be a number', givenLimit);
+    warnOrThrow(DEFAULT_POLICY, 'rate limit', error);
+  }
+  if (window > WINDOW_MS_MAX) {
+    warnOrThrow(
+      DEFAULT_POLICY,
+      'rate window',
+      invalid(`a rate limit window ends after ${WINDOW_MS_MAX} ms`, givenWindow),
+    );
+  }
+  return { limit: Number.isNaN(limit) ? Infinity : limit, window: Math.min(window, WINDOW_MS_MAX), isCountOnly };
 }
 
 export function unsupported(feature: string): QuorateError {

@@ -59,9 +59,14 @@ export interface RateLimiterDeps extends ReservingDeps {
   readonly isExactlyOnce: () => boolean;
 }
 
-const LIMIT_MAX = 1_000_000_000;
-const WINDOW_MS_MIN = 100;
-const WINDOW_MS_MAX = 366 * 86_400_000;
+/**
+ * An internal option for a caller that only counts, and compares the count with a limit that the limiter does not know.
+ * Chunks are then a fraction of the count so far.
+ */
+export const COUNT_ONLY: unique symbol = Symbol.for('quorate.rateLimiter.countOnly');
+export const LIMIT_MAX = 1_000_000_000;
+export const WINDOW_MS_MIN = 100;
+export const WINDOW_MS_MAX = 366 * 86_400_000;
 /** A chunk is at most this fraction of the limit, which bounds the permits that a busy client wastes. */
 const CHUNKS = 100;
 /** A chunk is at most this share of the client's recent demand, which bounds the permits that a quiet client wastes. */
@@ -84,6 +89,7 @@ export class RateLimiter {
   readonly #reserved: Reservations<Permits>;
   readonly #limit: number;
   readonly #windowMs: number;
+  readonly #isCountOnly: boolean;
   /** The prefix of the windows' keys. */
   readonly #prefix: string;
 
@@ -101,6 +107,7 @@ export class RateLimiter {
     this.#reserved = reserved;
     this.#limit = options.limit;
     this.#windowMs = options.window;
+    this.#isCountOnly = COUNT_ONLY in options;
     this.#prefix = `${key}/${options.window}/`;
   }
 
@@ -174,7 +181,8 @@ export class RateLimiter {
       const usedBefore = before?.start === start - this.#windowMs ? before.used : (kept?.usedBefore ?? 0);
       const demand = Math.max(1, usedBefore, kept?.used ?? 0);
       const missing = wanted - (kept?.count ?? 0);
-      const chunk = Math.max(missing, Math.ceil(Math.min(this.#limit / CHUNKS, demand * DEMAND_SHARE)));
+      const scale = this.#isCountOnly ? this.#limit - (kept?.left ?? this.#limit) : this.#limit;
+      const chunk = Math.max(missing, Math.ceil(Math.min(scale / CHUNKS, demand * DEMAND_SHARE)));
       // A chunk without spare permits is taken whole or not at all, so that a refused request costs nothing.
       const max = chunk === missing ? this.#limit : undefined;
       const sent = momentOf(clock);

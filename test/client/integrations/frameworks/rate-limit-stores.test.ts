@@ -18,6 +18,22 @@ import { startWithClients } from '../../fixture.js';
 import { driveCluster } from './drive.js';
 
 const WINDOW = 60_000;
+const LIMITS = [
+  '2',
+  ' 2 ',
+  '0',
+  '',
+  2.5,
+  0.5,
+  -1,
+  2e9,
+  Number.MAX_SAFE_INTEGER,
+  Infinity,
+  Number.NaN,
+  null,
+] as number[];
+const WINDOWS = ['60000', 60_000.5, 400 * 86_400_000, Infinity] as number[];
+const thrice = async (send: () => Promise<string>): Promise<string[]> => [await send(), await send(), await send()];
 let cluster: TestCluster;
 let client: Client;
 let other: Client;
@@ -68,6 +84,30 @@ describe('the store for @fastify/rate-limit', () => {
     expect(results).toEqual(['200 1', '200 1', '200 1', '200 1', '200 0', '200 4', '429 0']);
   });
 
+  it.each(LIMITS)('responds like the built-in store to the limit %o', async (limit) => {
+    const max = (): number => limit;
+    const [ours, builtIn] = [await create({ max }), await create({ max, store: undefined as never })];
+    expect(await thrice(() => send(ours))).toEqual(await thrice(() => send(builtIn)));
+  });
+
+  it.each(WINDOWS)('accepts the window %o', async (window) => {
+    const app = await create({ timeWindow: () => window });
+    expect(await thrice(() => send(app))).toEqual(['200 1', '200 0', '429 0']);
+  });
+
+  it('keeps the rate of a window below 100 ms', async () => {
+    const store = new (fastifyRateLimitStore(client, { name: 'api' }))({});
+    const hit = (): Promise<unknown> =>
+      new Promise((resolve) => store.incr('a', (_, hits) => resolve(hits?.current), 50, 2));
+    await cluster.advance(110 - (cluster.now % 100));
+    expect(await driveCluster(cluster, Promise.all(Array.from({ length: 5 }, hit)))).toEqual([1, 1, 2, 2, 3]);
+  });
+
+  it('serves a caller without a limit during an outage', async () => {
+    cluster.kill('m1');
+    expect(await send(await create({ max: () => Infinity }))).toBe('200 Infinity');
+  });
+
   it('responds with 503 during an outage, unless skipOnError is set', async () => {
     cluster.kill('m1');
     expect([await send(await create()), await send(await create({ skipOnError: true }))]).toEqual(['503 -', '200 2']);
@@ -77,7 +117,7 @@ describe('the store for @fastify/rate-limit', () => {
     [{ ban: 2 }, 'does not support ban'],
     [{ continueExceeding: true }, 'does not support continueExceeding'],
     [{ exponentialBackoff: true }, 'does not support exponentialBackoff'],
-    [{ timeWindow: 10 }, 'window must be'],
+    [{ timeWindow: 'soon' }, 'window must be'],
   ])('rejects %o at startup', async (options, message) => {
     await expect(create(options)).rejects.toThrow(message);
     const app = await create();
@@ -130,6 +170,24 @@ describe('the store for express-rate-limit', () => {
     expect([await send(one), logged]).toEqual(['200 1', []]);
   });
 
+  it.each([...LIMITS, () => 2, async () => 1])('responds like the built-in store to the limit %o', async (limit) => {
+    const [ours, builtIn] = [limiter({ limit }), rateLimit({ limit, windowMs: 86_400_000, validate: false })];
+    expect(await thrice(() => send(ours))).toEqual(await thrice(() => send(builtIn)));
+  });
+
+  it('counts to within 1 % across instances for a function as limit, without a write for each request', async () => {
+    const stores = [client, other].map((own) => expressRateLimitStore(own, { name: 'api' }));
+    for (const store of stores) store.init({ limit: () => 100, windowMs: 86_400_000 });
+    const counts: number[] = [];
+    const flood = async (): Promise<void> => {
+      while (counts.length < 2_000) for (const store of stores) counts.push((await store.increment('a')).totalHits);
+    };
+    await driveCluster(cluster, flood());
+    expect(new Set(counts).size).toBe(2_000);
+    expect(counts.filter((count, index) => count > Math.ceil((index + 1) * 1.01))).toEqual([]);
+    expect((await driveCluster(cluster, client.kv.list({ prefix: '' }))).revision).toBeLessThan(500);
+  });
+
   it('keeps two limits on one request apart', async () => {
     expect([await send(limiter(), limiter({}, client, 'login')), logged]).toEqual(['200 1', []]);
   });
@@ -139,7 +197,7 @@ describe('the store for express-rate-limit', () => {
     expect([await send(limiter()), await send(limiter({ passOnStoreError: true }))]).toEqual(['503 -', '200 -']);
   });
 
-  it.each([{ skipFailedRequests: true }, { skipSuccessfulRequests: true }, { limit: () => 1 }])(
+  it.each([{ skipFailedRequests: true }, { skipSuccessfulRequests: true }])(
     'reports %o at startup and fails requests',
     async (options) => {
       const middleware = limiter(options);
