@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
-import { tolerateFullHeap } from './host/heap-limit.js';
+import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
 import { systemClock } from './lib/clock.js';
@@ -55,6 +55,8 @@ async function runCommand(): Promise<ExitReason> {
 async function serve(memberHost: HostProcess): Promise<ExitReason> {
   return run(memberHost, async (config, deps) => {
     const { startServer } = await import('./server.js');
+    const warning = containerWarning(heapLimitBytes(), process.constrainedMemory() || 0);
+    if (warning !== undefined) deps.logger.warn(warning);
     prioritizeMainThread();
     const server = await startServer(config, deps);
     // Lower V8's optimization threshold only now: optimizing startup code, which runs briefly, would slow the start.

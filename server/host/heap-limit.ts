@@ -6,6 +6,10 @@ import { resourceLimits } from 'node:worker_threads';
 const MIB = 1024 * 1024;
 /** The young generation takes three times the size of a semi-space. */
 const SEMI_SPACES = 3;
+/** What a busy member needs beside a full heap, mostly for the storage engine. The chart's NOTES.txt repeats the figure. */
+export const OFF_HEAP_MIB = 190;
+/** The smallest recommended memory limit of a container. */
+const CONTAINER_MIB_MIN = 512;
 
 export interface HeapSettings {
   /** V8's limit for both generations. */
@@ -42,6 +46,16 @@ export function heapLimitOf({ totalBytes, options, memoryBytes, nodeMajor }: Hea
     return Math.floor(givenBytes);
   const usualSemiBytes = Math.min(semiBytesMax, totalBytes / (oldPerSemi + SEMI_SPACES));
   return Math.floor(totalBytes - SEMI_SPACES * (semiBytes || usualSemiBytes));
+}
+
+/** Returns a warning if the container's memory limit cannot hold a member with a full heap. A limit of 0 means none. */
+export function containerWarning(heapBytes: number, containerBytes: number): string | undefined {
+  const [heap, container] = [Math.round(heapBytes / MIB), Math.floor(containerBytes / MIB)];
+  if (container === 0 || heap + OFF_HEAP_MIB <= container) return undefined;
+  const problem = `the container's memory limit of ${container} MiB cannot hold a full heap of ${heap} MiB and the ${OFF_HEAP_MIB} MiB that a member needs beside it, so the member can be OOM-killed`;
+  // The image's heap grows with the container, so the plain sum could cause the same warning again.
+  const remedy = `raise the limit to at least ${Math.max(heap + OFF_HEAP_MIB, CONTAINER_MIB_MIN)} MiB`;
+  return `${problem}: ${remedy}${container < CONTAINER_MIB_MIN ? '' : ', or lower --max-old-space-size of Node.js'}`;
 }
 
 /**

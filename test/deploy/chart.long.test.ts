@@ -3,6 +3,7 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
+import { OFF_HEAP_MIB } from '../../server/host/heap-limit.js';
 import { stringify } from 'yaml';
 import { Authority } from '../harness/certificates.js';
 import { requirePeer } from '../harness/etcd.js';
@@ -301,13 +302,23 @@ describe.skipIf(tools === undefined)('the Helm chart', () => {
     ['service.type=LoadBalancer,tls.clientSecret=clients', false],
     ['service.type=LoadBalancer,auth.rootPasswordSecret=root', false],
     ['service.type=ClusterIP', false],
-  ])('warns only if the Service is exposed without authentication (values: %s, warns: %s)', async (values, warns) => {
-    // `helm template` does not print the notes.
-    const chart = await copyChart();
-    const notes = 'kind: Notes\ntext: {{ include "quorate/templates/NOTES.txt" . | quote }}';
-    await writeFile(join(chart, 'templates/notes.yaml'), notes);
-    expect(JSON.stringify(await renderKind('Notes', values, chart)).includes('WARNING')).toBe(warns);
-  });
+    [`resources.limits.memory=${2 * OFF_HEAP_MIB - 1}Mi`, true],
+    [`resources.limits.memory=${2 * OFF_HEAP_MIB}Mi`, false],
+    ['resources.limits.memory=0.25Gi', true],
+    ['resources.limits.memory=390M', true],
+    ['resources.limits.memory=268435456', true],
+    ['resources.limits.memory=1e9', false],
+    ['resources.limits=null', false],
+  ])(
+    'warns of an exposed Service without authentication, and of too little memory (values: %s, warns: %s)',
+    async (values, warns) => {
+      // `helm template` does not print the notes.
+      const chart = await copyChart();
+      const notes = 'kind: Notes\ntext: {{ include "quorate/templates/NOTES.txt" . | quote }}';
+      await writeFile(join(chart, 'templates/notes.yaml'), notes);
+      expect(JSON.stringify(await renderKind('Notes', values, chart)).includes('WARNING')).toBe(warns);
+    },
+  );
 
   it.runIf(requirePeer('promtool')).each([
     ['recent', { created: 0, status_last_successful_time: 3_600 }, false],

@@ -23,16 +23,9 @@ let parent: string;
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
-/** Creates the parent chart. In its subcharts, `lookup` lists the StatefulSets named in `installed`. */
-async function createParent(installed?: readonly string[]): Promise<string> {
+async function createParent(): Promise<string> {
   const folder = await mkdtemp(join(scratch, 'charts-'));
   await cp(join(root, 'deploy/helm/quorate'), join(folder, 'quorate'), { recursive: true });
-  if (installed !== undefined) {
-    const file = join(folder, 'quorate/templates/_aliases.tpl');
-    const text = await readFile(file, 'utf8');
-    const list = { items: installed.map((name) => ({ metadata: { name } })) };
-    await writeFile(file, text.replace(/lookup ".*"/, `fromJson \`${JSON.stringify(list)}\``));
-  }
   const dependencies = /mentions subchart -->\n```yaml\n([^`]*)/.exec(guide)?.[1];
   const chart = join(folder, 'shop');
   await mkdir(join(chart, 'templates'), { recursive: true });
@@ -80,35 +73,27 @@ describe.skipIf(tools === undefined)('the Helm chart as a subchart', () => {
     await writeFile(file, /mentions subchart-values -->\n```yaml\n([^`]*)/.exec(guide)?.[1] ?? '');
     const objects = objectsIn(await tools?.helm('template', 'shop', parent, `--values=${file}`));
     expect(valuesOf('app.kubernetes.io/name', objects).sort()).toEqual(['locks', 'quorate']);
-    expect(valuesOf('quorate/warning', objects)).toEqual([]);
   });
 
   it.each([
-    ['enabled for the first', undefined, ['--set=quorate.enabled=true']],
-    ['enabled for the second', undefined, ['--set=locks.enabled=true']],
-    ['equal selectorNames', undefined, ['--set=quorate.selectorName=a,locks.selectorName=a']],
-    ['neither installed', [], []],
-    ['only the first installed', ['shop-quorate'], []],
-    ['only the second installed', ['shop-locks'], []],
-  ])('fails to render two clusters that would share a pod selector (case: %s)', async (_, installed, args) => {
-    await expect(tools?.helm('template', 'shop', await createParent(installed), ...args)).rejects.toThrow(
-      SAME_SELECTOR,
-    );
-  });
-
-  it.each([
-    ['helm template', undefined],
-    ['helm upgrade', ['shop-locks', 'shop-quorate']],
-  ])('only warns during %s if two existing clusters already share a pod selector', async (_, installed) => {
-    const objects = objectsIn(await tools?.helm('template', 'shop', await createParent(installed)));
-    expect(valuesOf('app.kubernetes.io/name', objects)).toEqual(['quorate']);
-    expect(valuesOf('quorate/warning', objects)).toEqual([expect.stringContaining(SAME_SELECTOR)]);
-  });
+    ['default values', []],
+    ['an upgrade', ['--is-upgrade']],
+    ['equal selectorNames', ['--set=quorate.selectorName=a,locks.selectorName=a']],
+  ])(
+    'refuses two clusters with one pod selector, and names a setting that separates them (case: %s)',
+    async (_, args) => {
+      const message = await tools?.helm('template', 'shop', parent, ...args).catch(String);
+      expect(message).toContain(SAME_SELECTOR);
+      const remedy = `--set=${/--set (\S+)\./.exec(message ?? '')?.[1]}`;
+      const objects = objectsIn(await tools?.helm('template', 'shop', parent, ...args, remedy));
+      expect(valuesOf('app.kubernetes.io/name', objects)).toHaveLength(2);
+    },
+  );
 
   it.each([
     ['quorate', 'mirror.test/quorate'],
     ['team/quorate', 'mirror.test/team/quorate'],
-    ['own.test/quorate', 'own.test/quorate'],
+    ['docker.io/library/quorate', 'docker.io/library/quorate'],
     ['localhost/quorate', 'localhost/quorate'],
   ])('prepends global.imageRegistry unless the image names a registry (%s becomes %s)', async (repository, image) => {
     const values = ['global.imageRegistry=mirror.test', `locks.image.repository=${repository}`, 'locks.image.tag=v'];

@@ -1,9 +1,28 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { heapLimitOf } from '../../../server/host/heap-limit.js';
+import { containerWarning, heapLimitOf } from '../../../server/host/heap-limit.js';
 
 const MIB = 1024 * 1024;
+
+describe('containerWarning', () => {
+  it.each([
+    [128, 256, /limit of 256 MiB .* heap of 128 MiB .* at least 512 MiB$/],
+    [189.5, 379, /at least 512 MiB$/],
+    [1_024, 1_024, /at least 1214 MiB, or lower --max-old-space-size/],
+  ])('names a remedy for a heap of %d MiB in a container of %d MiB', (heap, container, expected) => {
+    expect(containerWarning(heap * MIB, container * MIB)).toMatch(expected);
+  });
+
+  it.each([
+    [128, 318],
+    [190, 380],
+    [4_096, 0],
+    [4_096, 2 ** 44],
+  ])('accepts a heap of %d MiB with a container limit of %d MiB', (heap, container) => {
+    expect(containerWarning(heap * MIB, container * MIB)).toBeUndefined();
+  });
+});
 
 describe('heapLimitOf', () => {
   it.each([

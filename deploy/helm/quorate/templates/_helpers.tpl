@@ -85,6 +85,13 @@ resources:
     storage: {{ .Values.persistence.size }}
 {{- end -}}
 
+{{/* Converts a Kubernetes quantity, such as 1Gi or 500M, to whole MiB. */}}
+{{- define "quorate.mebibytes" -}}
+{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
+{{- divf (mulf (trimSuffix $unit (toString .)) (get $units $unit)) 1048576 | int }}
+{{- end -}}
+
 {{- define "quorate.image" -}}
 {{- $repository := .Values.image.repository }}
 {{- $hasRegistry := regexMatch "^(localhost|[^/]*[.:][^/]*)/" $repository }}

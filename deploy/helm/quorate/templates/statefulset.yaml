@@ -1,6 +1,7 @@
 {{- if eq (toString .Values.enabled) "false" }}
   {{- fail (printf "enabled=false needs a parent chart that lists this dependency with `condition: %s.enabled`" .Chart.Name) }}
 {{- end }}
+{{- include "quorate.checkSelector" . }}
 {{- $clientSecret := include "quorate.clientSecret" . }}
 {{- $peerSecret := include "quorate.peerSecret" . }}
 {{- /* The pod template must not depend on replicaCount or the chart version, because any change to it restarts every member. */}}
@@ -10,7 +11,7 @@ metadata:
   name: {{ include "quorate.fullname" . }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-  {{- with list (include "quorate.restoreAnnotations" .) (include "quorate.selectorWarning" .) | compact | join "\n" }}
+  {{- with include "quorate.restoreAnnotations" . }}
   annotations:
     {{- . | nindent 4 }}
   {{- end }}
