@@ -22,6 +22,7 @@ const gateTests = [
   'deploy/image',
   'compatibility/released/released-data',
   'compatibility/released/surface',
+  'compatibility/released/types',
   'repo/commands',
   'verification/sim/smoke',
 ].map((name) => `test/${name}.long.test.ts`);

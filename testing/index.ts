@@ -39,6 +39,12 @@ export function testCluster(options: TestClusterOptions = {}): Promise<TestClust
  * });
  * ```
  */
+export function explore<Result extends ExploreReport | void = ExploreReport>(
+  options: ExploreOptions,
+  scenario: (cluster: TestCluster) => unknown,
+): Promise<Result>;
+/** The signature for `ReturnType`. The first one also fits where `Promise<void>` is expected, as in `node:test`. */
+export function explore(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<ExploreReport>;
 export function explore(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<ExploreReport> {
   return runSeeds(options, scenario);
 }

@@ -1,0 +1,149 @@
+/** Checks that TypeScript programs which compiled with a release also compile with the built package. */
+import { execFileSync } from 'node:child_process';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { API, type Project } from 'typescript/unstable/sync';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Release, RELEASES } from './old-release.js';
+import { releasedFile } from './released-data.js';
+import { TypeChanges } from './type-changes.js';
+
+const root = resolve(import.meta.dirname, '../../..');
+const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-types-')));
+/** Types are kept compatible since 0.3.0. */
+const releases = RELEASES.slice(3);
+
+const PROGRAM = `
+  import type { RateDecision, RateLimiter } from 'quorate';
+  import { explore, type ExploreReport } from 'quorate/testing';
+  export const report: Promise<ExploreReport> = explore({ seeds: 1 }, () => {});
+  export const { ...fields } = await explore({ seeds: 1 }, () => {});
+  export const all: ExploreReport[] = [fields, ...(await Promise.all([explore({ seeds: 1 }, () => {})]))];
+  export const same = (run: ReturnType<typeof explore>): Promise<ExploreReport> => run;
+  export const left = (limiter: RateLimiter): Promise<number> => limiter.take().then((d: RateDecision) => d.remaining);`;
+const PROGRAM_OF_0_2 = `
+  import { test } from 'node:test';
+  import { explore } from 'quorate/testing';
+  test('failover', () => explore({ seeds: 1 }, () => {}));`;
+
+/** Declarations, in which the newer version adds the text between « and », and the expected findings. */
+const SAMPLES: readonly (readonly [string, ...string[]])[] = [
+  ['interface A { a: 1; «b: 1» }', 'A.b: new required field'],
+  ['interface A { a: 1; «b?: 1» }'],
+  ['type A = "a" «| "b"»', 'A: new member "b"'],
+  ['type A = { k: 1 } | { k: 2 } «| { k: 3 }»', 'A: new member { k: 3; }'],
+  ['type A = { k: 1 } | { k: 2; «b: 1» }', 'A.b: new required field'],
+  ['type A<T> = Record<string, { a: T } & { b: 1; «c: 1» }>', 'A.c: new required field'],
+  ['function f(): Promise<{ a: (1 «| 2»)[] }>', 'f().a: new member 2'],
+  ['function f(): { a«?»: 1 }', 'f().a: new member undefined'],
+  ['function f(a: 1 «| 2, b?: 1»): void'],
+  ['function f(«a: 1»): void', 'f(a): removed member undefined'],
+  ['function f(g: (a: 1 «| 2») => void): void', 'f(g)(a): new member 2'],
+  [
+    'class A<T> { m(a?: { a: T; «b: 1» }): void; «n(): void» }',
+    'A.m(a).b: new required field',
+    'A.n: new class member',
+  ],
+  ['class A { m«2»(): void }', 'A.m2: new class member', 'A.m: removed'],
+];
+
+let api: API;
+let project: Project;
+
+/** Returns the declaration file of each entry point. The generated protobuf messages follow protobuf's rules instead. */
+function entryPoints(version: Release | 'current'): Map<string, string> {
+  const { exports } = JSON.parse(readFileSync(join(folder, version, 'package.json'), 'utf8'));
+  const entries = Object.entries<{ types: string }>(exports).filter(([name]) => name !== './proto/*');
+  return new Map(entries.map(([name, { types }]) => [name, join(folder, version, types)]));
+}
+
+function write(name: string, text: string): string {
+  writeFileSync(join(folder, name), text);
+  return join(folder, name);
+}
+
+function changesOf(files: readonly (readonly string[])[]): string[] {
+  const changes = new TypeChanges(project.checker, folder);
+  for (const pair of files) {
+    const [before, after] = pair.map((file) => {
+      const source = project.program.getSourceFile(resolve(folder, file));
+      return source && project.checker.getSymbolAtLocation(source);
+    });
+    if (before === undefined || after === undefined) throw new Error(`a module is missing: ${pair.join(' or ')}`);
+    changes.addModule(before, after);
+  }
+  return changes.list();
+}
+
+const errorsOf = (file: string): string[] =>
+  project.program.getSemanticDiagnostics(join(folder, file)).map(({ text }) => text);
+
+beforeAll(() => {
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'));
+  for (const release of releases) {
+    mkdirSync(join(folder, release));
+    execFileSync('tar', ['-xzf', releasedFile(release, 'types.tgz'), '-C', join(folder, release)]);
+  }
+  for (const name of ['dist', 'package.json']) {
+    cpSync(join(root, name), join(folder, 'current', name), {
+      recursive: true,
+      filter: (file) => !file.endsWith('.js'),
+    });
+  }
+  const files = [
+    ...[...releases, 'current' as const].flatMap((version) => [
+      ...entryPoints(version).values(),
+      write(`${version}/program.ts`, PROGRAM),
+    ]),
+    write('current/older.ts', PROGRAM_OF_0_2),
+    ...SAMPLES.flatMap(([text], index) => [
+      write(`before${index}.d.ts`, `export ${text.replaceAll(/«.*?»/g, '')}`),
+      write(`after${index}.d.ts`, `export ${text.replaceAll(/[«»]/g, '')}`),
+    ]),
+  ];
+  const compilerOptions = { strict: true, module: 'nodenext', lib: ['esnext'], types: ['node'] };
+  const config = write('tsconfig.json', JSON.stringify({ compilerOptions, files }));
+  api = new API({ cwd: folder });
+  project = api.updateSnapshot({ openProjects: [config] }).getProject(config) as Project;
+});
+
+afterAll(() => {
+  api.close();
+  rmSync(folder, { recursive: true });
+});
+
+describe.each(releases)('the types of release %s', (release) => {
+  it('have gained no required field and no union member, and have lost nothing', () => {
+    const current = entryPoints('current');
+    const c = changesOf([...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]));
+    writeFileSync('/tmp/w/compat-' + release, c.join('\n')); //DBG
+    expect(c).toEqual([]);
+  });
+
+  it('compile the same program as the current types', () => {
+    expect([errorsOf(`${release}/program.ts`), errorsOf('current/program.ts')]).toEqual([[], []]);
+  });
+});
+
+it('a test of node:test can return the promise of explore, as in 0.2.0', () => {
+  expect(errorsOf('current/older.ts')).toEqual([]);
+});
+
+describe('TypeChanges', () => {
+  it.each(SAMPLES.map(([text, ...expected], index) => ({ text, expected, index })))(
+    'reports $expected for $text',
+    ({ expected, index }) => {
+      expect(changesOf([[`before${index}.d.ts`, `after${index}.d.ts`]])).toEqual(expected);
+    },
+  );
+});
