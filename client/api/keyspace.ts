@@ -135,12 +135,6 @@ export class Keyspace<Input, Output, Key> {
     options: KeyspaceOptions<Input, Output, Key>,
     policy = DEFAULT_POLICY,
   ) {
-    if (typeof prefix !== 'string')
-      warnOrThrow(
-        policy,
-        'keyspace prefix',
-        invalidArgument(`the prefix of a keyspace must be a string, not ${typeof prefix}`),
-      );
     const { value, key, codec } = options;
     this.#policy = policy;
     this.#kv = kv;

@@ -129,7 +129,7 @@ describe("the SDK's argument checks", () => {
     ['options of tx.get', (one) => one.transact((tx) => Reflect.apply(tx.get.bind(tx), tx, ['k', { revision: 1 }]))],
     ['prevKv in tx.put', (one) => one.transact((tx) => tx.put('k', '', { prevKv: true } as never))],
     ['an unknown callback option', (one) => one.queue('q', { value, onError: () => undefined } as never)],
-    ['a keyspace without a prefix', (one) => one.keyspace(undefined as never, { value })],
+    ['a number as the prefix of a keyspace', (one) => one.keyspace(7 as never, { value })],
     ['an object as the key of a keyspace', (one) => one.keyspace('k/', { value }).put({} as never, 1)],
     ['an unknown mode for invalid entries', (one) => one.keyspace('k/', { value }).list({ invalid: 'skip' } as never)],
     ['a job that a producer cannot read back', (one) => one.queue('q', { value: z.date() }).add(new Date())],
@@ -139,6 +139,12 @@ describe("the SDK's argument checks", () => {
     await call(client);
     expect(warnings).toHaveLength(1);
     await expect(async () => call(strict)).rejects.toThrow(/^INVALID_/);
+  });
+
+  it.each([undefined, null, {}])('reject %o as the prefix of a keyspace, even without strictOptions', (prefix) => {
+    expect(() => client.keyspace(prefix as never, { value })).toThrow(
+      /^INVALID_ARGUMENT.*prefix of a keyspace must be/,
+    );
   });
 
   it('do not warn about valid options that one SDK method forwards to another', async () => {
