@@ -143,6 +143,7 @@ export class TypeChanges {
         [...(symbol?.getMembers().values() ?? [])].find(({ flags }) => flags & SymbolFlags.Constructor),
       );
     for (const kind of hasConstructor ? [SignatureKind.Call, SignatureKind.Construct] : []) {
+      // Overloads are matched by position, so a new one goes last.
       const overloads = checker.getSignaturesOfType(after, kind);
       for (const [index, old] of checker.getSignaturesOfType(before, kind).entries()) {
         const now = overloads[index];

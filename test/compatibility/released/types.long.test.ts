@@ -22,6 +22,8 @@ const root = resolve(import.meta.dirname, '../../..');
 const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-types-')));
 /** Types are kept compatible since 0.3.0. */
 const releases = RELEASES.slice(3);
+/** A new member of a class breaks only a hand-written fake of the whole class. List it here, and in the upgrade steps. */
+const NEW_CLASS_MEMBERS = ['Client.locks', 'Grant.wantedSignal'];
 
 const PROGRAM = `
   import type { RateDecision, RateLimiter } from 'quorate';
@@ -94,10 +96,11 @@ beforeAll(() => {
     mkdirSync(join(folder, release));
     execFileSync('tar', ['-xzf', releasedFile(release, 'types.tgz'), '-C', join(folder, release)]);
   }
+  const filter = (file: string): boolean => !/(cjs|\.js|\.map)$/.test(file);
   for (const name of ['dist', 'package.json']) {
     cpSync(join(root, name), join(folder, 'current', name), {
       recursive: true,
-      filter: (file) => !file.endsWith('.js'),
+      filter,
     });
   }
   const files = [
@@ -125,9 +128,9 @@ afterAll(() => {
 describe.each(releases)('the types of release %s', (release) => {
   it('have gained no required field and no union member, and have lost nothing', () => {
     const current = entryPoints('current');
-    const c = changesOf([...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]));
-    writeFileSync('/tmp/w/compat-' + release, c.join('\n')); //DBG
-    expect(c).toEqual([]);
+    const changes = changesOf([...entryPoints(release)].map(([name, file]) => [file, current.get(name) ?? name]));
+    const accepted = NEW_CLASS_MEMBERS.map((name) => `${name}: new class member`);
+    expect(changes.filter((change) => !accepted.includes(change))).toEqual([]);
   });
 
   it('compile the same program as the current types', () => {
