@@ -25,6 +25,7 @@ import type { LockDeps } from './recipes/locks/own-locks.js';
 import { RequestOrder } from './recipes/locks/request-order.js';
 import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
+import { checkStringName } from './recipes/runtime/arguments.js';
 import { RunningTasks, type Task } from './recipes/runtime/running-tasks.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
@@ -368,6 +369,7 @@ export class Client implements AsyncDisposable {
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
     checkOptions(this.#deps, 'client.keyspace', options, { value: true, key: true, codec: true });
+    checkStringName(this.#deps, 'the prefix of a keyspace', prefix);
     return new Keyspace(this.kv, this.#watchLoop, prefix, options, this.#deps);
   }
 
