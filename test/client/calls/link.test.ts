@@ -49,6 +49,16 @@ describe('Link', () => {
     expect(changes).toEqual([change]);
   });
 
+  it('detects silence without extra delay after a stall between two checks', async () => {
+    const { clock, process, changes } = open();
+    await clock.advance(500);
+    process.pause();
+    await clock.advance(500);
+    process.resume();
+    await clock.advance(1_000);
+    expect(changes).toEqual(['1150 silent']);
+  });
+
   it('blames no member if its timers run before the unread messages after a stall', async () => {
     const { clock, process, link, changes, beat } = open();
     link.expectBy(500);

@@ -127,7 +127,8 @@ describe.each(ROUTES)('a client that connects through a %s', (route) => {
     nodes.heal();
     faults['cut from its peers']();
     await nodes.untilLeader();
-    await nodes.until(() => client.state === 'connected', 300);
+    await clock.advance(300);
+    expect(client.state).toBe('connected');
   });
 
   it('opens no connection while the cluster is healthy', async () => {
@@ -148,7 +149,8 @@ it('a client keeps trying its balancer if one connection is refused while its me
 it('a client leaves a stream that delivers heartbeats but drops its requests', async () => {
   const { cluster, gateway, client } = await start('HTTP/2 balancer', 'leader');
   for (const stream of gateway.streams) stream.dropsRequests = true;
-  await expect(cluster.run(client.kv.put('own', 'value'))).resolves.toBeDefined();
+  const outcome = client.kv.put('own', 'value').then(() => 'written', String);
+  expect(await cluster.run(outcome)).toBe('written');
 });
 
 it('a client reuses its spare connection for consecutive leases with releaseOnDisconnect', async () => {
@@ -178,10 +180,19 @@ it('a new client logs in although its balancer chooses a frozen member twice', a
   const { cluster, gateway, client, faults } = await start('TCP balancer', 'follower', { hasAuth: true });
   await cluster.run(client.close({ timeout: 0 }));
   faults.frozen();
-  expect((await cluster.connect({ auth: ROOT, transport: gateway }, [BALANCER])).state).toBe('connected');
+  const connecting = cluster.connect({ auth: ROOT, transport: gateway }, [BALANCER]);
+  expect(await connecting.then(({ state }) => state, String)).toBe('connected');
 });
 
 describe('the load that a failover adds', () => {
+  /** Opens so many streams that the heartbeat interval of `member` grows to one second. */
+  async function addStreams(cluster: SdkCluster, member: string): Promise<void> {
+    const ignoring = { onMessage: () => undefined, onEnd: () => undefined };
+    for (let count = 0; count < 900; count += 1)
+      cluster.quiet.connect(member).stream(EXCHANGE, { [HEARTBEATS_HEADER]: 'true' }, ignoring);
+    await cluster.clock.advance(1_000);
+  }
+
   it.each([
     ['unaryCalls', 'leader'],
     ['dials', 'follower'],
@@ -193,12 +204,21 @@ describe('the load that a failover adds', () => {
     expect([lock.state, client.state, gateway[counter]]).toEqual(['held', 'connected', before]);
   });
 
+  it('includes no immediate dial when a member with many streams loses its leader', async () => {
+    const { cluster, nodes, clock, gateway, client, faults, bad } = await start('TCP balancer', 'follower');
+    await addStreams(cluster, bad);
+    const before = gateway.dials;
+    faults['cut from its peers']();
+    await nodes.until(() => client.state === 'leaderless');
+    await clock.advance(700);
+    expect(gateway.dials).toBe(before);
+    await clock.advance(900);
+    expect(gateway.dials).toBeGreaterThan(before);
+  });
+
   it('includes no immediate move to the new leader from a member with many streams', async () => {
     const { cluster, nodes, clock, gateway, bad } = await start('list', 'leader');
-    const ignoring = { onMessage: () => undefined, onEnd: () => undefined };
-    for (let count = 0; count < 900; count += 1)
-      cluster.quiet.connect(bad).stream(EXCHANGE, { [HEARTBEATS_HEADER]: 'true' }, ignoring);
-    await clock.advance(1_000);
+    await addStreams(cluster, bad);
     await cluster.run(nodes.leader()?.node.handOver() ?? expect.unreachable());
     const sessions = () => [...gateway.streams].filter(({ method }) => method === EXCHANGE).map(({ member }) => member);
     await clock.advance(2_500);

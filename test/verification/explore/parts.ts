@@ -10,6 +10,7 @@ import { RELEASE_OP_SEEDS } from '../sim/plan/draw-release-ops.js';
 import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
 import { WATCH_PARTS_SEEDS } from '../sim/plan/draw-watch-limits.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
+import { MUTANTS } from '../sim/mutants/mutants.js';
 import {
   benchStep,
   drillStep,
@@ -95,7 +96,8 @@ export const PARTS: readonly Part[] = [
 const MUTANTS_PER_STEP = 6;
 
 function mutantSteps(seed: number): readonly Step[] {
-  const names = shuffled(streamOf(seed, 'planted bugs'), Object.keys(readKnownSeeds()));
+  const tested = MUTANTS.filter(({ test }) => test !== undefined).map(({ name }) => name);
+  const names = shuffled(streamOf(seed, 'planted bugs'), [...Object.keys(readKnownSeeds()), ...tested]);
   const steps = Math.ceil(names.length / MUTANTS_PER_STEP);
   return Array.from({ length: steps }, (_, place) =>
     mutantStep(names.slice(place * MUTANTS_PER_STEP, (place + 1) * MUTANTS_PER_STEP)),

@@ -104,4 +104,14 @@ export const CRON_MUTANTS: readonly Mutant[] = [
       { file: 'client/recipes/cron/trusted-time.ts', find: 'return Math.min(own, member);', replace: 'return own;' },
     ],
   },
+  {
+    name: 'cron retry runs beside its own attempt',
+    focus: NARROW.RETRIED_CATCH_UP,
+    test: {
+      file: 'test/client/recipes/cron/unfinished-runs.test.ts',
+      title: 'is retried by its own process only after',
+    },
+    hazard: 'A job that outlives its lock runs twice at the same time in one process.',
+    replacements: [{ file: SCHEDULE, find: 'executing.add(key);', replace: '' }],
+  },
 ];

@@ -6,6 +6,7 @@ const FAILOVER = 'client/calls/failover/failover.ts';
 const LINK = 'client/calls/failover/link.ts';
 const PACE = 'client/core/search-pace.ts';
 const RENEWALS = 'client/calls/stream/renewal-streams.ts';
+const BAD_MEMBER_TEST = 'test/client/failover/bad-member.test.ts';
 
 export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
@@ -126,5 +127,84 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
       },
       { file: FAILOVER, find: ' && rotation.isInterleaved !== true', replace: '' },
     ],
+  },
+  {
+    name: 'failover keeps no stream during a long election',
+    focus: failoverWith('no quorum'),
+    test: { file: BAD_MEMBER_TEST, title: 'continues as soon as two members elect' },
+    hazard: 'A client notices the new leader only after its backoff.',
+    replacements: [
+      {
+        file: FAILOVER,
+        find: 'if (!this.#isDuplicate(link) && !this.#all.some(isServing))',
+        replace: 'if (this.#all.length < 0)',
+      },
+    ],
+  },
+  {
+    name: 'failover accepts heartbeats instead of responses',
+    focus: failoverWith('lost renewals', 'follower'),
+    test: { file: BAD_MEMBER_TEST, title: 'delivers heartbeats but drops its requests' },
+    hazard: 'A client stays on a stream whose requests a proxy drops.',
+    replacements: [{ file: LINK, find: 'RESPONSE_MS_MAX = 3_500', replace: 'RESPONSE_MS_MAX = Infinity' }],
+  },
+  {
+    name: 'failover skips the first login',
+    focus: failoverWith('freeze', 'follower'),
+    test: { file: BAD_MEMBER_TEST, title: 'a new client logs in although' },
+    hazard: 'A new client times out if its balancer chooses a frozen member.',
+    replacements: [
+      {
+        file: 'client/calls/first-login.ts',
+        find: '(silent.bytesReceived ?? 0) > 0',
+        replace: '(silent.bytesReceived ?? 0) >= 0',
+      },
+    ],
+  },
+  {
+    name: 'failover herd: every client probes the members',
+    focus: failoverWith('freeze', 'leader'),
+    test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
+    hazard: 'The probes of thousands of clients delay their lease renewals.',
+    replacements: [
+      { file: 'client/calls/guard/guarded-connection.ts', find: ' && guard.sessions.size === 0', replace: '' },
+    ],
+  },
+  {
+    name: 'failover herd: keepalives borrow no connection',
+    focus: failoverWith('freeze', 'follower'),
+    test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
+    hazard: 'Lease renewals wait until a member has accepted thousands of new connections.',
+    replacements: [{ file: 'client/connect.ts', find: 'borrowConnectionTo: deps.connectionTo,', replace: '' }],
+  },
+  {
+    name: 'failover herd: all clients move to the leader at once',
+    focus: failoverWith('freeze', 'leader'),
+    test: { file: BAD_MEMBER_TEST, title: 'includes no immediate move' },
+    hazard: 'The moves overload a new leader just when leases must be renewed.',
+    replacements: [
+      { file: 'client/calls/session/leader.ts', find: 'SPREAD_INTERVALS = 4', replace: 'SPREAD_INTERVALS = 0' },
+    ],
+  },
+  {
+    name: 'failover herd: all clients dial during an election',
+    focus: failoverWith('freeze', 'leader'),
+    test: { file: BAD_MEMBER_TEST, title: 'includes no immediate dial' },
+    hazard: 'The connections of thousands of clients slow down the election.',
+    replacements: [{ file: FAILOVER, find: '(isReported ? this.#pace.spreadMs : 0)', replace: '0' }],
+  },
+  {
+    name: 'failover herd: first dial has no minimum delay',
+    focus: failoverWith('freeze', 'leader'),
+    test: { file: 'test/client/core/search-pace.test.ts', title: 'spreads the first dial' },
+    hazard: 'Some clients of a busy member dial before the election can end.',
+    replacements: [{ file: PACE, find: '(1 + this.#drawJitter())', replace: 'this.#drawJitter()' }],
+  },
+  {
+    name: 'failover herd: a stall extends the silence checks',
+    focus: failoverWith('paused clients'),
+    test: { file: 'test/client/calls/link.test.ts', title: 'detects silence without extra delay' },
+    hazard: 'An overloaded client leaves a frozen member too late to renew its leases.',
+    replacements: [{ file: LINK, find: 'clock.now() + checkMs, 0)', replace: 'clock.now() + checkMs)' }],
   },
 ];

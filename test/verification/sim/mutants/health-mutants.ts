@@ -5,6 +5,7 @@ import type { FocusedMutant } from './mutant.js';
 const HEARTBEATS = 'rpc/call/heartbeats.ts';
 const SERVING = 'node/health/serving.ts';
 const SLOW = 'node/health/slow-members.ts';
+const HEARTBEATS_TEST = 'test/server/rpc/call/heartbeats.test.ts';
 
 export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
   {
@@ -96,5 +97,37 @@ export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('election beside a hung disk', 'follower'),
     hazard: 'A member that cannot request votes raises its term, and aborts the pre-votes of the others.',
     replacements: [{ file: 'raft/candidate.ts', find: ' && core.log.stableIndex === core.log.lastIndex', replace: '' }],
+  },
+  {
+    name: 'health: waiting stream ignores the serving state',
+    focus: failoverWith('no quorum'),
+    test: { file: HEARTBEATS_TEST, title: 'holds a stream that requires a leader' },
+    hazard: 'A watch that opened during an election starts only at the next heartbeat.',
+    replacements: [
+      { file: HEARTBEATS, find: 'if (this.#waiting.size > 0) clock.defer(() => this.#startWaiting());', replace: '' },
+    ],
+  },
+  {
+    name: 'health: waiting stream misses a short election',
+    focus: failoverWith('crash', 'leader'),
+    test: { file: HEARTBEATS_TEST, title: 'holds a stream that requires a leader' },
+    hazard: 'A watch that opened during an election waits for its timeout.',
+    replacements: [
+      { file: HEARTBEATS, find: '      this.#startWaiting();\n      const horizon', replace: '      const horizon' },
+    ],
+  },
+  {
+    name: 'health: heartbeat interval is fixed',
+    focus: failoverWith('freeze', 'leader'),
+    test: { file: HEARTBEATS_TEST, title: 'limits its rate with many streams' },
+    hazard: 'Heartbeats to thousands of idle clients use up the CPU time of a member.',
+    replacements: [{ file: HEARTBEATS, find: 'ticks * HEARTBEAT_MS', replace: 'HEARTBEAT_MS' }],
+  },
+  {
+    name: 'health: candidate campaigns again before its vote is durable',
+    focus: failoverWith('election beside a hung disk', 'follower'),
+    test: { file: 'test/server/node/hung-disk-election.test.ts', title: 'ends although that member cannot save' },
+    hazard: 'A member whose disk hangs with a fully saved log raises its term at every timeout.',
+    replacements: [{ file: 'raft/candidate.ts', find: '!core.votes.has(core.id)', replace: 'core.votes.size < 0' }],
   },
 ];

@@ -15,7 +15,7 @@ export function readKnownSeeds(): KnownSeeds {
 
 /** Returns `known` with the seed that caught the mutant, or without a seed for the mutant if it survived. */
 export function withResult(known: KnownSeeds, { mutant: { name }, found }: MutantResult): KnownSeeds {
-  if (found !== undefined) return { ...known, [name]: found.seed };
+  if (found?.seed !== undefined) return { ...known, [name]: found.seed };
   return Object.fromEntries(Object.entries(known).filter(([other]) => other !== name));
 }
 

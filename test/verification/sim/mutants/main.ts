@@ -5,6 +5,7 @@
  */
 import { UsageError } from '../runner/usage-error.js';
 import { type MutantResult, runMutant } from './run-mutant.js';
+import { runTest } from './run-test.js';
 import { resultLine, resultTable, resultTotals } from './report.js';
 import { readKnownSeeds, recordResult, withResult } from './known-seeds.js';
 import { checkCompiles } from './mutant-copy.js';
@@ -37,7 +38,9 @@ async function runAndPrint(options: MutantsOptions): Promise<boolean> {
 async function runAll(options: MutantsOptions): Promise<readonly MutantResult[]> {
   const { workers, record } = options;
   let known = readKnownSeeds();
-  const mutants = options.mutants.filter(({ name }) => (known[name] === undefined ? !options.known : !options.missing));
+  const mutants = options.mutants.filter(({ name, test }) =>
+    (test ?? known[name]) === undefined ? !options.known : !options.missing,
+  );
   const results = new Map<Mutant, MutantResult>();
   const current = new Map<Mutant, number>();
   const waiting = mutants[Symbol.iterator]();
@@ -50,7 +53,10 @@ async function runAll(options: MutantsOptions): Promise<readonly MutantResult[]>
       const mutant = next.value;
       if (options.types) await checkCompiles(mutant);
       const plans = plansFor(mutant, { ...options, all: MUTANTS, known });
-      const done = await runMutant(mutant, plans, (seed) => current.set(mutant, seed));
+      const done =
+        mutant.test === undefined
+          ? await runMutant(mutant, plans, (seed) => current.set(mutant, seed))
+          : await runTest(mutant, mutant.test);
       known = withResult(known, done);
       if (record) recordResult(done);
       current.delete(mutant);

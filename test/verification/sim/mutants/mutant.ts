@@ -8,9 +8,18 @@ export interface Mutant {
   readonly replacements: readonly Replacement[];
   /** The runs that can expose the bug. Default: the focus of its group in mutants.ts. */
   readonly focus?: Focus;
+  /** The test that catches the bug. It runs instead of the simulator. */
+  readonly test?: CatchingTest;
 }
 
-export type FocusedMutant = Required<Mutant>;
+export type FocusedMutant = Mutant & { readonly focus: Focus };
+
+export interface CatchingTest {
+  /** A Vitest file, relative to the repository root. It must run the mutated code in its own process. */
+  readonly file: string;
+  /** A part of the test's title, without special characters of regular expressions. */
+  readonly title: string;
+}
 
 export interface Replacement {
   /** A path relative to server/, or a path that starts with client/. */

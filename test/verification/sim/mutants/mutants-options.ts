@@ -13,9 +13,9 @@ export interface MutantsOptions {
   readonly seeds: number;
   /** The number of mutants tested in parallel, each in its own process. */
   readonly workers: number;
-  /** Whether to test only mutants that have a seed in known-seeds.json. */
+  /** Whether to test only mutants that have a test, or a seed in known-seeds.json. */
   readonly known: boolean;
-  /** Whether to test only mutants that have no seed in known-seeds.json. */
+  /** Whether to test only mutants that have no test, and no seed in known-seeds.json. */
   readonly missing: boolean;
   /** Whether to type-check every mutant first. */
   readonly types: boolean;
@@ -26,8 +26,8 @@ export interface MutantsOptions {
 export const MUTANTS_USAGE = `npm run sim:mutants -- [flags]
 
   --only TEXT    test only mutants whose name contains TEXT; may be repeated
-  --known        test only mutants that have a seed in known-seeds.json
-  --missing      test only mutants that have no seed in known-seeds.json
+  --known        test only mutants that have a test, or a seed in known-seeds.json
+  --missing      test only mutants that have no test, and no seed in known-seeds.json
   --seeds N      seeds to try per mutant after its known seed (default: 2000)
   --from N       lowest seed to search (default: the first with the mutant's feature)
   --workers N    mutants to test in parallel (default: one per core)

@@ -39,6 +39,10 @@ describe('the mutants (deliberate bugs for mutation testing)', () => {
     for (const code of patched.values()) expect(() => transformSync(code, { loader: 'ts' })).not.toThrow();
   });
 
+  it.each(MUTANTS.flatMap(({ test }) => test ?? []))('name a test that exists: $title', ({ file, title }) => {
+    expect(readFileSync(join(ROOT, file), 'utf8')).toContain(title);
+  });
+
   it('have unique names and a sentence that describes their harm', () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
     for (const { hazard } of MUTANTS) expect(hazard).toMatch(/^[A-Z].{20,}\.$/);

@@ -2,9 +2,11 @@
 import type { MutantResult } from './run-mutant.js';
 
 export function resultLine({ mutant, seeds, found }: MutantResult): string {
-  if (found === undefined) return `NOT FOUND in ${seeds} seeds: ${mutant.name}`;
+  const searched = mutant.test?.file ?? `${seeds} seeds`;
+  if (found === undefined) return `NOT FOUND in ${searched}: ${mutant.name}`;
   const { seed, violation } = found;
-  return `found by seed ${seed}: ${mutant.name}: ${violation.checker}: ${violation.message.split('\n')[0]}`;
+  const finder = seed === undefined ? 'a test' : `seed ${seed}`;
+  return `found by ${finder}: ${mutant.name}: ${violation.checker}: ${violation.message.split('\n')[0]}`;
 }
 
 export function resultTable(results: readonly MutantResult[]): string {

@@ -15,7 +15,8 @@ export interface MutantResult {
 }
 
 export interface Found {
-  readonly seed: number;
+  /** Absent if a test caught the mutant. */
+  readonly seed?: number;
   readonly violation: Violation;
 }
 
