@@ -10,12 +10,31 @@ import { SdkCluster } from '../../sdk-cluster.js';
 const lockDelay = 20_000;
 const ignore = (): void => undefined;
 
-function force({ admin }: Client, { guards: [guard], token }: Grant): Promise<unknown> {
+function force({ admin }: Client, { guards: [guard], token }: Pick<Grant, 'guards' | 'token'>): Promise<unknown> {
   const { name } = guard as { readonly name: Buffer };
   return admin.rpc.write(CoordinationDefinition, 'force', { name, token: BigInt(token) });
 }
 
 type Scene = Awaited<ReturnType<typeof startWithClients>> & { readonly lease: Lease; readonly lock: Grant };
+
+it('a lock that was removed before its holder noticed resolves its release with false', async () => {
+  const { cluster, client, other } = await startWithClients();
+  const lock = await client.mutex('m').acquire();
+  cluster.pause(client);
+  await force(other, lock);
+  const releasing = lock.release();
+  cluster.resume(client);
+  expect(await cluster.advanceUntil(releasing)).toBe(false);
+});
+
+it('a callback that outlives its term blocks the next lead call', async () => {
+  const { cluster, client, other } = await startWithClients();
+  const election = client.election('e');
+  const leading = election.lead((term) => force(other, term).then(never), { stopTimeout: 100 });
+  expect(await errorOf(cluster, leading)).toMatchObject({ code: 'TERM_OVERRUN' });
+  const next = election.lead(() => 'elected').catch((error: unknown) => error);
+  expect(await cluster.advanceUntil(next)).toMatchObject({ code: 'GRANT_OWNED' });
+});
 
 describe('an unreleased lock with a lockDelay', () => {
   const endings: Record<string, (scene: Scene) => Promise<unknown>> = {

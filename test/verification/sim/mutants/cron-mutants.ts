@@ -5,6 +5,7 @@ import * as NARROW from './narrow-focus.js';
 const CLAIM = 'client/recipes/cron/claim.ts';
 const PERFORM = 'client/recipes/cron/perform.ts';
 const SCHEDULE = 'client/recipes/cron/schedule.ts';
+const UNFINISHED_TEST = 'test/client/recipes/cron/unfinished-runs.test.ts';
 
 export const CRON_MUTANTS: readonly Mutant[] = [
   {
@@ -108,10 +109,22 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     name: 'cron retry runs beside its own attempt',
     focus: NARROW.RETRIED_CATCH_UP,
     test: {
-      file: 'test/client/recipes/cron/unfinished-runs.test.ts',
+      file: UNFINISHED_TEST,
       title: 'is retried by its own process only after',
     },
     hazard: 'A job that outlives its lock runs twice at the same time in one process.',
+    replacements: [{ file: SCHEDULE, find: 'this.#isWorkingOn(slot)', replace: 'slot < 0' }],
+  },
+  {
+    name: 'cron retry runs beside the job of a replaced schedule',
+    test: { file: UNFINISHED_TEST, title: 'delays the retry by a schedule that replaced' },
+    hazard: 'A new schedule retries a run that its predecessor in the process is still executing.',
     replacements: [{ file: SCHEDULE, find: 'executing.add(key);', replace: '' }],
+  },
+  {
+    name: 'cron retry runs beside its own catch-up',
+    test: { file: UNFINISHED_TEST, title: 'continues in order after an outage' },
+    hazard: 'An instance takes over the rest of its own claim while the first job is still running.',
+    replacements: [{ file: SCHEDULE, find: 'return isClaimed || ', replace: 'return ' }],
   },
 ];

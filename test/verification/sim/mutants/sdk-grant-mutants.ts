@@ -144,6 +144,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release of a lost grant reports success',
+    test: { file: 'test/client/recipes/locks/endings.test.ts', title: 'resolves its release with false' },
     hazard: 'The caller does not learn that the grant was lost earlier and that another client may have held the lock.',
     replacements: [
       { file: GRANT, find: '      return wasHeld;\n', replace: '      return wasHeld || this.#isReleased;\n' },
@@ -230,6 +231,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'overrunning callback forgotten',
+    test: { file: 'test/client/recipes/locks/endings.test.ts', title: 'blocks the next lead call' },
     focus: NARROW.STUBBORN_HOLDERS,
     hazard: 'The candidate leads again while the callback of a lost term is still running.',
     replacements: [
