@@ -105,6 +105,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'settled up to the latest response',
+    test: { file: 'test/client/core/sequence-window.test.ts', title: 'reports the highest sequence number' },
     focus: NARROW.OVERTAKING_TIMEOUTS,
     hazard: 'The SDK lets the server discard the replies of earlier writes that are still pending.',
     replacements: [
