@@ -175,7 +175,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('freeze', 'follower'),
     test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
     hazard: 'Lease renewals wait until a member has accepted thousands of new connections.',
-    replacements: [{ file: 'client/connect.ts', find: 'borrowConnectionTo: deps.connectionTo,', replace: '' }],
+    replacements: [{ file: FAILOVER, find: 'borrowed = mayBorrow ?', replace: 'borrowed = mayBorrow && false ?' }],
   },
   {
     name: 'failover herd: all clients move to the leader at once',
