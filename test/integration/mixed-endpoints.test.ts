@@ -148,6 +148,8 @@ describe.runIf(requirePeer('quorate'))('a second cluster that appears among the 
       const third = await start({ ...(await plan('c')), address: home.address });
       expect([await client.kv.get('k'), lease.signal.aborted]).toEqual([null, true]);
       expect((await client.admin.maintenance.status()).header.clusterId).toBe(third.id);
+      await client.lease.grant({ ...bound, ttl: 300_000 });
+      await expect.poll(() => client.stats().leaseMarginMsMin).toBeLessThan(300_000);
     },
   );
 

@@ -52,7 +52,7 @@ export class ClusterGuard {
   /** The cluster ID that each address has last sent. */
   readonly #seen = new Map<string, bigint>();
   /** The latest probe of each address that responds. */
-  readonly #sightings = new Map<string, Sighting>();
+  readonly #sightings = new Map<string, Sighting & ProbeResult>();
   /** Whether a member of the client's cluster has advertised the address, for each address at which one was reached. */
   readonly #members = new Map<string, boolean>();
   #advertised: readonly string[] = [];
@@ -147,7 +147,9 @@ export class ClusterGuard {
     const { clock } = this.#deps;
     const deadlineAt = clock.now() + timeoutMs;
     await waitAtMost(clock, timeoutMs, this.#probe(address, connection));
-    const isOwn = this.isVerified(connection) || !this.#isOther(this.#seen.get(address));
+    // etcd may reveal its ID only after a login. At a member's address, a rejected login is an error of the own cluster.
+    const hasOtherUsers = this.#sightings.get(address)?.rejectsLogin === true && !this.#members.has(address);
+    const isOwn = this.isVerified(connection) || !(hasOtherUsers || this.#isOther(this.#seen.get(address)));
     return { isOwn, leftMs: Math.floor(deadlineAt - clock.now()) };
   }
 

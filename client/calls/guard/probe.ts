@@ -9,6 +9,11 @@ import { classifyStatus } from '../call-faults.js';
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const AUTH_STATUS = '/etcdserverpb.Auth/AuthStatus';
 const EMPTY = new Uint8Array();
+const REJECTED_LOGIN: ReadonlySet<string> = new Set([
+  'INVALID_AUTH_TOKEN',
+  'AUTHENTICATION_FAILED',
+  'AUTH_NOT_ENABLED',
+]);
 const PROBE_MS = 2_000;
 /** A member without a leader responds at once, unless it waits for one to check the token. */
 const LEADERLESS_PROBE_MS = 500;
@@ -19,13 +24,13 @@ export interface ProbeDeps {
 }
 
 /** Undefined if no member responds. A member or proxy that rejects the probe counts as having a leader. */
-export type ProbeResult = Omit<Sighting, 'address'> | undefined;
+export type ProbeResult = (Omit<Sighting, 'address'> & { readonly rejectsLogin?: boolean }) | undefined;
 
 export async function probe(deps: ProbeDeps, connection: Connection): Promise<ProbeResult> {
   const result = await requestId(deps, connection, { timeoutMs: PROBE_MS, metadata: { hasleader: 'true' } });
   if (typeof result === 'bigint') return { clusterId: result, hasLeader: true };
   const { code, retryable } = classifyStatus(result);
-  if (!retryable) return { clusterId: undefined, hasLeader: true };
+  if (!retryable) return { clusterId: undefined, hasLeader: true, rejectsLogin: REJECTED_LOGIN.has(code) };
   if (code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED' || code === 'STOPPED') return undefined;
   const second = await requestId(deps, connection, { timeoutMs: LEADERLESS_PROBE_MS });
   return { clusterId: typeof second === 'bigint' ? second : undefined, hasLeader: false };

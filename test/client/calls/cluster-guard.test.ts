@@ -8,7 +8,7 @@ import { asEtcd } from '../etcd-transport.js';
 
 interface FakeMember {
   readonly clusterId?: bigint;
-  readonly state?: 'down' | 'silent' | 'slow' | 'leaderless' | 'withoutStatus';
+  readonly state?: 'down' | 'silent' | 'slow' | 'leaderless' | 'withoutStatus' | 'otherUsers';
 }
 
 /** Members a:1 and b:1 that behave like etcd. The client requests a session at b:1, and then sends calls to a:1. */
@@ -51,6 +51,7 @@ class Setup {
           if (state === 'leaderless' && (method === 'Put' || metadata?.['hasleader'] === 'true'))
             return fail('UNAVAILABLE', 'etcdserver: no leader');
           if (state === 'withoutStatus' && method === 'Status') return fail('UNIMPLEMENTED');
+          if (state === 'otherUsers') return fail('UNAUTHENTICATED', 'etcdserver: user name is empty');
           const response = StatusResponse.fromPartial({ header: { clusterId, revision: clusterId } });
           done({ name: 'OK', text: '', wasSent: true }, StatusResponse.encode(response).finish());
         };
@@ -133,4 +134,14 @@ it('a write on an idle connection is not sent to another cluster that has taken 
   setup.a = { clusterId: 2n };
   expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 1 });
   expect(setup.calls).not.toContain('Put a');
+});
+
+it('an etcd that hides its cluster ID behind a login is skipped, unless it has the address of a member', async () => {
+  const setup = new Setup({}, { state: 'down' });
+  const { kv } = await setup.connect();
+  Object.assign(setup, { a: { state: 'down' }, b: { state: 'otherUsers' } });
+  setup.clock.setTimer(() => (setup.a = {}), 100);
+  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 1 });
+  setup.a = { state: 'otherUsers' };
+  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
 });

@@ -56,7 +56,7 @@ async function start(otherId = 6n, hasAuth = false) {
 }
 
 describe('a client with an endpoint of another cluster', () => {
-  it.each(['connect', 'createClient', 'another password', 'a load balancer for both'])(
+  it.each(['connect', 'releaseOnDisconnect', 'createClient', 'another password', 'a load balancer for both'])(
     'keeps its session, lock, watch and calls through broken connections: %s',
     async (variant) => {
       const { clock, own, other, routes, errors, options, run, open } = await start(6n, variant === 'another password');
@@ -67,7 +67,7 @@ describe('a client with an endpoint of another cluster', () => {
         variant === 'createClient'
           ? createClient({ ...options, endpoints, random: seededRandom(1) })
           : await open(endpoints);
-      const lock = await run(client.mutex('m').acquire());
+      const lock = await run(client.mutex('m').acquire({ releaseOnDisconnect: variant === 'releaseOnDisconnect' }));
       const watch = client.watch('count')[Symbol.asyncIterator]();
       await run(watch.next());
       const statuses = client.status();
@@ -136,6 +136,17 @@ describe('a client with an endpoint of another cluster', () => {
     expect(await run(read)).toEqual(['other', 'lost']);
     expect((await run(watch.next())).value).toMatchObject({ kind: 'resync' });
     expect(errors).toEqual([]);
+  });
+
+  it('does not count the address of a removed member among those of its cluster', async () => {
+    const { clock, other, routes, run, open, crash } = await start();
+    const client = await open(MEMBERS);
+    await run(client.admin.members.remove('3'));
+    crash([3n]);
+    await clock.advance(5_000);
+    crash([1n, 2n]);
+    for (const address of ['m2:1', 'm3:1']) routes.set(address, [other]);
+    await expect(run(client.kv.get('name'))).rejects.toThrow('the member belongs to another cluster');
   });
 
   it('never returns to the members that a forced recovery has removed', async () => {
