@@ -107,11 +107,10 @@ export class ClusterGuard {
   /** Makes `clusterId` the client's cluster. */
   use(clusterId: bigint): void {
     const isReplacement = this.#clusterId !== undefined;
-    const sightings = [...this.#sightings.values()];
     this.#clusterId = clusterId;
-    if (isReplacement || sightings.some((one) => one.clusterId !== clusterId)) this.#verifiedAt = new WeakMap();
+    if (isReplacement || [...this.#seen.values()].some((seen) => seen !== clusterId)) this.#verifiedAt = new WeakMap();
     this.#members.clear();
-    for (const one of sightings) if (one.clusterId === clusterId) this.#members.set(one.address, false);
+    for (const [address, seen] of this.#seen) if (seen === clusterId) this.#members.set(address, false);
     for (const listener of [...this.listeners]) listener(clusterId, isReplacement);
   }
 
