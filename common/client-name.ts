@@ -1,4 +1,4 @@
-/** The header in which the SDK sends its name on watch and keepalive streams, for diagnostics. */
+/** The header in which the SDK sends its name on its streams. */
 export const CLIENT_NAME_HEADER = 'quorate-client';
 
 /** Returns the header's value. Header values are limited to ASCII. */
@@ -24,6 +24,11 @@ const NAME_BYTES_MAX = 111;
 export function shortClientName(name: string): string {
   const bytes = Buffer.alloc(NAME_BYTES_MAX);
   return bytes.toString('utf8', 0, bytes.write(name));
+}
+
+/** Returns the client's name in the name of a session, without the random suffix and without control characters. */
+export function clientOfSession(sessionName: string): string {
+  return sessionName.replace(/ [\da-f]{16}$/, '').replaceAll(/\p{Cc}/gu, '?');
 }
 
 /** Returns the client's name in the metadata of a lock. The run of a schedule appends its time to the name. */

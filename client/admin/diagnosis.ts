@@ -73,6 +73,16 @@ export interface MemberReport {
   readonly requests: readonly Readonly<{ name: string } & Record<'ended' | 'failed' | 'timed' | 'ms', number>>[];
   /** Request counts of the 20 busiest key prefixes in the last minute. With authentication enabled, only root sees them. */
   readonly folders: readonly { readonly folder: Uint8Array; readonly reads: number; readonly writes: number }[];
+  /** Request counts of the 20 busiest clients in the last minute. With authentication enabled, only root sees them. */
+  readonly clients?: readonly { readonly client: string; readonly requests: number }[];
+  /**
+   * The limited resources in use, such as `leases`, each with its largest owner. `limit` is 0 if only the memory limits
+   * `count`. With authentication enabled, only root sees `owner`. Empty up to release 0.3.0.
+   */
+  readonly resources?: readonly Readonly<
+    Record<'resource' | 'owner', string> &
+      Record<'count' | 'limit' | 'heapBytes' | 'memoryRatio' | 'ownerCount', number> & { isRefused: boolean }
+  >[];
 }
 
 /** A member's view of one of its peers. Only a leader reports `matchIndex` and `takesSnapshot`. */

@@ -6,9 +6,12 @@ import { formatBytes, formatSize, jsonBytes, pluralize } from '../output/text.js
 import { listView } from '../output/view.js';
 import type { Command } from './command.js';
 import { isLocal } from './keys.js';
+import { resourceText } from '../inspect/doctor/leaks.js';
 
 const DEFAULT_GROUPS = 20;
 const DEPTH_MAX = 100;
+/** Other resources are mentioned from this part of the memory on, so that the keys are not blamed for them. */
+const NOTED_MEMORY_RATIO = 0.03;
 
 export const du: Command = async ({ args: [prefix = ''], opts, cluster }) => {
   const upTo = (name: string, max: number): number | undefined => {
@@ -24,10 +27,16 @@ export const du: Command = async ({ args: [prefix = ''], opts, cluster }) => {
     Buffer.from(prefix),
     options,
   );
+  // etcd has no report.
+  const report = await access.admin.diagnosis
+    .inspect({ timeout: access.target.memberTimeoutMs })
+    .catch(() => undefined);
+  const resources = report?.resources?.filter(({ memoryRatio }) => memoryRatio >= NOTED_MEMORY_RATIO) ?? [];
   const notes = [
     total.bytes > 0 &&
       `${formatSize(total.bytes)} in total: ${formatSize(total.liveBytes)} in ${pluralize(total.keys, 'key')}, and ${formatSize(total.historyBytes)} of history`,
     others !== undefined && `${formatSize(others.bytes)} are in prefixes and keys that are not listed`,
+    ...resources.map((use) => `not counted in the shares: ${resourceText(use)}`),
     isRestricted && 'only the keys that this user may read are counted',
     isLocal(opts) && (await localReadNote(access.admin, member)),
   ];
@@ -44,8 +53,15 @@ export const du: Command = async ({ args: [prefix = ''], opts, cluster }) => {
     ],
     raw: ({ path }) => path,
     json: ({ path, ...group }) => ({ name: jsonBytes(path), ...group }),
-    document: (items) => ({ entries: items, others, total, isRestricted, revision }),
-    none: 'no keys found',
+    document: (items) => ({
+      entries: items,
+      others,
+      total,
+      isRestricted,
+      revision,
+      ...(resources.length > 0 && { resources }),
+    }),
+    none: ['no keys found', ...resources.map(resourceText)].join('; '),
     note: notes.filter(Boolean).join('; ') || undefined,
   });
 };

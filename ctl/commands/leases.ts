@@ -5,12 +5,13 @@ import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } f
 import { describeClient, listQueues } from '../inspect/grants.js';
 import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
-import { Failure, toFailure, ignoreUnimplemented } from '../core/failure.js';
+import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { pairs } from '../output/grid.js';
-import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
+import { jsonBytes, oneLine, formatBytes, pluralize } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
+import { DiagnosisDefinition, type OwnedLeasesResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
 
 interface LeaseInfo {
   readonly id: string;
@@ -19,7 +20,7 @@ interface LeaseInfo {
   readonly keys: readonly Buffer[];
 }
 
-/** Maximum number of concurrent LeaseTimeToLive calls. */
+/** Maximum number of concurrent calls about single leases. */
 const CONCURRENCY = 32;
 
 const ttlText = (seconds: number): string => formatDuration(seconds * 1_000);
@@ -83,6 +84,38 @@ export const revoke: Command = async ({ args, cluster }) => {
   await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID: id });
   const lease = formatLeaseId(id);
   return doneView(`revoked lease ${lease}, deleting its keys and releasing its locks`, { lease });
+};
+
+export const revokeAll: Command = async ({ args: [owner = ''], opts, output, cluster, signal }) => {
+  if (!/^(user:.|client:.|unnamed$)/.test(owner))
+    throw usageError(`OWNER must be user:NAME, client:NAME or unnamed, not ${JSON.stringify(owner)}`);
+  const { admin } = await cluster();
+  const read = async (idsOnly: boolean): Promise<OwnedLeasesResponse> =>
+    (await admin.rpc.read(DiagnosisDefinition, 'ownedLeases', { owner, idsOnly })).response;
+  const { ids, leases, keys, locks, someKeys, someLocks } = await read(false);
+  if (leases === 0) throw new Failure('notFound', `${owner} has no leases`);
+  const examples = (names: readonly Buffer[]): string =>
+    names.length === 0 ? '' : ` (such as ${names.map((name) => formatBytes(name)).join(', ')})`;
+  const effect =
+    `revoking ${pluralize(leases, 'lease')} of ${owner} deletes ${pluralize(keys, 'key')}${examples(someKeys)} ` +
+    `and ends ${pluralize(locks, 'held or awaited lock')}${examples(someLocks)}`;
+  const facts = { owner, leases, keys, locks };
+  if (!opts.has('yes')) return doneView(`${oneLine(effect)}; to do so, add --yes`, { ...facts, revoked: 0 });
+  output.note(effect);
+  let revoked = 0;
+  const revokeOne = async (ID: bigint): Promise<void> => {
+    try {
+      await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID }, { signal });
+      revoked += 1;
+    } catch (error) {
+      if (toFailure(error).exit !== 'notFound') throw error;
+    }
+  };
+  // Stop at the number that was shown, because the owner may still be granting leases.
+  for (let page = ids; page.length > 0; page = (await read(true)).ids.slice(0, leases - revoked))
+    for (let from = 0; from < page.length; from += CONCURRENCY)
+      await Promise.all(page.slice(from, from + CONCURRENCY).map(revokeOne));
+  return doneView(`revoked ${pluralize(revoked, 'lease')} of ${owner}`, { ...facts, revoked });
 };
 
 export const grant: Command = async ({ args, cluster }) => {

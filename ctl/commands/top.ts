@@ -80,6 +80,7 @@ function topView(before: Sample, now: Sample): View {
   });
   const busy = sharedRequests(rates.map(({ member: { name }, requests }) => ({ name, requests }))).slice(0, BUSIEST);
   const folders = busyPrefixes(now.members).slice(0, BUSIEST);
+  const clients = busyClients(now.members).slice(0, BUSIEST);
   const slow = now.members
     .flatMap(({ name, report }) => (report?.slowRequests ?? []).map((request) => ({ ...request, by: name })))
     .toSorted((a, b) => b.ms - a.ms)
@@ -101,6 +102,7 @@ function topView(before: Sample, now: Sample): View {
         grid(columns, rates),
         ...(busy.length === 0 ? [] : ['', 'Busiest requests:', grid(busyColumns(seconds), busy)]),
         ...(folders.length === 0 ? [] : ['', 'Busiest key prefixes of the last minute:', grid(prefixColumns, folders)]),
+        ...(clients.length === 0 ? [] : ['', 'Busiest clients of the last minute:', grid(clientColumns, clients)]),
         ...(slow.length === 0 ? [] : ['', 'Slowest requests of the last hour:', grid(slowColumns, slow)]),
       ].join('\n'),
     raw: () => rates.map(({ member, changes }) => `${member.name} ${changes.toFixed(1)}\n`).join(''),
@@ -167,11 +169,31 @@ interface BusyPrefix {
 
 const MINUTE_MS = 60_000;
 
+function countedSeconds(report: MemberReport | undefined): number {
+  return Math.max(1, Math.min(report?.upMs ?? 0, MINUTE_MS) / 1_000);
+}
+
+type BusyClient = readonly [client: string, perSecond: number];
+
+const clientColumns: readonly Column<BusyClient>[] = [
+  { title: 'CLIENT', of: ([client]) => client },
+  { title: 'REQUESTS/S', of: ([, rate]) => rate.toFixed(1) },
+];
+
+/** Sums the members' request rates of the last minute by client, busiest first. */
+function busyClients(members: readonly MemberView[]): readonly BusyClient[] {
+  const rates = new Map<string, number>();
+  for (const { report } of members.filter(isReachable))
+    for (const { client, requests } of report?.clients ?? [])
+      rates.set(client, (rates.get(client) ?? 0) + requests / countedSeconds(report));
+  return [...rates].toSorted((a, b) => b[1] - a[1]);
+}
+
 /** Sums the members' request rates of the last minute by key prefix, busiest first. */
 function busyPrefixes(members: readonly MemberView[]): readonly BusyPrefix[] {
   const folders = new Map<string, BusyPrefix>();
   for (const { name: member, report } of members.filter(isReachable)) {
-    const seconds = Math.max(1, Math.min(report?.upMs ?? 0, MINUTE_MS) / 1_000);
+    const seconds = countedSeconds(report);
     for (const load of report?.folders ?? []) {
       const folder = formatBytes(load.folder);
       const reads = load.reads / seconds;

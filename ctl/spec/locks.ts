@@ -148,4 +148,12 @@ may keep running until it is notified, so check first what it is doing.`,
     summary: 'revoke a lease, deleting its keys and releasing its locks',
     load: async () => (await import('../commands/leases.js')).revoke,
   },
+  {
+    name: 'leases revoke-all',
+    args: 'OWNER',
+    summary: 'show what the leases of an owner hold, and revoke them with --yes',
+    details: 'OWNER is `user:NAME`, `client:NAME` or `unnamed`, as `doctor` prints it.',
+    options: [{ name: 'yes', summary: 'revoke the leases, deleting their keys and releasing their locks' }],
+    load: async () => (await import('../commands/leases.js')).revokeAll,
+  },
 ];

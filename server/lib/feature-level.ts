@@ -10,7 +10,8 @@
  *   5   the transaction operations `add`, `append`, `enqueue` and `claim`, and the comparison `count`
  *   6   writes that use the reserve during a NOSPACE alarm; a closed session is freed at once; the operations `release`
  *       and `rerun`
- *   7   lock requests with more than 16 names, requests that steal a lock, and revocations that apply the lock-delay
+ *   7   lock requests with more than 16 names, requests that steal a lock, and revocations that apply the lock-delay;
+ *       the reserve of sessions and lock names for owners that use little
  */
 export const FEATURE_LEVEL = 7;
 

@@ -18,6 +18,7 @@ import {
   roomFor,
   USUAL_BUDGET,
 } from './memory-budget.js';
+import { LocalTally } from './owners.js';
 
 /** Thrown when the member's state does not fit into the V8 heap. */
 export class HeapError extends Error {
@@ -42,6 +43,8 @@ const NO_STATE: HeapState = { heapBytes: 0, deletableKeys: 0 };
 
 export class HeapAccount implements HeapLoad {
   readonly budget: MemoryBudget;
+  /** What the clients of this member keep open, by owner. */
+  readonly owners = { watchers: new LocalTally(), streams: new LocalTally(), connections: new LocalTally() };
   #state: () => HeapState = () => NO_STATE;
   #isDeletingMany = (): boolean => false;
   #clientBytes = 0;

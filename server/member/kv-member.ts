@@ -44,6 +44,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
 import { unwrapCursor, outcomeToError, type Maybe, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
+import type { Sender } from '../lib/owners.js';
 
 export interface KvMemberOptions {
   readonly watchLimits?: Partial<WatchLimits>;
@@ -140,8 +141,8 @@ export class KvMember implements Member, WatchSource {
     return reply;
   }
 
-  watch(reader: StreamReader, caller?: Caller): WatchStream {
-    return this.#watches.open(reader, caller);
+  watch(reader: StreamReader, caller?: Caller, sender?: Sender): WatchStream {
+    return this.#watches.open(reader, caller, sender);
   }
 
   /** Counts a request toward the statistics of its first key's prefix. Session requests are counted here too. */

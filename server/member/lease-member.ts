@@ -56,12 +56,6 @@ export interface LeaseListReply {
   readonly ids: readonly bigint[];
 }
 
-/**
- * Maximum number of leases; each uses memory on every member. It is checked before proposing, not during apply, so that
- * all releases apply the log alike. Requests in flight can exceed the limit.
- */
-export const LEASES_MAX = 1_000_000;
-
 /** The heap of one key and of one lease in a sorted list. */
 const LISTED_KEY_BYTES = 16;
 const LISTED_LEASE_BYTES = 128;
@@ -109,11 +103,9 @@ export class NodeLeaseMember {
     }
   }
 
-  /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
+  /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE. */
   grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
     if (ttl > TTL_MAX) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most ${TTL_MAX}`);
-    if (this.#deps.node.machine.leases.size >= LEASES_MAX)
-      throw new QuorateError('TOO_MANY_LEASES', `there are ${LEASES_MAX} already`);
     const granted = ttl < this.#ttlMin ? this.#ttlMin : ttl;
     return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
   }

@@ -20,6 +20,7 @@ import type {
 } from '../state/model/command.js';
 import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/model/result.js';
 import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
+import type { Sender } from '../lib/owners.js';
 
 export type { ServingState };
 export { READY_ELECTIONS } from '../node/health/serving.js';
@@ -173,7 +174,7 @@ export interface Admin {
 /** The interface for serving watches. Every member serves them from its local state. */
 export interface WatchSource {
   /** Opens a watch stream that is limited to the keys that `caller` may read. The stream must be closed after use. */
-  watch(reader: StreamReader, caller?: Caller): WatchStream;
+  watch(reader: StreamReader, caller?: Caller, sender?: Sender): WatchStream;
   /** Returns this member's response header for `revision`. */
   header(revision: number): Header;
   readonly isReady: boolean;

@@ -8,11 +8,10 @@ import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Origin } from '../node/codec/logged-command.js';
 import type { Action } from '../state/auth/authorize.js';
-import type { GrantView } from '../state/grant/grant-table.js';
 import { NOBODY } from '../state/model/caller.js';
 import { describeDenial } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
-import type { Command, GrantAcquireCommand, TxnCommand } from '../state/model/command.js';
+import type { Command, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
@@ -21,6 +20,7 @@ import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from
 import { LIMITS } from '../node/limits.js';
 import type { ProposalWaiter } from '../node/propose/proposals.js';
 import type { RaftNode } from '../node/raft-node.js';
+import { assertOwnerRoom } from './owner-limits.js';
 
 export type Maybe<T> = T | Promise<T>;
 
@@ -109,7 +109,7 @@ export class Requests {
     const { caller = NOBODY } = options ?? {};
     try {
       if (command.kind === 'txn') this.assertTxnCost(command);
-      if (command.kind === 'grantAcquire') assertGrantRoom(this.#node.machine.grants, command);
+      assertOwnerRoom(this.#node, command, caller, stamp);
       const { abandon } = this.#node.propose(command, waiter.deadline, waiter, { stamp, caller });
       return { answer: waiter.promise, abandon };
     } catch (error) {
@@ -309,17 +309,4 @@ export function outcomeToError(refusal: Extract<Outcome, { ok: false }>): Quorat
 export function unwrapCursor<Cursor>(opened: Opened<Cursor>): Cursor {
   if (!opened.ok) throw outcomeToError(opened);
   return opened.cursor;
-}
-
-/**
- * Maximum holders and waiters of all locks, including lost holders that still block a lock. It keeps the Maps below the
- * V8 limit (safe up to 2^23 entries). It is checked before proposing, so that all releases apply the log alike.
- * Requests in flight can exceed it.
- */
-export const GRANT_ENTRIES_MAX = 4_000_000;
-
-/** Throws NO_SPACE if a new lock holder or waiter would exceed GRANT_ENTRIES_MAX. A retried request adds none. */
-function assertGrantRoom(grants: Pick<GrantView, 'size' | 'find'>, { attempt }: GrantAcquireCommand): void {
-  if (grants.size < GRANT_ENTRIES_MAX || grants.find(attempt) !== undefined) return;
-  throw new QuorateError('NO_SPACE', `locks have ${grants.size} holders and waiters, at most ${GRANT_ENTRIES_MAX}`);
 }

@@ -122,9 +122,17 @@ export class NodeSessionMember {
   }
 
   /**
-   * Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE or
-   * TOO_MANY_LEASES.
+   * Whether a write that lacks permission needs a no-op in the log. A retry of an applied write gets its stored reply that
+   * way. And a client that writes sends no keepalives, so an occasional no-op must keep its session from expiring.
    */
+  needsNoOp({ session: id, sequence }: Stamp): boolean {
+    const { sessions } = this.#deps.node.machine;
+    const session = sessions.get(id);
+    if (session === undefined) return false;
+    return sequence <= session.applied || sessions.timeMs - session.contactMs >= session.ttlMs / 4;
+  }
+
+  /** Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE. */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand {
     return this.#deps.leases.grantCommand(request);
   }

@@ -16,7 +16,7 @@ import type { StateMachine } from '../state/state-machine.js';
 import { Applier } from './apply/applier.js';
 import { encodeCommand, type Origin, type ProposalId } from './codec/command-codec.js';
 import { canShareEntry } from './codec/entry-batch.js';
-import { freeClosedSessions } from './propose/closed-sessions.js';
+import { raiseLevelForRoom } from './propose/level-for-room.js';
 import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
@@ -45,6 +45,7 @@ import { Snapshots } from './persist/snapshots.js';
 import { Scheduler, type Ticked, Ticker } from './loop-timing.js';
 import type { ReadWaiter } from './read/revision-waits.js';
 import { type Leadership, StatusNotifier } from './status-notifier.js';
+import type { Usage } from '../lib/owners.js';
 
 export class RaftNode implements PeerReceiver {
   readonly #deps: NodeDeps;
@@ -168,6 +169,10 @@ export class RaftNode implements PeerReceiver {
   /** A read-only view of the Raft core. Cheaper than `status()`, for frequent callers. */
   get core(): CoreView {
     return this.#raft;
+  }
+  /** Whether the rest of some member's heap is reserved for owners that use less than `own`. */
+  isHeapReserved(own: Usage): boolean {
+    return this.#admission?.isHeapReserved(own) === true;
   }
   get isDeletingMany(): boolean {
     return this.#applier.isDeletingMany;
@@ -483,7 +488,7 @@ export class RaftNode implements PeerReceiver {
     this.#admission?.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
-    if (this.#raft.role === 'leader') freeClosedSessions(this.machine, this.#level, this.#budget.closedSessionsMax);
+    if (this.#raft.role === 'leader') raiseLevelForRoom(this.machine, this.#level, this.#budget.closedSessionsMax);
     this.#clusterTime.tick(now);
     this.quorumClock.tick(now);
     this.#hashCheck.tick(now);

@@ -96,6 +96,7 @@ add(DiagnosisDefinition, {
   look: 'userHere',
   events: 'userHere',
   renewals: 'rootHere',
+  ownedLeases: 'root',
   stuck: 'userHere',
   revisionAges: 'userHere',
   collect: 'userHere',

@@ -47,6 +47,7 @@ import { MemberSessions, serveSessions } from './session/session-service.js';
 import { StreamGuard } from './call/stream-guard.js';
 import { UnaryCalls } from './call/unary-calls.js';
 import { serveWatches, type WatchCalls } from './watch/watch-service.js';
+import { senderLabel } from '../lib/owners.js';
 
 export interface ClientServicesOptions {
   readonly member: Member;
@@ -117,10 +118,12 @@ export function registerClientServices(
   const { member, leases, watches, grants, auth, diagnosis, clock, random, logger } = options;
   const { stats = new CallStats(), quotaBytes = 0 } = options;
   const heartbeats = new Heartbeats({ member, memberId: options.sessions.memberId, clock });
-  const streams = new StreamCalls(methods, stats, limiter.heap, heartbeats);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
   const guard = new StreamGuard({ member, longCalls, leaderLoss, auth });
+  const streams = new StreamCalls(methods, stats, limiter.heap, heartbeats, (stream) =>
+    senderLabel(auth.nameOf(guard.callerOf(stream)), stream.credentials),
+  );
   const deps = { streams, guard, limiter, auth, clock, logger, stats };
   const calls = new UnaryCalls({ ...deps, methods, longCalls, member, ruleOf: accessRuleOf });
   serveKv(calls, member, options);

@@ -9,6 +9,8 @@ import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { CommandResult, Effects } from './model/result.js';
 import { type GrantChanges, NO_GRANT_CHANGES } from './grant/grant-table.js';
+import { limitAtLevel } from '../lib/owners.js';
+import { GRANT_NAMES_MAX } from './grant/grant-limits.js';
 
 type GrantCommand = GrantAcquireCommand | GrantReleaseCommand | GrantForceCommand | GrantProclaimCommand;
 
@@ -34,9 +36,9 @@ function effectsOf(result: CommandResult, changes: GrantChanges | Refusal): Effe
   return { result, events: [], writes: changes.writes, grantNames: changes.names, lostGrants: changes.lost };
 }
 
-function acquire({ grants, leases }: Store, request: GrantAcquireCommand, timeMs: number): Effects | Refusal {
+function acquire({ grants, leases, level }: Store, request: GrantAcquireCommand, timeMs: number): Effects | Refusal {
   if (leases.get(request.lease) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${request.lease}`);
-  const acquired = grants.acquire(request, timeMs);
+  const acquired = grants.acquire(request, timeMs, limitAtLevel(GRANT_NAMES_MAX, level));
   if ('ok' in acquired) return acquired;
   const { place, token, slots } = acquired.entry ?? { place: 0, token: 0, slots: [] };
   return effectsOf({ kind: request.kind, place, token, slots, change: grants.clock.changes }, acquired.changes);

@@ -15,6 +15,7 @@ import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.js';
+import type { Owner } from '../lib/owners.js';
 
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;
@@ -28,12 +29,13 @@ export function grantLease(
   store: Store,
   { id, ttlMs }: LeaseGrantCommand,
   grantedIndex: number,
-  owner = 0,
+  owner: Owner = '',
 ): Effects | Refusal {
   if (ttlMs > LEASE_TTL_MS_MAX) return refuse('LEASE_TTL_TOO_LARGE', `${ttlMs} ms, at most ${LEASE_TTL_MS_MAX}`);
   if (id === 0n || !Number.isSafeInteger(ttlMs) || ttlMs < 1) return refuse('INVALID_LEASE', `${id} for ${ttlMs} ms`);
   if (store.leases.get(id) !== undefined) return refuse('LEASE_EXISTS', `lease ${id}`);
-  const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...(owner !== 0 && { owner }) };
+  const owned = typeof owner === 'number' ? { owner } : owner !== '' && { client: owner };
+  const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...owned };
   store.leases.set(lease);
   return { result: { kind: 'leaseGrant', id, ttlMs }, events: [], writes: [{ kind: 'putLease', lease }] };
 }
@@ -47,6 +49,7 @@ export function revokeLease(
   if (store.leases.get(id) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${id}`);
   const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);
   const grants = store.grants.endLeases([id], isForced === true ? 'forced' : 'leaseRevoked', timeMs);
+  store.leases.remove(id);
   return {
     result: { kind: 'leaseRevoke' },
     events,
@@ -95,6 +98,7 @@ export function expireLeases(
   // End all leases in one call, so that no lock is granted to a waiter whose lease also expires here.
   const grants = store.grants.endLeases(expired, 'leaseExpired', timeMs);
   for (const write of grants.writes) writes.push(write);
+  for (const id of expired) store.leases.remove(id);
   const result = { kind: 'leaseExpire', expired } as const;
   return { result, events, writes, grantNames: grants.names, lostGrants: grants.lost };
 }
@@ -120,7 +124,7 @@ function find(store: Store, { id, grantedIndex }: LeaseGranted): LeaseInfo | und
   return known?.grantedIndex === grantedIndex ? known : undefined;
 }
 
-/** Deletes the keys of a lease and then the lease itself. */
+/** Deletes the keys of a lease. */
 function endKeys(
   store: Store,
   id: bigint,
@@ -129,6 +133,5 @@ function endKeys(
 ): Pick<RevisionWriter, 'events' | 'writes'> {
   const writer = new RevisionWriter(store, cause, prepared);
   writer.deleteLeaseKeys(id);
-  store.leases.remove(id);
   return writer;
 }

@@ -63,8 +63,9 @@ import {
 } from './model/result.js';
 import { REQUEST_WRITES_MAX } from './model/write-limits.js';
 import { writtenBytesOf } from './reserve.js';
-import { FREED_ON_CLOSE_LEVEL } from './session/session-limits.js';
+import { FREED_ON_CLOSE_LEVEL, SESSIONS_MAX } from './session/session-limits.js';
 import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
+import { limitAtLevel } from '../lib/owners.js';
 
 export interface StateDeps {
   readonly store: Store;
@@ -253,7 +254,7 @@ export class StateMachine {
     return refusal === undefined ? this.#apply(command, entryTerm, entryIndex, caller) : this.#refused(refusal);
   }
 
-  #apply(command: Command, entryTerm: number, entryIndex: number, caller: Caller): Applied {
+  #apply(command: Command, entryTerm: number, entryIndex: number, caller: Caller, client = ''): Applied {
     switch (command.kind) {
       case 'put':
         return command.reserve === undefined ? this.#applyPut(command) : this.#applyFromReserve(command);
@@ -272,7 +273,7 @@ export class StateMachine {
       case 'changeAlarm':
         return this.#applyAlarmChange(command);
       case 'leaseGrant':
-        return this.#fromEffects(grantLease(this.#store, command, entryIndex, this.#userIdOf(caller)));
+        return this.#fromEffects(grantLease(this.#store, command, entryIndex, this.userIdOf(caller) || client));
       case 'leaseRevoke':
         return this.#fromEffects(revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)));
       case 'leaseExpire':
@@ -494,7 +495,7 @@ export class StateMachine {
   }
 
   #applySessionOpen(command: SessionOpenCommand, caller: Caller): Applied {
-    const opened = this.#sessions.open(command, this.#userIdOf(caller));
+    const opened = this.#sessions.open(command, this.userIdOf(caller), limitAtLevel(SESSIONS_MAX, this.level));
     if ('ok' in opened) return this.#refused(opened);
     const { id, writes } = opened;
     return this.#applied({ kind: 'sessionOpen', id, ttlMs: command.ttlMs }, { events: [], writes });
@@ -514,10 +515,10 @@ export class StateMachine {
       const unauthenticated = this.authorize(caller, { kind: 'anyUser' });
       return this.#refused(unauthenticated ?? refuse('SESSION_EXPIRED', `session ${stamp.session}`));
     }
-    const admission = this.#sessions.admit(stamp, this.#userIdOf(caller), this.level >= FREED_ON_CLOSE_LEVEL);
+    const admission = this.#sessions.admit(stamp, this.userIdOf(caller), this.level >= FREED_ON_CLOSE_LEVEL);
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
-    const applied = this.#applyOfSession(command, entryIndex, caller);
+    const applied = this.#applyOfSession(command, entryIndex, caller, stamp.session);
     const { outcome, revision, events, writes, grantNames, lostGrants } = applied;
     assert(isSessionOutcome(outcome), 'session write has an unexpected result kind', { kind: command.kind });
     const kept = this.#sessions.keep(stamp, outcome, revision);
@@ -525,16 +526,19 @@ export class StateMachine {
   }
 
   /** Returns the caller's user ID, or 0 if the caller is not a user or authentication is disabled. */
-  #userIdOf(caller: Caller): number {
+  userIdOf(caller: Caller): number {
     return this.#auth.isEnabled ? (this.#auth.userOf(caller)?.id ?? 0) : 0;
   }
 
-  #applyOfSession(command: Command, entryIndex: number, caller: Caller): Applied {
+  #applyOfSession(command: Command, entryIndex: number, caller: Caller, session: number): Applied {
     if (!isSessionWrite(command)) {
       return this.#refused(refuse('UNKNOWN_COMMAND', `${command.kind} as a write of a session`));
     }
     if (command.kind === 'void') return this.#applied({ kind: 'void' }, { events: [], writes: [] });
-    return this.apply(command, 0, entryIndex, undefined, caller);
+    const refusal = this.authorize(caller, command);
+    if (refusal !== undefined) return this.#refused(refusal);
+    const client = command.kind === 'leaseGrant' ? this.#sessions.clientOf(session) : '';
+    return this.#apply(command, 0, entryIndex, caller, client);
   }
 
   #replay({ reply, writes }: Extract<Admission, { kind: 'known' }>): Applied {

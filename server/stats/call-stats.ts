@@ -3,10 +3,10 @@
  * own stats object, which is looked up once, so that counting a call costs only a few additions.
  */
 import { Histogram, exponentialBounds } from './histogram.js';
+import type { Sender } from '../lib/owners.js';
 
 /** The sender of a call. Its properties are methods, so that they are computed only when needed. */
-export interface Origin {
-  address(): string;
+export interface Origin extends Sender {
   /** Returns the call's W3C `traceparent` header, unvalidated, or undefined if there is none. */
   traceparent?(): string | undefined;
 }
@@ -125,7 +125,14 @@ class SlowCallNotifier {
   }
 }
 
+/** Receives the requests and refusals of clients. `caller` is the login of the sender's user, or 0. */
+export interface ClientListener {
+  requested(count: number, sender: Sender, caller: number): void;
+  refused(code: string, detail: string, sender: Sender, caller: number): void;
+}
+
 export class CallStats {
+  clients: ClientListener | undefined;
   readonly #slow = new SlowCallNotifier();
   readonly #methods = new Map<string, MethodStats>();
   readonly #requests = new Map<string, MethodStats>();
@@ -154,7 +161,8 @@ export class CallStats {
     return [...this.methods, ...this.requests].map(({ totals }) => totals).filter(({ ended }) => ended > 0);
   }
 
-  refused(code: string): void {
+  refused(code: string, detail: string, sender: Sender, caller = 0): void {
+    this.clients?.refused(code, detail, sender, caller);
     this.refusals.set(code, (this.refusals.get(code) ?? 0) + 1);
   }
 

@@ -23,6 +23,7 @@ import {
   type StreamWatcher,
   WatchStream,
 } from './watch-stream.js';
+import { isHeapReserved, limitFor } from '../lib/owners.js';
 
 export interface HubOptions {
   /** The current store revision. The first events passed to `WatchHub.publish` must have this revision plus 1. */
@@ -80,6 +81,7 @@ export class WatchHub {
     this.#hold = hold;
     this.#heap = heap;
     this.limits = { ...WATCH_LIMITS, ...budgetLimits(heap.budget), ...limits };
+    heap.owners.watchers.limit = this.limits.watchersMax;
     this.#recent = new RecentEvents(revision + 1, this.limits, new EventMemory(heap, this.limits.cacheBytesMax));
     this.#buffers = new EventMemory(heap, this.limits.bufferBytesMax);
     this.#collector = new Collector(this.limits.revisionBytesMax);
@@ -135,8 +137,8 @@ export class WatchHub {
     return this.#watchers === 0 && this.#keyBytes === 0 && this.#index.isEmpty && this.#behind.size === 0;
   }
 
-  open(reader: StreamReader, authorize?: WatchAuthorizer): WatchStream {
-    const stream = new WatchStream(this.#host, reader, authorize);
+  open(reader: StreamReader, authorize?: WatchAuthorizer, owner?: string): WatchStream {
+    const stream = new WatchStream(this.#host, reader, authorize, owner);
     this.#streams.add(stream);
     return stream;
   }
@@ -369,8 +371,13 @@ export class WatchHub {
   #admit(watcher: StreamWatcher): boolean {
     const bytes = keyBytesOf(watcher);
     const { watchersMax, watchedKeyBytesMax } = this.limits;
-    if (this.#watchers >= watchersMax || this.#keyBytes + bytes > watchedKeyBytesMax) return false;
-    if (!this.#heap.tryRetain(WATCHER_BYTES + bytes)) return false;
+    const { owner } = watcher.stream;
+    const own = this.#heap.owners.watchers.of(owner);
+    if (this.#watchers >= limitFor(own.count, watchersMax)) return false;
+    const ownKeyBytes = own.bytes - own.count * WATCHER_BYTES + bytes;
+    if (this.#keyBytes + bytes > limitFor(ownKeyBytes, watchedKeyBytesMax)) return false;
+    if (isHeapReserved(own, this.#heap) || !this.#heap.tryRetain(WATCHER_BYTES + bytes)) return false;
+    this.#heap.owners.watchers.add(owner, 1, WATCHER_BYTES + bytes);
     this.#watchers += 1;
     this.#keyBytes += bytes;
     this.#index.add(watcher);
@@ -380,6 +387,7 @@ export class WatchHub {
 
   #dismiss(watcher: StreamWatcher): void {
     this.#watchers -= 1;
+    this.#heap.owners.watchers.add(watcher.stream.owner, -1, -WATCHER_BYTES - keyBytesOf(watcher));
     this.#keyBytes -= keyBytesOf(watcher);
     this.#heap.dismiss(WATCHER_BYTES + keyBytesOf(watcher));
     this.#index.remove(watcher);

@@ -105,7 +105,12 @@ export class WatchStream {
   /** True from when the member's memory limits delay an output until the output queue is empty. */
   #isDelayed = false;
 
-  constructor(host: StreamHost, reader: StreamReader, authorize: WatchAuthorizer = () => undefined) {
+  constructor(
+    host: StreamHost,
+    reader: StreamReader,
+    authorize: WatchAuthorizer = () => undefined,
+    readonly owner = '',
+  ) {
     this.#host = host;
     this.reader = reader;
     this.#authorize = authorize;

@@ -24,6 +24,7 @@ import { authorizeAtEntry } from '../state/auth/entry-rules.js';
 import type { Caller } from '../state/model/caller.js';
 import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
 import { leasesRenewedBy, locksOfClient, mayReadLock, searchLeases, searchLocks } from './console-search.js';
+import { clientOfSession } from '#common/client-name.js';
 
 export interface ConsoleSources {
   readonly name: string;
@@ -46,8 +47,6 @@ const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false, cli
 const WATCH_STREAMS_MAX = 200;
 const CATCH_UP_MS = 3_000;
 const READABLE_MAX = 20;
-/** The random ID that the SDK appends to its name in a session. */
-const SESSION_SUFFIX = / [\da-f]{16}$/;
 
 /** Does the part of a console's request that only this member can do. The member that serves the console has authorized it. */
 export async function performTask(sources: ConsoleSources, task: DelegatedTask): Promise<DelegateReply> {
@@ -214,7 +213,7 @@ function openSessions({ machine }: RaftNode, from: number, limit: number, client
   for (const { info } of sessions.all()) {
     if (found.length === limit) break;
     const { id, user, settled, contactMs } = info;
-    const clientName = info.clientName.replace(SESSION_SUFFIX, '');
+    const clientName = clientOfSession(info.clientName);
     if (id < from || settled === SETTLED_WHEN_CLOSED || (client ?? clientName) !== clientName) continue;
     found.push({ id, clientName, user: auth.userWithId(user)?.name ?? '', idleMs: sessions.timeMs - contactMs });
   }

@@ -13,7 +13,7 @@ import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 
 type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs' | 'lockWaiters';
 
-export interface DiagnosisSources extends Pick<NodeDiagnosisDeps, Known> {
+export interface DiagnosisSources extends Pick<NodeDiagnosisDeps, Known | 'heap'> {
   readonly config: ServerConfig;
   readonly engine: string;
   readonly member: KvMember;

@@ -70,6 +70,9 @@ it('quoratectl leases commands match their output snapshots', async () => {
   const lease = output.trim();
   await text.one(`put on-lease value --lease ${lease}`);
   await text.all(`leases keep-alive ${lease} --once`);
+  await text.all('leases revoke-all unnamed');
+  await text.one('leases revoke-all client:none --yes');
+  await text.one('leases revoke-all app');
   await text.all(`leases revoke ${lease}`);
   await text.all(`leases show ${lease}`);
   await text.all('leases show nonsense');

@@ -2,6 +2,7 @@
 import type { KvMember } from '../../server/member/kv-member.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { NodeDiagnosis, type NodeDiagnosisDeps } from '../../server/member/diagnosis/node-diagnosis.js';
+import { HeapAccount } from '../../server/lib/heap-account.js';
 
 type Needed = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'clusterId' | 'electionMs';
 
@@ -13,6 +14,7 @@ export function plainDiagnosis({ kv, ...deps }: PlainDiagnosisDeps): NodeDiagnos
   return new NodeDiagnosis({
     facts: { name: 'm', version: '1.2.3', runtime: 'v20', engine: 'memory' },
     quotaBytes: 0,
+    heap: new HeapAccount(),
     logger: silentLogger,
     spaceReport: () => ({ space: [], historyMs: 0, retentionMs: 0, pressureCompactions: 0 }),
     disk: () => undefined,

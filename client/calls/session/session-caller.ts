@@ -37,6 +37,7 @@ import { PendingCall } from '../pending-call.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { SessionKeepalive } from './keepalive.js';
 import { PendingCalls } from '../pending-calls.js';
+import { warnOfRefusal, warnOfRefusedLink } from '../refusal-warnings.js';
 
 /** The target size of a frame, well below the 2 MiB that members accept by default. One large request may exceed it. */
 const FRAME_BYTES_MAX = 512 * 1024;
@@ -46,6 +47,8 @@ const CLOSED_DETAIL = 'the client was closed before the call finished';
 
 export interface SessionCallerOptions extends CallerOptions {
   readonly clientName: string;
+  /** The metadata that names the client. */
+  readonly identity?: Readonly<Record<string, string>>;
   readonly logger: Logger;
   readonly history: History;
   readonly memberTime: MemberTime;
@@ -99,6 +102,7 @@ export class SessionCaller implements Caller {
     });
     this.#failover = new Failover(options, {
       method: EXCHANGE,
+      metadata: options.identity,
       create: (link) => this.#createExchange(link),
       onSwitch: (exchange, left) => {
         if (left !== undefined) this.#reportLoss(left.member, left.reason, true);
@@ -281,6 +285,7 @@ export class SessionCaller implements Caller {
   #onEnd(link: Link, end: LinkEnd, wasCurrent: boolean): void {
     if (wasCurrent) this.#streamLost();
     if (this.#detectProtocol(end)) return this.#failover.stop();
+    warnOfRefusedLink(this.#options, end);
     if (codeOfEnd(end) === 'SESSION_EXPIRED') {
       // A member that reports an expired session is healthy, so the new session starts there.
       this.#options.rotation.select(link.member);
@@ -410,6 +415,8 @@ export class SessionCaller implements Caller {
   /** Handles an error reply. Returns true if the session has expired. */
   #onRefusal(number: number, refusal: Refusal): boolean {
     const { verdict, entry } = this.#ledger.refused(number, refusal, this.#clock.now());
+    // NO_SPACE is not retried, so the caller reports it.
+    if (refusal.code !== 'NO_SPACE') warnOfRefusal(this.#options, 'request', refusal);
     if (verdict === 'rejected' && entry !== undefined) this.#refuse(entry, refusal);
     if (verdict === 'again')
       this.#options.onEvent({ kind: 'retry', member: this.#current?.member ?? '', code: refusal.code });

@@ -10,11 +10,14 @@ import { classifyStatus } from '../call-faults.js';
 import type { ClientState } from '../caller.js';
 import { Failover, type FailoverOptions, type LinkOwner } from '../failover/failover.js';
 import { codeOfEnd, describeEnd, type LinkEnd } from '../failover/link-end.js';
+import { warnOfRefusedLink } from '../refusal-warnings.js';
+import type { Logger } from '../../lib/logger.js';
 
 export interface StreamOptions extends FailoverOptions {
   readonly rotation: StreamRotation;
   /** The metadata that names the client. */
   readonly identity?: Metadata;
+  readonly logger?: Pick<Logger, 'warn'> | undefined;
 }
 
 export interface MemberStreamOptions extends StreamOptions {
@@ -130,6 +133,7 @@ export class MemberStream {
   }
 
   #onEnd(end: LinkEnd): void {
+    warnOfRefusedLink(this.#options, end);
     this.#hooks.onLeft?.();
     if (codeOfEnd(end) === 'INVALID_AUTH_TOKEN') return;
     if (end.kind === 'status') {

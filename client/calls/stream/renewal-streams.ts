@@ -7,6 +7,7 @@ import { Failover } from '../failover/failover.js';
 import { codeOfEnd } from '../failover/link-end.js';
 import type { StreamOptions } from './member-stream.js';
 import { type RenewalHooks, RenewalStream } from './renewal-stream.js';
+import { warnOfRefusedLink } from '../refusal-warnings.js';
 
 const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
 /** After this many spare streams in a row have reached the main stream's member, there is one try per SPARE_RETRY_MS. */
@@ -84,6 +85,7 @@ export class RenewalStreams {
         if (stream.oldestPending === undefined) stream.link.markReady();
       },
       onEnd({ oldestPending }, end) {
+        warnOfRefusedLink(options, end);
         // The member ends the stream when it denies the renewal of one lease. The other leases continue.
         if (codeOfEnd(end) !== 'PERMISSION_DENIED' || oldestPending === undefined) return;
         failover.resetBackoff();

@@ -24,6 +24,7 @@ import { faultOfText } from '../call-faults.js';
 import type { History } from '../history.js';
 import { MemberStream, type MemberStreamOptions } from './member-stream.js';
 import { WatchFeed } from './watch-feed.js';
+import { warnOfRefusal } from '../refusal-warnings.js';
 
 const METHOD = '/etcdserverpb.Watch/Watch';
 /** How long the stream stays open without watches. Servers close connections that reset streams too often. */
@@ -246,6 +247,8 @@ export class WatchStream {
     const fault = faultOfText(cancelReason);
     // The token belongs to the stream, so the whole stream must be reopened with a new one.
     if (fault?.code === 'INVALID_AUTH_TOKEN') return this.#stream?.refresh();
+    const detail = `the client retries, and has ${this.#feeds.size} watches`;
+    if (fault !== undefined) warnOfRefusal(this.#options, 'watch', { code: fault.code, detail });
     if (fault === undefined || fault.retryable) return this.#retryLater(feed);
     feed.fail(
       new QuorateError(fault.code, { detail: cancelReason, member: this.#stream?.member, outcome: 'notApplied' }),

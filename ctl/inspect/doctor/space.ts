@@ -3,11 +3,10 @@ import { formatDuration } from '../../core/duration.js';
 import { formatSize } from '../../output/text.js';
 import type { MemberView } from './cluster-view.js';
 import { type Finding, memberSubjects, shortName, type Subject } from './finding.js';
+import { FULL_SHARE, leakFindings, memoryFillers } from './leaks.js';
 
 type Report = NonNullable<MemberView['report']>;
 
-/** The used fraction from which `doctor` warns. At 1, the member raises the NOSPACE alarm or refuses new sessions. */
-const FULL_SHARE = 0.75;
 /** Releases up to 0.2.0 raise the alarm at this fraction of the heap limit, or earlier. */
 const HEAP_FULL = 0.8;
 
@@ -22,14 +21,23 @@ const SPACE_ADVICE =
   'delete keys (`quoratectl du`), drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
   'With a quota but no --auto-compaction-retention, or with --pressure-compaction=false, also compact the history';
 
+function spaceAdvice(report: Report | undefined): string {
+  const fillers = memoryFillers(report).map(({ count, resource }) => `${count} ${resource}`);
+  return fillers.length === 0
+    ? SPACE_ADVICE
+    : `reduce the ${fillers.join(' and the ')}. If they are needed, ${SPACE_ADVICE}`;
+}
+
 export function spaceFindings(members: readonly MemberView[]): readonly Finding[] {
   const found = alarms(members);
+  const leaks = leakFindings(members);
   return [
+    ...leaks,
     ...found.map(({ finding }) => finding),
     // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
     ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
     shortHistory(members),
-    manySessions(members),
+    leaks.some(({ code }) => code === 'many-sessions') ? undefined : manySessions(members),
   ].filter((finding) => finding !== undefined);
 }
 
@@ -61,7 +69,7 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
           ? 'the cluster refuses puts, and schedules pause; reads, deletes, leases, locks and acknowledgements of jobs still work'
           : 'the cluster may refuse writes',
         advice: isSpace
-          ? `${SPACE_ADVICE}. The alarm clears by itself below 90 % (for a disk, 50 %)`
+          ? `${spaceAdvice(member?.report)}. The alarm clears by itself below 90 % (for a disk, 50 %)`
           : 'check the log of the member that raised the alarm',
       };
       return { finding, isSpace, id: member?.id };
@@ -85,7 +93,7 @@ function space({ name, report }: MemberView): readonly Finding[] {
     subjects: [STORE, ...memberSubjects(name)],
     what,
     effect: 'when it is full, the cluster refuses puts',
-    advice: SPACE_ADVICE,
+    advice: what.startsWith('the memory') ? spaceAdvice(report) : SPACE_ADVICE,
   }));
 }
 
@@ -147,6 +155,7 @@ function shortHistory(members: readonly MemberView[]): Finding | undefined {
   };
 }
 
+/** Releases up to 0.3.0 report their sessions without owners. */
 function manySessions(members: readonly MemberView[]): Finding | undefined {
   const used = Math.max(...members.map(({ report }) => report?.sessionsUsedRatio ?? 0));
   if (used < FULL_SHARE) return undefined;

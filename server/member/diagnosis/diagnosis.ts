@@ -5,10 +5,12 @@ import type { LastMinute } from '../../stats/timings.js';
 import type { Role } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { SpaceUse } from '../maintenance/space-warnings.js';
-import type { Header } from '../member.js';
+import type { Header, RequestOptions } from '../member.js';
 import type { ClusterEvent, EventNames } from './cluster-events.js';
 import type { LoadPeriod } from './load-history.js';
 import type { SlowRequest } from './slow-requests.js';
+import type { ClientLoad } from './client-activity.js';
+import type { OwnedLeases, ResourceUse } from './resource-owners.js';
 
 export type { ClusterEvent } from './cluster-events.js';
 export type { SlowRequest } from './slow-requests.js';
@@ -85,6 +87,10 @@ export interface MemberReport extends MemberIdentity, SpaceReport {
   readonly requests: readonly CallTotals[];
   /** The busiest key prefixes of the last minute. Empty unless the requester is an administrator. */
   readonly folders: readonly PrefixLoad[];
+  /** The busiest clients of the last minute. Empty unless the requester is an administrator. */
+  readonly clients: readonly ClientLoad[];
+  /** The limited resources that are in use. Their `owner` is empty unless the requester is an administrator. */
+  readonly resources: readonly ResourceUse[];
 }
 
 export interface Renewal {
@@ -108,6 +114,8 @@ export interface Diagnosis {
   loadHistory(): readonly LoadPeriod[];
   /** Returns each lease's last renewal, known only on the leader. Throws INVALID_LEASE above RENEWALS_MAX leases. */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };
+  /** Returns the leases of the owner with this label. It is a linearizable read, so it needs a leader. */
+  ownedLeases(owner: string, idsOnly: boolean, options: RequestOptions): Promise<OwnedLeases>;
   /** Returns whether `caller` is an administrator. It uses local state, because there may be no leader. */
   isRoot(caller: Caller): boolean;
   /** Returns problems that an operator should know about, even though the member is running. */

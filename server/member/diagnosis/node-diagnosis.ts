@@ -10,7 +10,7 @@ import type { Caller } from '../../state/model/caller.js';
 import { SESSIONS_MAX } from '../../state/session/session-limits.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { PressureEvent } from '../maintenance/pressure-compaction.js';
-import type { Header } from '../member.js';
+import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
 import { type MemberDeps, Requests } from '../requests.js';
 import { CatchUp } from './catch-up.js';
 import { type ClusterEvent, ClusterEvents, type EventNames } from './cluster-events.js';
@@ -33,11 +33,15 @@ import { SlowCauses } from './slow-causes.js';
 import { SlowLog } from './slow-log.js';
 import { SlowRequests } from './slow-requests.js';
 import { nameIn } from './format.js';
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { ClientActivity } from './client-activity.js';
+import { type OwnedLeases, ownedLeases, resourceUses } from './resource-owners.js';
 
 export interface NodeDiagnosisDeps extends MemberDeps {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly transport: TransportTap;
   readonly stats: Stats;
+  readonly heap: HeapAccount;
   readonly logger: Logger;
   readonly electionMs: number;
   readonly facts: MemberIdentity;
@@ -75,6 +79,7 @@ export class NodeDiagnosis implements Diagnosis {
   readonly #slowLog: SlowLog;
   readonly #leaderlessLog: LeaderlessLog;
   readonly #load: LoadHistory;
+  readonly #clients: ClientActivity;
   #dataBytes = 0;
 
   /** Must be created before the node starts. */
@@ -93,6 +98,8 @@ export class NodeDiagnosis implements Diagnosis {
     const causes = new SlowCauses(clock);
     this.#elections = elections;
     this.#recorder = recorder;
+    this.#clients = new ClientActivity(deps);
+    stats.calls.clients = this.#clients;
     this.#load = new LoadHistory(deps);
     this.#slowLog = new SlowLog(deps);
     this.#leaderlessLog = new LeaderlessLog({ ...deps, leaderlessReason: () => elections.leaderlessReason() });
@@ -180,6 +187,8 @@ export class NodeDiagnosis implements Diagnosis {
       compactRevision: machine.compactedRevision,
       requests: stats.calls.totals(),
       folders: isRoot ? this.#deps.hotPrefixes() : [],
+      clients: isRoot ? this.#clients.busiest() : [],
+      resources: resourceUses(machine, this.#deps.heap).map((use) => (isRoot ? use : { ...use, owner: '' })),
     };
   }
 
@@ -209,6 +218,12 @@ export class NodeDiagnosis implements Diagnosis {
       return renewedAt === undefined ? [] : [{ lease, ageMs: now - renewedAt, ...parseRenewerLabel(renewedBy) }];
     });
     return { isLeader: node.core.role === 'leader', renewals };
+  }
+
+  ownedLeases(owner: string, idsOnly: boolean, options: RequestOptions): Promise<OwnedLeases> {
+    return this.#requests.read({ kind: 'administer' }, LINEARIZABLE, options, () =>
+      ownedLeases(this.#deps.node.machine, owner, idsOnly),
+    );
   }
 
   warnings(): readonly string[] {

@@ -14,6 +14,7 @@ import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { HistoryHolds } from './history-holds.js';
 import { WatchHistory } from './watch-history.js';
+import { ownerLabel, type Sender, senderLabel } from '../../lib/owners.js';
 
 /** A slice of history may take this much heap however full the heap is, so that watchers keep catching up. */
 const SLICE_BYTES_MIN = 64 * 1024;
@@ -57,8 +58,14 @@ export class WatchFeeder {
   }
 
   /** Opens a watch stream. `reader` must close the stream when it is done. */
-  open(reader: StreamReader, caller = NOBODY): WatchStream {
-    return this.hub.open(reader, (range) => this.#node.machine.authorize(caller, { kind: 'watch', ...range })?.code);
+  open(reader: StreamReader, caller = NOBODY, sender?: Sender): WatchStream {
+    const user = this.#node.machine.auth.userOf(caller)?.name ?? '';
+    const owner = sender === undefined ? ownerLabel(user) : senderLabel(user, sender);
+    return this.hub.open(
+      reader,
+      (range) => this.#node.machine.authorize(caller, { kind: 'watch', ...range })?.code,
+      owner,
+    );
   }
 
   #schedule(): void {

@@ -16,6 +16,7 @@ import { decodeCommand } from '../codec/command-codec.js';
 import { commandsIn } from '../codec/entry-batch.js';
 import type { HeapReport, PeerTransport } from '../ports.js';
 import type { Appended } from './conf-changes.js';
+import { isHeapReserved, type Usage } from '../../lib/owners.js';
 
 export interface WriteAdmissionDeps {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'leader' | 'term' | 'status'>;
@@ -74,6 +75,16 @@ export class WriteAdmission {
 
   receive(from: NodeId, report: HeapReport, now: number): void {
     this.#reports.set(from, { ...report, at: now });
+  }
+
+  isHeapReserved(own: Usage): boolean {
+    for (const report of this.#reports.values()) if (isHeapReserved(own, this.#loadOf(report))) return true;
+    return isHeapReserved(own, this.#deps.heap);
+  }
+
+  #loadOf({ limitBytes, otherBytes }: HeapReport): HeapLoad {
+    const { heap, state } = this.#deps;
+    return { limitBytes, retainedBytes: state().machine.heapBytes + otherBytes, deletingBytes: heap.deletingBytes };
   }
 
   /** Calls `append` if every member has room for the log entry `data`. Otherwise returns why not. */
@@ -142,12 +153,9 @@ export class WriteAdmission {
     const roomIn = (load: HeapLoad): number =>
       use === 'data' ? roomFor(use, load) : guaranteedRoomFor(use, load, machine.heapBytesOf(use));
     let least: Room = { member: raft.id, limitBytes: heap.limitBytes, bytes: roomIn(heap) };
-    for (const [member, { limitBytes, otherBytes }] of this.#reports) {
-      const bytes = roomIn({
-        limitBytes,
-        retainedBytes: machine.heapBytes + otherBytes,
-        deletingBytes: heap.deletingBytes,
-      });
+    for (const [member, report] of this.#reports) {
+      const { limitBytes } = report;
+      const bytes = roomIn(this.#loadOf(report));
       if (bytes < least.bytes) least = { member, limitBytes, bytes };
     }
     return least;

@@ -34,7 +34,7 @@ const REPORT_BYTES = 256 * 1024;
 const RENEWAL_BYTES = 160;
 
 export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = NO_PEERS): void {
-  const { look, events, renewals, collect } = DiagnosisDefinition.methods;
+  const { look, events, renewals, ownedLeases, collect } = DiagnosisDefinition.methods;
   const serve = <Request, Response>(
     method: UnaryMethod<Request, Response>,
     handler: UnaryHandler<Request, Response>,
@@ -63,6 +63,11 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = 
     },
     { bytesPerPackedByte: RENEWAL_BYTES },
   );
+
+  serve(ownedLeases, async ({ owner, idsOnly }, { options }) => {
+    const { someKeys, someLocks, ...owned } = await diagnosis.ownedLeases(owner, idsOnly, options);
+    return { ...owned, someKeys: someKeys.map(bytesFrom), someLocks: someLocks.map(bytesFrom) };
+  });
 
   peers.provide(() => ownReport(diagnosis, COLLECTED_EVENTS_MAX, MEMBER));
 
@@ -100,9 +105,10 @@ function newest<T>(items: readonly T[], count: number): T[] {
 /** Removes the fields that `caller` may not see from a peer's report, as NodeDiagnosis does for this member's own. */
 function redact({ look, events, ...member }: CollectedMember, diagnosis: Diagnosis, caller: Caller): CollectedMember {
   const slowRequests = look?.slowRequests.map((request) => ({ ...request, caller: '' })) ?? [];
+  const resources = look?.resources.map((use) => ({ ...use, owner: '' })) ?? [];
   return {
     ...member,
-    look: look && { ...look, slowRequests, folders: [] },
+    look: look && { ...look, slowRequests, resources, folders: [], clients: [] },
     events: events.map((event) => {
       const { lock, ...names } = diagnosis.redact({ ...event, lock: byteStringFrom(event.lock) }, caller);
       return { ...names, lock: bytesFrom(lock) };
@@ -159,6 +165,8 @@ function reportToWire({ disk, header, usedBytes, warnings, ...report }: MemberRe
     compactRevision: BigInt(Math.max(0, report.compactRevision)),
     requests: report.requests.map(totalsToWire),
     folders: report.folders.map(folderToWire),
+    clients: [...report.clients],
+    resources: report.resources.map((use) => ({ ...use, heapBytes: BigInt(use.heapBytes) })),
   };
 }
 

@@ -8,9 +8,13 @@ import { type GrpcStatus, wireStatusOf } from './errors.js';
 import type { Heartbeats } from './heartbeats.js';
 import { IGNORING_READER, type MessageStream, type ServeStream, type StreamReader } from './message-stream.js';
 import type { ServeUnary } from './unary-call.js';
+import { isHeapReserved, senderLabel } from '../../lib/owners.js';
 
 /** The heap of an open stream: its HTTP/2 stream, its handler and its listeners. */
 const STREAM_BYTES = 6 * 1024;
+
+/** Returns the label of a stream's owner. */
+type OwnerOf = (stream: MessageStream) => string;
 
 /** Handlers by method path (`/package.Service/Method`). */
 export class MethodRegistry {
@@ -29,8 +33,16 @@ export class StreamCalls {
   readonly #stats: CallStats;
   readonly #heap: HeapAccount;
   readonly #heartbeats: Heartbeats | undefined;
+  readonly #ownerOf: OwnerOf | undefined;
 
-  constructor(methods: MethodRegistry, stats: CallStats, heap = new HeapAccount(), heartbeats?: Heartbeats) {
+  constructor(
+    methods: MethodRegistry,
+    stats: CallStats,
+    heap = new HeapAccount(),
+    heartbeats?: Heartbeats,
+    ownerOf?: OwnerOf,
+  ) {
+    this.#ownerOf = ownerOf;
     this.#heartbeats = heartbeats;
     this.#heap = heap;
     this.#methods = methods;
@@ -45,19 +57,30 @@ export class StreamCalls {
     const path = methodPath(service, method);
     const type: CallType = method.requestStream ? 'bidi_stream' : 'server_stream';
     const methodStats = this.#stats.method(path, type);
-    const limited = retaining((stream) => this.#heartbeats?.serve(stream, serve) ?? serve(stream), this.#heap);
+    const limited = retaining(
+      (stream) => this.#heartbeats?.serve(stream, serve) ?? serve(stream),
+      this.#heap,
+      this.#ownerOf,
+    );
     this.#methods.streams.set(path, (stream) => counted(stream, limited, methodStats, this.#stats));
   }
 }
 
 /** Counts each open stream against the heap, and fails a new one with TOO_MANY_REQUESTS if the heap is full. */
-export function retaining(serve: ServeStream, heap: HeapAccount): ServeStream {
+export function retaining(
+  serve: ServeStream,
+  heap: HeapAccount,
+  ownerOf: OwnerOf = ({ credentials }) => senderLabel('', credentials),
+): ServeStream {
+  const { streams } = heap.owners;
   return (stream) => {
-    if (!heap.tryRetain(STREAM_BYTES)) {
-      const detail = `no room for another stream: ${Math.round(heap.retainedBytes)} of the heap's ${heap.limitBytes} bytes are in use`;
+    const owner = ownerOf(stream);
+    if (isHeapReserved(streams.of(owner), heap) || !heap.tryRetain(STREAM_BYTES)) {
+      const detail = `no room for another stream: ${Math.round(heap.retainedBytes)} of the heap's ${heap.limitBytes} bytes are in use, and ${owner} has ${streams.of(owner).count} streams`;
       stream.end(wireStatusOf(new QuorateError('TOO_MANY_REQUESTS', detail)));
       return IGNORING_READER;
     }
+    streams.add(owner, 1, STREAM_BYTES);
     const reader = serve(stream);
     return {
       message: (bytes) => reader.message(bytes),
@@ -65,6 +88,7 @@ export function retaining(serve: ServeStream, heap: HeapAccount): ServeStream {
       drained: () => reader.drained(),
       closed(failure) {
         heap.dismiss(STREAM_BYTES);
+        streams.add(owner, -1, -STREAM_BYTES);
         reader.closed(failure);
       },
     };
@@ -89,7 +113,8 @@ function counted(stream: MessageStream, serve: ServeStream, method: MethodStats,
     end(failure) {
       if (code !== undefined) return;
       code = failure?.code ?? status.OK;
-      if (failure !== undefined) all.refused(failure.quorateCode ?? '');
+      if (failure !== undefined)
+        all.refused(failure.quorateCode ?? '', failure.quorateDetail ?? '', stream.credentials);
       stream.end(failure);
     },
   });

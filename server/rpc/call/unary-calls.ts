@@ -135,8 +135,9 @@ export class UnaryCalls {
     const startedAt = clock.now();
     methodStats.started += 1;
     let context: Context | undefined;
+    let caller = NOBODY;
     const fail = (status: WireStatus): void => {
-      this.#deps.stats.refused(status.quorateCode ?? '');
+      this.#deps.stats.refused(status.quorateCode ?? '', status.quorateDetail ?? '', call.credentials, caller);
       const hasWaited = context?.hasWaited === true;
       // A deadline that expires while waiting for a lock counts as a cancellation, so that it does not trigger alerts.
       const code = hasWaited && status.code === codes.DEADLINE_EXCEEDED ? codes.CANCELLED : status.code;
@@ -149,7 +150,6 @@ export class UnaryCalls {
       return fail(wireStatusOf(error));
     }
     let encoded: Buffer;
-    let caller = NOBODY;
     let user = '';
     const memory = new RequestMemory(limiter.heap, traits.canWait === true ? 'low' : undefined);
     try {
@@ -174,6 +174,7 @@ export class UnaryCalls {
       return fail(status);
     } finally {
       memory.close();
+      this.#deps.stats.clients?.requested(1, call.credentials, caller);
     }
     const held = bytes + context.reserved;
     if (encoded.length < countedBytesMin || call.isClosed) limiter.leave(held);

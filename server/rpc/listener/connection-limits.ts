@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 
-/** The connection limit of a client listen address when file descriptors are plentiful. */
-const MOST = 16_384;
+/** The connection limit of a client listen address when file descriptors are plentiful: 16,384 and a reserve. */
+const MOST = 17_408;
 /** File descriptors reserved for the storage engine, peer connections and probes. */
 const KEPT = 1_024;
 /** Maximum connections per peer listen address. Each peer needs only a few. */

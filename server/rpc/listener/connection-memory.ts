@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { HEAP_GUARANTEED } from '../../lib/memory-budget.js';
 import type { CloseLog } from './close-log.js';
+import { isHeapReserved } from '../../lib/owners.js';
 
 /** The heap of an idle connection: its socket, its HTTP state and its timers. */
 export const CONNECTION_BYTES = 10 * 1024;
@@ -22,29 +23,32 @@ export function tryRetainConnection(heap: HeapAccount): boolean {
 export class ConnectionMemory {
   readonly #heap: HeapAccount;
   readonly #log: CloseLog;
-  /** The connections that did not fit, oldest first. */
-  readonly #overflow = new Set<Socket>();
+  /** The connections that did not fit, with their owners, oldest first. */
+  readonly #overflow = new Map<Socket, string>();
 
   constructor(heap: HeapAccount, log: CloseLog) {
     this.#heap = heap;
     this.#log = log;
   }
 
-  add(socket: Socket): void {
-    this.#overflow.add(socket);
+  add(socket: Socket, owner: string): void {
+    this.#overflow.set(socket, owner);
     socket.once('close', () => this.#overflow.delete(socket));
-    for (const oldest of this.#overflow) {
-      if (tryRetainConnection(this.#heap)) oldest.once('close', () => this.#heap.dismiss(CONNECTION_BYTES));
-      else if (this.#overflow.size > OVERFLOW_MAX) this.#evict(oldest);
-      else return;
-      this.#overflow.delete(oldest);
+    for (const [waiting, host] of this.#overflow) {
+      if (isHeapReserved(this.#heap.owners.connections.of(host), this.#heap)) continue;
+      if (!tryRetainConnection(this.#heap)) break;
+      waiting.once('close', () => this.#heap.dismiss(CONNECTION_BYTES));
+      this.#overflow.delete(waiting);
     }
+    const [oldest] = this.#overflow.keys();
+    if (oldest !== undefined && this.#overflow.size > OVERFLOW_MAX) this.#evict(oldest);
   }
 
   #evict(socket: Socket): void {
     const { retainedBytes, limitBytes } = this.#heap;
     const use = `${Math.round(retainedBytes)} of the heap's ${limitBytes} bytes are in use`;
     this.#log.warn(socket, 'heap', `${use}: keeping only the newest ${OVERFLOW_MAX} connections that do not fit`);
+    this.#overflow.delete(socket);
     socket.destroy();
   }
 }

@@ -9,11 +9,11 @@ import { LogThrottle } from '../../lib/log-throttle.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { bindAll, type BoundAddress } from './bind-all.js';
 import { CloseLog } from './close-log.js';
-import { ConnectionMemory } from './connection-memory.js';
-import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
+import { CONNECTION_BYTES, ConnectionMemory } from './connection-memory.js';
 import { connectionsMax, peerConnectionsMax } from './connection-limits.js';
 import { Acceptor, type AcceptorDeps } from './accept.js';
 import { nameUnixClient } from './unix-socket.js';
+import { limitFor, LocalTally, ownerLabel, withoutReserve } from '../../lib/owners.js';
 
 /** Minimum time between two warnings about connections dropped for the same limit. */
 const dropLogIntervalMs = 10_000;
@@ -32,13 +32,14 @@ export class Listeners {
   readonly #drops: LogThrottle;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
-  readonly #counts = new ConnectionCounts();
+  readonly #hosts: LocalTally;
   /** Open connections by listen address. The two sockets of `0.0.0.0` share one count, and so one limit. */
   readonly #open = new Map<string, number>();
   #allClosed = createDeferred<void>();
 
   constructor(deps: ListenersDeps) {
     this.#deps = deps;
+    this.#hosts = deps.heap?.owners.connections ?? new LocalTally();
     this.#acceptor = new Acceptor(deps);
     this.#memory = deps.heap && new ConnectionMemory(deps.heap, new CloseLog(deps.clock, deps.logger));
     this.#drops = new LogThrottle(deps.clock, dropLogIntervalMs);
@@ -82,36 +83,37 @@ export class Listeners {
     const most = this.#deps.connectionsMax ?? (this.#deps.isPeerPort ? peerConnectionsMax() : connectionsMax());
     const key = Object.values(address).join(' ');
     const open = (): number => this.#open.get(key) ?? 0;
+    const limit = withoutReserve(most);
+    this.#hosts.limit = limit;
     server.on('connection', (socket) => {
-      if (open() >= most) {
-        this.#logDrop({ ...address, connectionsMax: most });
+      // A new connection has neither a user nor a client name yet.
+      const owner = ownerLabel('', '', socket.remoteAddress);
+      const owned = this.#hosts.of(owner).count;
+      const max = Math.min(most, limitFor(owned, limit));
+      if (open() >= max) {
+        this.#logDrop({ ...address, connectionsMax: max, owner, owned });
         socket.destroy();
         return;
       }
       this.#open.set(key, open() + 1);
       socket.once('close', () => this.#open.set(key, open() - 1));
-      this.#accept(socket, isTls);
+      this.#accept(socket, isTls, owner);
     });
   }
 
-  #accept(socket: Socket, isTls: boolean): void {
+  #accept(socket: Socket, isTls: boolean, owner: string): void {
     // An unhandled 'error' event, such as a connection reset, would end the process.
     socket.on('error', () => undefined);
     // Disable Nagle's algorithm, which would delay a small response by the 40 ms of the client's delayed ACK.
     socket.setNoDelay();
-    const { remoteAddress: caller = '' } = socket;
-    if (!this.#counts.add(caller)) {
-      this.#logDrop({ caller, connectionsOfOneMax });
-      socket.destroy();
-      return;
-    }
+    this.#hosts.add(owner, 1, CONNECTION_BYTES);
     this.#sockets.add(socket);
     socket.once('close', () => {
       this.#sockets.delete(socket);
-      this.#counts.remove(caller);
+      this.#hosts.add(owner, -1, -CONNECTION_BYTES);
       this.#settleIfEmpty();
     });
-    this.#memory?.add(socket);
+    this.#memory?.add(socket, owner);
     this.#acceptor.receive(socket, isTls);
   }
 
@@ -120,7 +122,7 @@ export class Listeners {
   }
 
   #logDrop(fields: Readonly<Record<string, string | number>>): void {
-    if (this.#drops.isDue(String(fields['host'] ?? fields['path'] ?? fields['caller'])))
+    if (this.#drops.isDue(String(fields['host'] ?? fields['path'])))
       this.#deps.logger.warn('too many connections: refusing more', fields);
   }
 }

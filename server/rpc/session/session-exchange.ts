@@ -37,6 +37,9 @@ import { SessionNotices, type SessionNoticesDeps } from './session-notices.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
 import { SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
+import { clientOfSession } from '#common/client-name.js';
+import type { Sender } from '../../lib/owners.js';
+import { CLIENT_NAME_LENGTH_MAX } from '../../state/session/session-limits.js';
 
 export const protocolVersion = 1;
 /** Maximum requests in flight on one client stream. At this limit, the member stops reading from the stream. */
@@ -104,6 +107,7 @@ export class Exchange implements SessionExchange {
   readonly #caller: Caller;
   readonly #address: string;
   readonly #origin: Origin;
+  #sender: Sender;
   readonly #replies: SessionReplies;
   readonly #notices: SessionNotices;
   readonly #inFlight = new Map<number, InFlight>();
@@ -125,6 +129,7 @@ export class Exchange implements SessionExchange {
     this.#caller = caller;
     this.#address = origin.address();
     this.#origin = origin;
+    this.#sender = origin;
     this.#sink = sink;
     this.#deps = deps;
     this.#replies = new SessionReplies({
@@ -191,6 +196,8 @@ export class Exchange implements SessionExchange {
     }
     if (this.#deps.member.isLearner) throw new QuorateError('NOT_ON_LEARNER');
     this.#stage = 'opening';
+    const client = clientOfSession(clientName.slice(0, CLIENT_NAME_LENGTH_MAX));
+    this.#sender = { address: () => this.#address, clientName: () => client };
     this.#flow();
     const { sessions } = this.#deps;
     const found =
@@ -257,6 +264,7 @@ export class Exchange implements SessionExchange {
   #take(requests: readonly SizedRequest[], settled: number, bytes: number, admission: FrameAdmission): void {
     if (this.#stage === 'first') throw new QuorateError('INVALID_FRAME', 'requests before the exchange is opened');
     if (!Number.isSafeInteger(settled)) throw new QuorateError('INVALID_FRAME', `settled up to ${settled}`);
+    this.#deps.stats.clients?.requested(requests.length, this.#sender, this.#caller);
     let refusal: QuorateError | undefined;
     try {
       this.#deps.limiter.enter(bytes);
@@ -380,7 +388,7 @@ export class Exchange implements SessionExchange {
     // On an auth error, end the stream so that the client logs in again and resends. Failing only this write would
     // leave a gap in the session's write sequence numbers.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
-    this.#deps.stats.refused(known.code);
+    this.#deps.stats.refused(known.code, known.detail, this.#sender, this.#caller);
     const failure = toSessionFailure(known, entry.isWrite, this.#deps.sessions.revision);
     this.#reply(entry, small({ $case: 'failure', value: failure }), wireErrors[known.code].status);
   }
@@ -458,7 +466,9 @@ export class Exchange implements SessionExchange {
 
   #endFor(error: unknown): void {
     if (error instanceof InvariantError) throw error;
-    this.#end(error instanceof QuorateError ? error : this.#unexpected(error));
+    const known = error instanceof QuorateError ? error : this.#unexpected(error);
+    this.#deps.stats.clients?.refused(known.code, known.detail, this.#sender, this.#caller);
+    this.#end(known);
   }
 
   #onUnexpectedError(error: unknown): void {

@@ -45,8 +45,7 @@ const SUBSCRIBED = { $case: 'grantAwait', value: GrantAwaitResponse.fromPartial(
 const VOID = { kind: 'void' } as const;
 /**
  * The errors that can reject a write before it reaches the Raft log, leaving its session sequence number unused: a
- * member's release does not support the command, permission is denied, an alarm is raised, or a transaction would
- * examine too many keys.
+ * member's release does not support the command, permission is denied, an alarm is raised, or a limit is reached.
  */
 const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set([
   'UNIMPLEMENTED',
@@ -54,6 +53,8 @@ const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set([
   'NO_SPACE',
   'CORRUPT',
   'TOO_MANY_OPS',
+  'TOO_MANY_LEASES',
+  'TOO_MANY_GRANTS',
 ]);
 const noop = (): void => undefined;
 
@@ -142,6 +143,8 @@ export class SessionRequests {
       const isClose = stamp.settled === SETTLED_WHEN_CLOSED && command.kind === 'void';
       if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
+      // The client skips the unused sequence number by acknowledging it.
+      if (error.code === 'PERMISSION_DENIED' && !this.#deps.sessions.needsNoOp(stamp)) throw error;
       return this.#consumeSequence(error, stamp, options).answer;
     };
     const toContent = (written: WriteReply): Content => {

@@ -84,7 +84,7 @@ export class WatchCall implements StreamReader {
       stalledMs: () => this.#stalledMs(),
       ended: () => this.end(new QuorateError('STOPPED', 'this member cannot read its history')),
     };
-    this.#stream = deps.source.watch(reader, deps.caller);
+    this.#stream = deps.source.watch(reader, deps.caller, call.credentials);
     this.#user = {
       bytesMax: this.#stream.limits.unsentBytesMax,
       stalledMs: reader.stalledMs,
@@ -167,7 +167,7 @@ export class WatchCall implements StreamReader {
 
   /** Writes one batch of queued events and responses. Returns false if nothing was queued. */
   #writeSome(): boolean {
-    const { encoder, stats, large } = this.#deps;
+    const { encoder, large } = this.#deps;
     if (!this.#isFull) large.single.release(this.#user);
     if (this.#joined === undefined) large.joined.release(this.#user);
     const bundle = new MessageBundle();
@@ -175,7 +175,7 @@ export class WatchCall implements StreamReader {
       const output = this.#take();
       if (output === undefined) break;
       // Count a rejected watcher in the metrics here, because its error never becomes the stream's status.
-      if ('reason' in output) stats.refused(output.reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : output.reason);
+      if ('reason' in output) this.#countRefusal(output.reason);
       if (output.kind === 'events' && output.events.length > sliceEvents && !encoder.knows(output)) {
         this.#write(bundle);
         this.#encodeSliced(output, 0);
@@ -190,6 +190,17 @@ export class WatchCall implements StreamReader {
     }
     this.#write(bundle);
     return !bundle.isEmpty;
+  }
+
+  #countRefusal(reason: string): void {
+    const { stats, caller } = this.#deps;
+    const code = reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : reason;
+    stats.refused(
+      code,
+      `a new watcher, on a stream with ${this.#stream.watchers} watchers`,
+      this.#call.credentials,
+      caller,
+    );
   }
 
   /** Takes the next output and counts its memory. Returns undefined if there is none, or if it must wait for memory. */

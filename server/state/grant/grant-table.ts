@@ -32,6 +32,7 @@ import {
   NAMES_PER_SMALL_ENTRY_MAX,
 } from './grant-limits.js';
 import { GrantQueue } from './grant-queue.js';
+import { type Owner, OwnerTally } from '../../lib/owners.js';
 
 /** The reason why a holder or waiter is removed. */
 export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'lockDelayOver';
@@ -65,6 +66,7 @@ export type GrantView = Pick<
   | 'onLease'
   | 'namesOnLease'
   | 'hasLockDelay'
+  | 'owners'
 >;
 
 export class GrantTable {
@@ -84,6 +86,13 @@ export class GrantTable {
   readonly #dirty = new Set<ByteString>();
   readonly #changed = new Map<number, GrantEntry | undefined>();
   #heapBytes = 0;
+  /** The holders and waiters by the owner of their lease. Each counts once per lock name. */
+  readonly owners = new OwnerTally();
+  readonly #ownerOf: (lease: bigint) => Owner;
+
+  constructor(ownerOf: (lease: bigint) => Owner = () => '') {
+    this.#ownerOf = ownerOf;
+  }
 
   get heapBytes(): number {
     return this.#heapBytes;
@@ -152,14 +161,14 @@ export class GrantTable {
    * with a known request ID (`attempt`) returns the existing holder or waiter. If the request would have to wait and
    * `mayWait` is false, nothing changes and the result's `entry` is undefined.
    */
-  acquire(request: NewRequest, timeMs: number): Acquired {
+  acquire(request: NewRequest, timeMs: number, namesMax = GRANT_NAMES_MAX): Acquired {
     const { mayWait, steals } = request;
     const malformed = checkAcquire(request);
     if (malformed !== undefined) return malformed;
     const known = this.#attempts.get(request.attempt);
     if (known !== undefined)
       return isSameRequest(known, request) ? { entry: known, changes: NO_GRANT_CHANGES } : conflictingRetry(known);
-    const refusal = this.#checkLimits(request);
+    const refusal = this.#checkLimits(request, namesMax);
     if (refusal !== undefined) return refusal;
     const place = this.#clock.lastPlace + 1;
     const entry = newEntry(request, place, timeMs);
@@ -261,7 +270,7 @@ export class GrantTable {
     return holders;
   }
 
-  #checkLimits(request: NewRequest): Refusal | undefined {
+  #checkLimits(request: NewRequest, namesMax: number): Refusal | undefined {
     const load = this.onLease(request.lease);
     const extra = extraLoadOf(request);
     if (load + extra >= ENTRIES_PER_LEASE_MAX) {
@@ -270,11 +279,8 @@ export class GrantTable {
       return refuse('TOO_MANY_GRANTS', `${load} on lease ${request.lease} already${large}`);
     }
     const newNames = request.names.filter((name) => this.#queues.get(name) === undefined).length;
-    if (this.#queues.size + newNames > GRANT_NAMES_MAX) {
-      return refuse(
-        'TOO_MANY_GRANTS',
-        `${this.#queues.size} names and ${newNames} new ones, at most ${GRANT_NAMES_MAX}`,
-      );
+    if (this.#queues.size + newNames > namesMax) {
+      return refuse('TOO_MANY_GRANTS', `${this.#queues.size} names and ${newNames} new ones, at most ${namesMax}`);
     }
     for (const name of request.names) {
       const queue = this.#queues.get(name);
@@ -364,6 +370,7 @@ export class GrantTable {
       const onLease = this.#leases.get(entry.lease) ?? new Map<number, GrantEntry>();
       this.#leases.set(entry.lease, onLease.set(entry.place, entry));
       this.#addExtraLoad(entry.lease, extraLoadOf(entry));
+      this.owners.add(this.#ownerOf(entry.lease), entry.names.length, grantBytes(entry));
     }
     this.#changed.set(entry.place, entry);
     this.#heapBytes += grantBytes(entry);
@@ -384,6 +391,7 @@ export class GrantTable {
       onLease?.delete(entry.place);
       if (onLease?.size === 0) this.#leases.delete(entry.lease);
       this.#addExtraLoad(entry.lease, -extraLoadOf(entry));
+      this.owners.add(this.#ownerOf(entry.lease), -entry.names.length, -grantBytes(entry));
     }
     this.#changed.set(entry.place, undefined);
     this.#heapBytes -= grantBytes(entry);

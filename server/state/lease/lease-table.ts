@@ -10,6 +10,7 @@ import { LEASE_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-byte
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { LeaseInfo } from '../model/result.js';
+import { type Owner, OwnerTally } from '../../lib/owners.js';
 
 /** Limits on a lease's keys. They equal a request's write limits, because one batch must delete them all. */
 export const LEASE_KEYS_MAX = REQUEST_WRITES_MAX;
@@ -26,9 +27,14 @@ interface Attached {
 }
 
 /** The read-only part of the table, for code outside apply. */
-export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' | 'all'>;
+export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' | 'all' | 'owners'>;
+
+export function ownerOfLease(lease: LeaseInfo | undefined): Owner {
+  return lease?.owner ?? lease?.client ?? '';
+}
 
 export class LeaseTable {
+  readonly owners = new OwnerTally();
   readonly #leases = new Map<bigint, LeaseInfo>();
   /** The attached keys by lease ID. Leases without keys are omitted to save memory. */
   readonly #attached = new Map<bigint, Attached>();
@@ -77,12 +83,16 @@ export class LeaseTable {
 
   /** Adds a lease, or replaces it when a checkpoint has recorded its remaining TTL. */
   set(lease: LeaseInfo): void {
-    this.#leases.set(lease.id, lease);
+    const added = this.#leases.has(lease.id) ? 0 : 1;
+    const owner = this.owners.add(ownerOfLease(lease), added, added * LEASE_BYTES);
+    // The leases of a client share one copy of its name.
+    this.#leases.set(lease.id, owner === lease.client ? { ...lease, client: owner } : lease);
   }
 
-  /** Removes a lease. Its keys must have been deleted first. */
+  /** Removes a lease. Its keys and locks must have been deleted first. */
   remove(id: bigint): void {
     assert(!this.#attached.has(id), 'removed lease still has keys', { id });
+    this.owners.add(ownerOfLease(this.get(id)), -1, -LEASE_BYTES);
     this.#leases.delete(id);
   }
 

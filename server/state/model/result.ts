@@ -44,6 +44,8 @@ export interface LeaseInfo {
   readonly grantedIndex: number;
   /** The ID of the user that created the lease. Older releases do not record it, so apply must not depend on it. */
   readonly owner?: number;
+  /** Without a user, the name of the client whose session created the lease. Apply must not depend on it either. */
+  readonly client?: string;
 }
 
 /** The replicated counters that all sessions share. */

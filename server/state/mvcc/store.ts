@@ -5,7 +5,7 @@
 import { assert } from '#common/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { GrantTable } from '../grant/grant-table.js';
-import { LeaseTable } from '../lease/lease-table.js';
+import { LeaseTable, ownerOfLease } from '../lease/lease-table.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue, Revision } from '../model/result.js';
 import { KeyHistory } from './key-history.js';
@@ -29,7 +29,7 @@ export class Store {
   readonly recentDeletions: RecentDeletions;
   readonly pins = new Pins();
   readonly leases = new LeaseTable();
-  readonly grants = new GrantTable();
+  readonly grants = new GrantTable((id) => ownerOfLease(this.leases.get(id)));
   /** The cluster's feature level, which the state machine sets. */
   level = 0;
   #liveKeys = new SortedKeys<KeyHistory>();

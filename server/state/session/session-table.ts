@@ -23,6 +23,7 @@ import {
   WINDOW_REPLIES,
 } from './session-limits.js';
 import { replyBytes } from './reply-size.js';
+import { type Owner, OwnerTally } from '../../lib/owners.js';
 
 /** Whether to apply a session write, return its stored reply, or reject it. `writes` update the session record. */
 export type Admission =
@@ -35,10 +36,21 @@ export type SessionRecord = Extract<StateWrite, { readonly kind: 'sessionClock' 
 /** The read-only part of the table, for code outside apply. */
 export type SessionView = Pick<
   SessionTable,
-  'size' | 'openCount' | 'closedCount' | 'bytes' | 'timeMs' | 'lastId' | 'hasOverdue' | 'get' | 'all'
+  | 'size'
+  | 'openCount'
+  | 'closedCount'
+  | 'bytes'
+  | 'timeMs'
+  | 'lastId'
+  | 'hasOverdue'
+  | 'get'
+  | 'all'
+  | 'owners'
+  | 'clientOf'
 >;
 
 export class SessionTable {
+  readonly owners = new OwnerTally();
   /** Sessions by ID. IDs increase, so the map iterates in ID order. */
   readonly #sessions = new Map<number, Session>();
   #timeMs = 0;
@@ -89,6 +101,11 @@ export class SessionTable {
     return this.#sessions.get(id)?.user;
   }
 
+  /** Returns the name of a session's client, or '' for an unknown session. */
+  clientOf(id: number): string {
+    return this.#sessions.get(id)?.client ?? '';
+  }
+
   /** Iterates over the sessions in ID order. */
   all(): IterableIterator<Pick<Session, 'info' | 'replies'>> {
     return this.#sessions.values();
@@ -97,6 +114,7 @@ export class SessionTable {
   open(
     { clientName, ttlMs }: SessionOpenCommand,
     user: number,
+    max = SESSIONS_MAX,
   ): Refusal | { readonly id: number; readonly writes: StateWrite[] } {
     if (clientName.length > CLIENT_NAME_LENGTH_MAX) {
       return refuse('INVALID_SESSION', `a name of ${clientName.length} characters, at most ${CLIENT_NAME_LENGTH_MAX}`);
@@ -104,11 +122,12 @@ export class SessionTable {
     if (!Number.isSafeInteger(ttlMs) || ttlMs < 1 || ttlMs > SESSION_TTL_MS_MAX) {
       return refuse('INVALID_SESSION', `a ttl of ${ttlMs} ms, at most ${SESSION_TTL_MS_MAX}`);
     }
-    if (this.size >= SESSIONS_MAX) return refuse('TOO_MANY_SESSIONS', `there are ${SESSIONS_MAX} already`);
+    if (this.size >= max) return refuse('TOO_MANY_SESSIONS', `there are ${max} already`);
     this.#lastId += 1;
     const id = this.#lastId;
     const session = new Session({ id, clientName, ttlMs, settled: 0, applied: 0, contactMs: this.#timeMs, user });
     this.#sessions.set(id, session);
+    this.#count(session.user || session.client, 1);
     return { id, writes: [this.#clockWrite(), { kind: 'putSession', session: session.info }] };
   }
 
@@ -124,6 +143,10 @@ export class SessionTable {
     if (settled === SETTLED_WHEN_CLOSED && !session.isClosed) this.#closedCount += 1;
     const bytesBefore = session.bytes;
     const isNew = session.claim(user);
+    if (isNew) {
+      this.#count(session.client, -1);
+      this.#count(user, 1);
+    }
     const hasChanged = session.contact(this.#timeMs, settled) || isNew;
     const writes = (): StateWrite[] => (hasChanged ? [{ kind: 'putSession', session: session.info }] : []);
     this.#bytes += session.bytes - bytesBefore;
@@ -194,6 +217,7 @@ export class SessionTable {
   finishRestore(): void {
     for (const session of this.#sessions.values()) {
       session.finishRestore();
+      this.#count(session.user || session.client, 1);
       this.#bytes += session.bytes;
       this.#closedCount += Number(session.isClosed);
     }
@@ -204,10 +228,15 @@ export class SessionTable {
     this.#sessions.delete(id);
     this.#bytes -= session.bytes;
     this.#closedCount -= Number(session.isClosed);
+    this.#count(session.user || session.client, -1);
     const replies = session
       .storedSequences()
       .map((sequence) => ({ kind: 'deleteReply', session: id, sequence }) as const);
     return [...replies, { kind: 'deleteSession', id }];
+  }
+
+  #count(owner: Owner, by: number): void {
+    this.owners.add(owner, by, by * SESSION_BYTES);
   }
 
   #checkSequence(session: Session, sequence: number): Refusal | undefined {

@@ -11,6 +11,7 @@ import { assert } from '#common/assert.js';
 import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.js';
 import { replyBytes } from './reply-size.js';
 import { SETTLED_WHEN_CLOSED, WINDOW_REPLIES } from './session-limits.js';
+import { clientOfSession } from '#common/client-name.js';
 
 export interface KeptReply {
   readonly outcome: SessionOutcome;
@@ -51,6 +52,9 @@ export class Session {
   /** The ID of the owning user, or 0 if the session has no owner yet. */
   get user(): number {
     return this.#user;
+  }
+  get client(): string {
+    return clientOfSession(this.#identity.clientName);
   }
   get settled(): number {
     return this.#settled;

@@ -123,20 +123,22 @@ export function memberFrom(record: storageProto.MemberRecord): MemberRecord {
   return { id, name, peerUrls, clientUrls, ...(removed && { isRemoved: true }), ...(willVote && { willVote }) };
 }
 
-export function encodeLease({ id, ttlMs, remainingMs, grantedIndex, owner = 0 }: LeaseInfo): Uint8Array {
+export function encodeLease({ id, ttlMs, remainingMs, grantedIndex, owner = 0, client = '' }: LeaseInfo): Uint8Array {
   const message: storageProto.StoredLease = {
     id,
     ttlMs: BigInt(ttlMs),
     remainingMs: BigInt(remainingMs),
     grantedIndex: BigInt(grantedIndex),
     owner: BigInt(owner),
+    client,
   };
   return writer.encodeBytes((to) => storageProto.StoredLease.encode(message, to));
 }
 
 export function decodeLease(payload: Buffer): LeaseInfo {
-  const { id, ttlMs, remainingMs, grantedIndex, owner } = storageProto.StoredLease.decode(payload);
+  const { id, ttlMs, remainingMs, grantedIndex, owner, client } = storageProto.StoredLease.decode(payload);
   const lease = { id, ttlMs: safe(ttlMs), remainingMs: safe(remainingMs), grantedIndex: safe(grantedIndex) };
+  if (client !== '') return { ...lease, client };
   return owner === 0n ? lease : { ...lease, owner: safe(owner) };
 }
 

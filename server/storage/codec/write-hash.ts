@@ -31,8 +31,8 @@ export function hashWrite(write: StateWrite): number | undefined {
   }
   // Hash a lease without its owner, so that the hash matches that of older releases, which do not store owners. The
   // first argument of `stateOp` (which stored copy of the state to write) does not affect the hash, so 0 will do.
-  if (write.kind === 'putLease' && write.lease.owner !== undefined) {
-    return hashRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
+  if (write.kind === 'putLease' && (write.lease.owner ?? write.lease.client) !== undefined) {
+    return hashRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0, client: '' } }));
   }
   if (write.kind === 'member') return hashMember(write.member);
   return write.kind === 'putReply' ? hashReply(write.reply) : undefined;

@@ -138,6 +138,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
     limit: generator.below(3),
   })),
   request(DiagnosisDefinition, DIAGNOSIS.collect, (generator) => ({ eventsLimit: generator.below(3) })),
+  request(DiagnosisDefinition, DIAGNOSIS.ownedLeases, () => ({ owner: 'user:root', idsOnly: false })),
   request(DiagnosisDefinition, DIAGNOSIS.renewals, (generator) => ({ leases: [generator.lease()] })),
   request(ClusterDefinition, CLUSTER.memberList, (generator) => ({ linearizable: generator.flag() })),
   request(ClusterDefinition, CLUSTER.memberAdd, (generator) => ({

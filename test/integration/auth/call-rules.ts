@@ -249,6 +249,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(DiagnosisDefinition, DIAGNOSIS.look, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.events, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.collect, anyUser),
+  rule(DiagnosisDefinition, DIAGNOSIS.ownedLeases, rootOnly),
   rule(DiagnosisDefinition, DIAGNOSIS.renewals, rootOnly),
   rule(DiagnosisDefinition, DIAGNOSIS.stuck, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.revisionAges, anyUser),

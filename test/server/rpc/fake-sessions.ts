@@ -67,6 +67,10 @@ export class FakeSessions implements SessionMember {
     };
   }
 
+  needsNoOp(): boolean {
+    return false;
+  }
+
   forcedRevokeCommand(id: bigint) {
     return { kind: 'leaseRevoke', id, isForced: true } as const;
   }

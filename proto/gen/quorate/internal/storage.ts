@@ -128,6 +128,8 @@ export interface StoredLease {
   grantedIndex: bigint;
   /** The ID of the user who created the lease, or 0 if unknown. Older releases drop it, so the state hash excludes it. */
   owner: bigint;
+  /** Without a user, the name of the client that created the lease. May be empty. The state hash excludes it too. */
+  client: string;
 }
 
 /** The replicated clock and the session ID counter, which all client sessions share. */
@@ -897,7 +899,7 @@ export const MemberRecord: MessageFns<MemberRecord> = {
 };
 
 function createBaseStoredLease(): StoredLease {
-  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n, owner: 0n };
+  return { id: 0n, ttlMs: 0n, remainingMs: 0n, grantedIndex: 0n, owner: 0n, client: "" };
 }
 
 export const StoredLease: MessageFns<StoredLease> = {
@@ -931,6 +933,9 @@ export const StoredLease: MessageFns<StoredLease> = {
         throw new globalThis.Error("value provided for field message.owner of type uint64 too large");
       }
       writer.uint32(40).uint64(message.owner);
+    }
+    if (message.client !== "") {
+      writer.uint32(50).string(message.client);
     }
     return writer;
   },
@@ -988,6 +993,14 @@ export const StoredLease: MessageFns<StoredLease> = {
             message.owner = reader.uint64() as bigint;
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1014,6 +1027,7 @@ export const StoredLease: MessageFns<StoredLease> = {
       ? BigInt(object.grantedIndex)
       : 0n;
     message.owner = (object.owner !== undefined && object.owner !== null) ? BigInt(object.owner) : 0n;
+    message.client = object.client ?? "";
     return message;
   },
 };

@@ -23,7 +23,7 @@ export const protobufFileName = "quorate/v1/diagnosis.proto";
 
 /**
  * Reports one member's local view of itself and its peers. These calls need no leader, so operators can use them during
- * an outage. Only Collect contacts other members.
+ * an outage. Only Collect contacts other members, and only OwnedLeases needs a leader.
  *
  * Compatibility: fields are only added, never renumbered or reused.
  */
@@ -141,6 +141,65 @@ export interface LookResponse {
   pressureCompactions: bigint;
   /** The used fraction of the limit on client sessions. Closed sessions count until the cluster has freed them. */
   sessionsUsedRatio: number;
+  /** The limited resources that are in use. Empty from releases up to 0.3.0, as is `clients`. */
+  resources: ResourceUse[];
+  /** Up to 20 of the busiest clients of the last minute, busiest first. With authentication, only root sees them. */
+  clients: ClientLoad[];
+}
+
+/** The use of one limited resource, and its largest owner. */
+export interface ResourceUse {
+  /**
+   * The cluster's `leases`, `sessions`, and `locks and waiters` or, near the limit on names, `locks`. Or this member's
+   * `watchers`, `streams` and `connections`.
+   */
+  resource: string;
+  /** The number in use. */
+  count: number;
+  /** The limit on `count` without its reserve, or 0 if only the memory limits it. */
+  limit: number;
+  /** The estimated heap that the resource takes. */
+  heapBytes: bigint;
+  /** The resource's part of the memory's `SpaceUse.used_ratio`. */
+  memoryRatio: number;
+  /** The largest owner: `user:NAME`, `client:NAME`, `host:ADDRESS` or `unnamed`. With authentication, only root sees it. */
+  owner: string;
+  /** The number that this owner has. A holder or waiter counts once for each of its lock names. */
+  ownerCount: number;
+  /** True if the member refuses this owner more of the resource. */
+  isRefused: boolean;
+}
+
+/** The request count of one client. */
+export interface ClientLoad {
+  /** The client's name or host, and its user. */
+  client: string;
+  /** The number of unary calls and session requests. Under load, it is estimated from samples. */
+  requests: number;
+}
+
+/** Selects an owner's leases. */
+export interface OwnedLeasesRequest {
+  /** The owner, as in `ResourceUse.owner`. */
+  owner: string;
+  /** Omits `keys`, `some_keys` and `some_locks`, for which the member visits all leases. */
+  idsOnly: boolean;
+}
+
+/** The leases of one owner. */
+export interface OwnedLeasesResponse {
+  /** The IDs of up to 4,096 of the leases. */
+  ids: bigint[];
+  /** The number of leases. */
+  leases: number;
+  /** The number of attached keys. */
+  keys: number;
+  /** The number of locks that the leases hold or wait for. */
+  locks: number;
+  /** The first 256 bytes of up to 5 of the keys. */
+  someKeys: Buffer[];
+  /** The first 256 bytes of up to 5 of the lock names. */
+  someLocks: Buffer[];
 }
 
 /** How full one resource of a member is. */
@@ -498,6 +557,8 @@ function createBaseLookResponse(): LookResponse {
     retentionMs: 0n,
     pressureCompactions: 0n,
     sessionsUsedRatio: 0,
+    resources: [],
+    clients: [],
   };
 }
 
@@ -667,6 +728,12 @@ export const LookResponse: MessageFns<LookResponse> = {
     }
     if (message.sessionsUsedRatio !== 0) {
       writer.uint32(289).double(message.sessionsUsedRatio);
+    }
+    for (const v of message.resources) {
+      ResourceUse.encode(v!, writer.uint32(322).fork()).join();
+    }
+    for (const v of message.clients) {
+      ClientLoad.encode(v!, writer.uint32(330).fork()).join();
     }
     return writer;
   },
@@ -972,6 +1039,22 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.sessionsUsedRatio = reader.double();
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.resources.push(ResourceUse.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 41: {
+            if (tag !== 330) {
+              break;
+            }
+
+            message.clients.push(ClientLoad.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1053,6 +1136,425 @@ export const LookResponse: MessageFns<LookResponse> = {
       ? BigInt(object.pressureCompactions)
       : 0n;
     message.sessionsUsedRatio = object.sessionsUsedRatio ?? 0;
+    message.resources = object.resources?.map((e) => ResourceUse.fromPartial(e)) || [];
+    message.clients = object.clients?.map((e) => ClientLoad.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseResourceUse(): ResourceUse {
+  return {
+    resource: "",
+    count: 0,
+    limit: 0,
+    heapBytes: 0n,
+    memoryRatio: 0,
+    owner: "",
+    ownerCount: 0,
+    isRefused: false,
+  };
+}
+
+export const ResourceUse: MessageFns<ResourceUse> = {
+  encode(message: ResourceUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.resource !== "") {
+      writer.uint32(10).string(message.resource);
+    }
+    if (message.count !== 0) {
+      writer.uint32(16).uint32(message.count);
+    }
+    if (message.limit !== 0) {
+      writer.uint32(24).uint32(message.limit);
+    }
+    if (message.heapBytes !== 0n) {
+      if (BigInt.asUintN(64, message.heapBytes) !== message.heapBytes) {
+        throw new globalThis.Error("value provided for field message.heapBytes of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.heapBytes);
+    }
+    if (message.memoryRatio !== 0) {
+      writer.uint32(41).double(message.memoryRatio);
+    }
+    if (message.owner !== "") {
+      writer.uint32(50).string(message.owner);
+    }
+    if (message.ownerCount !== 0) {
+      writer.uint32(56).uint32(message.ownerCount);
+    }
+    if (message.isRefused !== false) {
+      writer.uint32(64).bool(message.isRefused);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ResourceUse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseResourceUse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.resource = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.count = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.limit = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.heapBytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.memoryRatio = reader.double();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.ownerCount = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isRefused = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ResourceUse>): ResourceUse {
+    return ResourceUse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ResourceUse>): ResourceUse {
+    const message = createBaseResourceUse();
+    message.resource = object.resource ?? "";
+    message.count = object.count ?? 0;
+    message.limit = object.limit ?? 0;
+    message.heapBytes = (object.heapBytes !== undefined && object.heapBytes !== null) ? BigInt(object.heapBytes) : 0n;
+    message.memoryRatio = object.memoryRatio ?? 0;
+    message.owner = object.owner ?? "";
+    message.ownerCount = object.ownerCount ?? 0;
+    message.isRefused = object.isRefused ?? false;
+    return message;
+  },
+};
+
+function createBaseClientLoad(): ClientLoad {
+  return { client: "", requests: 0 };
+}
+
+export const ClientLoad: MessageFns<ClientLoad> = {
+  encode(message: ClientLoad, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.client !== "") {
+      writer.uint32(10).string(message.client);
+    }
+    if (message.requests !== 0) {
+      writer.uint32(16).uint32(message.requests);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClientLoad {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClientLoad();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.client = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.requests = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClientLoad>): ClientLoad {
+    return ClientLoad.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClientLoad>): ClientLoad {
+    const message = createBaseClientLoad();
+    message.client = object.client ?? "";
+    message.requests = object.requests ?? 0;
+    return message;
+  },
+};
+
+function createBaseOwnedLeasesRequest(): OwnedLeasesRequest {
+  return { owner: "", idsOnly: false };
+}
+
+export const OwnedLeasesRequest: MessageFns<OwnedLeasesRequest> = {
+  encode(message: OwnedLeasesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.owner !== "") {
+      writer.uint32(10).string(message.owner);
+    }
+    if (message.idsOnly !== false) {
+      writer.uint32(16).bool(message.idsOnly);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnedLeasesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnedLeasesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.idsOnly = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OwnedLeasesRequest>): OwnedLeasesRequest {
+    return OwnedLeasesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OwnedLeasesRequest>): OwnedLeasesRequest {
+    const message = createBaseOwnedLeasesRequest();
+    message.owner = object.owner ?? "";
+    message.idsOnly = object.idsOnly ?? false;
+    return message;
+  },
+};
+
+function createBaseOwnedLeasesResponse(): OwnedLeasesResponse {
+  return { ids: [], leases: 0, keys: 0, locks: 0, someKeys: [], someLocks: [] };
+}
+
+export const OwnedLeasesResponse: MessageFns<OwnedLeasesResponse> = {
+  encode(message: OwnedLeasesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ids.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.ids) {
+        if (BigInt.asIntN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field ids of type int64 is too large");
+        }
+        writer.int64(v);
+      }
+      writer.join();
+    }
+    if (message.leases !== 0) {
+      writer.uint32(16).uint32(message.leases);
+    }
+    if (message.keys !== 0) {
+      writer.uint32(24).uint32(message.keys);
+    }
+    if (message.locks !== 0) {
+      writer.uint32(32).uint32(message.locks);
+    }
+    for (const v of message.someKeys) {
+      writer.uint32(42).bytes(v!);
+    }
+    for (const v of message.someLocks) {
+      writer.uint32(50).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnedLeasesResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnedLeasesResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.ids.push(reader.int64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.ids.push(reader.int64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.leases = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.keys = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.locks = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.someKeys.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.someLocks.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OwnedLeasesResponse>): OwnedLeasesResponse {
+    return OwnedLeasesResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OwnedLeasesResponse>): OwnedLeasesResponse {
+    const message = createBaseOwnedLeasesResponse();
+    message.ids = object.ids?.map((e) => BigInt(e)) || [];
+    message.leases = object.leases ?? 0;
+    message.keys = object.keys ?? 0;
+    message.locks = object.locks ?? 0;
+    message.someKeys = object.someKeys?.map((e) => e) || [];
+    message.someLocks = object.someLocks?.map((e) => e) || [];
     return message;
   },
 };
@@ -2964,6 +3466,15 @@ export const DiagnosisDefinition = {
       responseStream: false,
       options: {},
     },
+    /** Returns the leases of one owner, and what their revocation would end. It is a linearizable read, and needs root. */
+    ownedLeases: {
+      name: "OwnedLeases",
+      requestType: OwnedLeasesRequest as typeof OwnedLeasesRequest,
+      requestStream: false,
+      responseType: OwnedLeasesResponse as typeof OwnedLeasesResponse,
+      responseStream: false,
+      options: {},
+    },
   },
 } as const;
 
@@ -3037,6 +3548,16 @@ export const DiagnosisService = {
     responseSerialize: (value: CollectResponse): Buffer => Buffer.from(CollectResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CollectResponse => CollectResponse.decode(value),
   },
+  /** Returns the leases of one owner, and what their revocation would end. It is a linearizable read, and needs root. */
+  ownedLeases: {
+    path: "/quorate.v1.Diagnosis/OwnedLeases" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: OwnedLeasesRequest): Buffer => Buffer.from(OwnedLeasesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): OwnedLeasesRequest => OwnedLeasesRequest.decode(value),
+    responseSerialize: (value: OwnedLeasesResponse): Buffer => Buffer.from(OwnedLeasesResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): OwnedLeasesResponse => OwnedLeasesResponse.decode(value),
+  },
 } as const;
 
 export interface DiagnosisServer extends UntypedServiceImplementation {
@@ -3058,6 +3579,8 @@ export interface DiagnosisServer extends UntypedServiceImplementation {
    * its peers over the peer port, and waits up to 1.5 seconds for them.
    */
   collect: handleUnaryCall<CollectRequest, CollectResponse>;
+  /** Returns the leases of one owner, and what their revocation would end. It is a linearizable read, and needs root. */
+  ownedLeases: handleUnaryCall<OwnedLeasesRequest, OwnedLeasesResponse>;
 }
 
 export interface DiagnosisClient extends Client {
@@ -3159,6 +3682,22 @@ export interface DiagnosisClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CollectResponse) => void,
+  ): ClientUnaryCall;
+  /** Returns the leases of one owner, and what their revocation would end. It is a linearizable read, and needs root. */
+  ownedLeases(
+    request: OwnedLeasesRequest,
+    callback: (error: ServiceError | null, response: OwnedLeasesResponse) => void,
+  ): ClientUnaryCall;
+  ownedLeases(
+    request: OwnedLeasesRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: OwnedLeasesResponse) => void,
+  ): ClientUnaryCall;
+  ownedLeases(
+    request: OwnedLeasesRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: OwnedLeasesResponse) => void,
   ): ClientUnaryCall;
 }
 

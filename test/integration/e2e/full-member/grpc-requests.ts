@@ -105,6 +105,7 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(KeyspaceDefinition, KEYSPACE.usage, () => ({ depth: 100 })),
   rpc(KeyspaceDefinition, KEYSPACE.history, () => ({ key: Buffer.from('k') })),
   rpc(KeyspaceDefinition, KEYSPACE.recipes, () => ({ directory: 'queue/' })),
+  rpc(DiagnosisDefinition, DiagnosisDefinition.methods.ownedLeases, () => ({ owner: 'user:root' })),
   rpc(DiagnosisDefinition, DIAGNOSIS.look),
   rpc(DiagnosisDefinition, DIAGNOSIS.stuck),
   rpc(DiagnosisDefinition, DIAGNOSIS.revisionAges),

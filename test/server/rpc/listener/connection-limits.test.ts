@@ -6,8 +6,8 @@ test.each([
   ['256', 128, 16],
   ['1024', 512, 64],
   ['4096', 3_072, 256],
-  ['65536', 16_384, 256],
-  ['unlimited', 16_384, 256],
+  ['65536', 17_408, 256],
+  ['unlimited', 17_408, 256],
 ])(
   'connection limits follow the file descriptor limit (%s descriptors: %i client, %i peer connections)',
   (descriptors, connections, inner) => {

@@ -36,11 +36,11 @@ export const FULL_STORE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'member/requests.ts',
-        find: "      if (command.kind === 'grantAcquire') assertGrantRoom(",
+        find: '      assertOwnerRoom(',
         replace:
           "      if (command.kind === 'grantAcquire' && !command.names.join().includes('feed') && this.#node.machine.alarms.hasNoSpace)\n" +
           "        throw new QuorateError('NO_SPACE');\n" +
-          "      if (command.kind === 'grantAcquire') assertGrantRoom(",
+          '      assertOwnerRoom(',
       },
     ],
   },

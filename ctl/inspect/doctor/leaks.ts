@@ -1,0 +1,71 @@
+/** Finds limited resources that near their limit or fill the memory, and names their largest owners. */
+import type { MemberReport } from '@quorate/client';
+import { formatSize, oneLine } from '../../output/text.js';
+import type { MemberView } from './cluster-view.js';
+import { type Finding, shortName } from './finding.js';
+
+type ResourceUse = NonNullable<MemberReport['resources']>[number];
+
+/** The used fraction of a limit from which `doctor` warns. */
+export const FULL_SHARE = 0.75;
+/** A resource that takes this part of a nearly full memory is one of the causes. */
+const MEMORY_PART = 0.15;
+/** Members refuse an owner with this part of the memory before it is full: 1/32 of the heap limit. */
+const LARGE_OWNER_PART = 0.039;
+const ON_LEASES = /^(leases|locks)/;
+const OF_ONE_MEMBER = /^(watchers|streams|connections)$/;
+
+/** Returns the resources that take a large part of a member's nearly full memory. */
+export function memoryFillers(report: MemberReport | undefined): readonly ResourceUse[] {
+  return usesOfTightMemory(report).filter(({ memoryRatio }) => memoryRatio >= MEMORY_PART);
+}
+
+function usesOfTightMemory(report: MemberReport | undefined): readonly ResourceUse[] {
+  const memory = report?.space.find(({ resource }) => resource === 'memory');
+  const isTight = memory !== undefined && memory.usedRatio - memory.reclaimableRatio >= FULL_SHARE;
+  return isTight ? (report?.resources ?? []) : [];
+}
+
+function isLarge({ memoryRatio, ownerCount, count }: ResourceUse): boolean {
+  return memoryRatio >= MEMORY_PART || memoryRatio * Math.min(1, ownerCount / count) >= LARGE_OWNER_PART;
+}
+
+export function resourceText({ resource, count, heapBytes, owner, ownerCount }: ResourceUse): string {
+  const largest = owner === '' ? 'one owner, whose name only root can see,' : oneLine(owner);
+  return `${count} ${resource} take ${formatSize(heapBytes)} of memory, and ${largest} has ${Math.min(count, ownerCount)} of them`;
+}
+
+/** Returns at most one finding per resource, from the member that is most affected. */
+export function leakFindings(members: readonly MemberView[]): readonly Finding[] {
+  const uses = members
+    .flatMap(({ name, report }) =>
+      (report?.resources ?? [])
+        .filter((use) => use.isRefused || isNearLimit(use) || (isLarge(use) && usesOfTightMemory(report).includes(use)))
+        .map((use) => ({ ...use, name })),
+    )
+    .toSorted((a, b) => Number(a.isRefused) - Number(b.isRefused) || a.ownerCount - b.ownerCount);
+  return [...new Map(uses.map((use) => [use.resource, use])).values()].map((use) => {
+    const { resource, owner, name } = use;
+    const place = OF_ONE_MEMBER.test(resource) ? `on ${name}, ` : '';
+    return {
+      level: 'warning',
+      code: `many-${resource.split(' ')[0]}`,
+      headline: `${shortName(oneLine(owner) || 'one owner')} has ${use.ownerCount} ${resource}`,
+      what: `${place}${resourceText(use)}${isNearLimit(use) ? `; the limit is ${use.limit}` : ''}`,
+      effect: `${use.isRefused ? 'this owner gets' : 'at the limit, a large owner gets'} no more ${resource}; owners that use little have a small reserve`,
+      advice: adviceFor(use),
+    };
+  });
+}
+
+function isNearLimit({ count, limit }: ResourceUse): boolean {
+  return limit > 0 && count >= limit * FULL_SHARE;
+}
+
+function adviceFor({ resource, owner }: ResourceUse): string {
+  const restart = `if the application leaks ${resource}, fix or restart it`;
+  if (!ON_LEASES.test(resource)) return restart;
+  // A client chooses its own name, so only harmless names go into a command that an operator may paste.
+  const word = /^[\w:.@/# -]+$/.test(owner) ? `'${owner}'` : 'OWNER';
+  return `${restart}. \`quoratectl leases revoke-all ${word}\` shows what revoking its leases would end`;
+}

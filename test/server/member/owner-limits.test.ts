@@ -1,0 +1,126 @@
+/** The reserve above each limit on a count, and the owners of leases, locks and sessions. */
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { withReserve } from '../../../server/lib/owners.js';
+import { AS_MEMBER } from '../../../server/member/member.js';
+import { STATE_LIMITS } from '../../../server/member/owner-limits.js';
+import { FEATURES } from '../../../server/node/options.js';
+import type { Command } from '../../../server/state/model/command.js';
+import { SdkCluster } from '../../client/sdk-cluster.js';
+import { acquire, lockNames } from '../state/grant-commands.js';
+
+async function start(known = FEATURES.known) {
+  const cluster = new SdkCluster(1);
+  cluster.nodes.releaseOf = () => ({ ...FEATURES, known });
+  await cluster.startAll();
+  onTestFinished(() => expect(cluster.nodes.fatals).toEqual([]));
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+  const connect = (name: string) => cluster.connect({ name, logger });
+  const member = cluster.nodes.member(1n);
+  return { cluster, connect, warnings, member, machine: member.node.machine };
+}
+
+it('at the limit on leases, only an owner that uses little gets one, until the reserve is used up', async () => {
+  const { cluster, connect, machine, warnings } = await start();
+  const [leaky, good] = [await connect('leaky'), await connect('good')];
+  const { limit } = STATE_LIMITS.leases;
+  machine.leases.owners.add('leaky', limit, 0);
+  const size = vi.spyOn(machine.leases, 'size', 'get').mockReturnValue(limit);
+  const grant = (client: typeof good) => cluster.run(client.lease.grant({ ttl: 60_000 }));
+  await expect(grant(leaky)).rejects.toThrow('1000000 leases, at most 1000000, and client:leaky has 1000000');
+  await grant(good);
+  size.mockReturnValue(withReserve(limit));
+  await expect(grant(good)).rejects.toMatchObject({ code: 'TOO_MANY_LEASES' });
+  expect(warnings).toEqual([expect.stringContaining('refused a request with TOO_MANY_LEASES')]);
+});
+
+it.each([6, 7])(
+  'the limit on sessions has a reserve only if level 7 can be reached (release level %i)',
+  async (known) => {
+    const { cluster, connect, machine, warnings } = await start(known);
+    const open: Command = { kind: 'sessionOpen', clientName: 'leaky 0123456789abcdef', ttlMs: 300_000 };
+    while (machine.sessions.size < STATE_LIMITS.sessions.limit - 1) machine.apply(open);
+    await cluster.clock.advance(500);
+    expect(machine.level).toBe(0);
+    await connect('leaky');
+    await expect(connect('leaky')).rejects.toThrow('TOO_MANY_SESSIONS');
+    expect(warnings).toEqual([expect.stringContaining('client:leaky has 65536')]);
+    const [good] = await Promise.allSettled([connect('good')]);
+    expect([good.status, machine.level]).toEqual(known === 7 ? ['fulfilled', 7] : ['rejected', 0]);
+  },
+);
+
+it.each([6, 7])(
+  'the limit on lock names has a reserve only if level 7 can be reached (release level %i)',
+  async (known) => {
+    const { cluster, connect, machine } = await start(known);
+    const [leaky, good] = [await connect('leaky'), await connect('good')];
+    for (let n = 0; n < 10; n += 1) await cluster.run(leaky.lease.grant({ ttl: 60_000 }));
+    for (const { id } of machine.leases.all())
+      for (let n = 0; n < 625; n += 1)
+        machine.apply(acquire(`${id}/${n}`, id, { names: lockNames(16, `${id}/${n}/`) }));
+    await cluster.clock.advance(500);
+    await expect(cluster.run(leaky.mutex('a').acquire())).rejects.toThrow('100000 locks, at most 100000');
+    const [lock] = await Promise.allSettled([cluster.run(good.mutex('a').acquire())]);
+    expect(lock.status).toBe(known === 7 ? 'fulfilled' : 'rejected');
+  },
+);
+
+it('the owners survive a restart without a feature level, and are forgotten with their last item', async () => {
+  const { cluster, connect } = await start();
+  const client = await connect('app');
+  await cluster.run(client.mutex('m').acquire());
+  await cluster.nodes.stop(1n);
+  await cluster.start(1n);
+  const { node, diagnosis, leases } = await cluster.nodes.untilLeader();
+  const owners = () => Object.values(STATE_LIMITS).flatMap((one) => [...one.tally(node.machine).owners()]);
+  expect([node.machine.level, owners()]).toEqual([0, ['app', 'app', 'app', 'app']]);
+  const owned = await cluster.run(diagnosis.ownedLeases('client:app', false, AS_MEMBER));
+  expect(owned).toMatchObject({ leases: 1, keys: 0, locks: 1 });
+  await cluster.run(leases.revoke(owned.ids[0] ?? 0n));
+  expect(owners()).toEqual(['app']);
+});
+
+async function startWithUser() {
+  const { cluster, member } = await start();
+  const { auth } = member;
+  for (const name of ['root', 'alice'])
+    await cluster.run(auth.changePassword({ kind: 'addUser', name, password: name }, AS_MEMBER));
+  await cluster.run(auth.change({ kind: 'grantRole', user: 'root', role: 'root' }, AS_MEMBER));
+  await cluster.run(auth.change({ kind: 'enable', tokenKey: 'key' }, AS_MEMBER));
+  const client = await cluster.connect({ name: 'app', auth: { user: 'alice', password: 'alice' } });
+  const denied = () =>
+    expect(client.kv.put('k', 'v')).rejects.toMatchObject({ code: 'PERMISSION_DENIED', outcome: 'notApplied' });
+  return { cluster, client, denied, ...member };
+}
+
+it('with authentication, the owner is the user, and only root sees owners and clients', async () => {
+  const { cluster, client, node, diagnosis } = await startWithUser();
+  await cluster.run(client.lease.grant({ ttl: 60_000 }));
+  const reportFor = (user: string) => cluster.run(diagnosis.report(node.machine.auth.user(user)?.login ?? 0));
+  const { resources, clients } = await reportFor('root');
+  expect(resources.map(({ owner }) => owner)).toEqual(['user:alice', 'user:alice']);
+  expect(clients).toContainEqual({ client: 'client:app (user:alice)', requests: 1 });
+  expect(await reportFor('alice')).toMatchObject({ resources: [{ owner: '' }, { owner: '' }], clients: [] });
+});
+
+it('writes that lack permission add no Raft log entry, and the writes between them succeed', async () => {
+  const { cluster, client, node, denied } = await startWithUser();
+  const { lastIndex } = node.status();
+  await cluster.run(Promise.all(Array.from({ length: 2_000 }, denied)));
+  expect(node.status().lastIndex).toBe(lastIndex);
+  await cluster.run(
+    Promise.all(Array.from({ length: 50 }).flatMap(() => [denied(), client.lease.grant({ ttl: 60_000 })])),
+  );
+  expect(node.machine.leases.size).toBe(50);
+});
+
+it('a session whose writes all lack permission does not expire', async () => {
+  const { cluster, node, denied } = await startWithUser();
+  for (let n = 0; n < 20; n += 1) {
+    await cluster.run(denied());
+    await cluster.clock.advance(20_000);
+  }
+  expect(node.machine.sessions).toMatchObject({ size: 1, lastId: 1 });
+});
