@@ -127,5 +127,6 @@ it('the owner of a lease is persisted, but excluded from the hash that members c
   const lease = { id: LEASE, ttlMs: 9_000, remainingMs: 0, grantedIndex: 4 };
   const owned = { ...lease, owner: 12 };
   expect(decodeLease(Buffer.from(encodeLease(owned)))).toEqual(owned);
-  expect(hashWrite({ kind: 'putLease', lease: owned })).toBe(hashRecord(stateOp(3, { kind: 'putLease', lease })));
+  for (const one of [owned, { ...lease, client: 'app' }])
+    expect(hashWrite({ kind: 'putLease', lease: one })).toBe(hashRecord(stateOp(3, { kind: 'putLease', lease })));
 });

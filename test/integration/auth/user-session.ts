@@ -72,7 +72,7 @@ export class UserSession {
       const sent = this.#pending.get(number);
       this.#pending.delete(number);
       if (sent === undefined) continue;
-      // An earlier write was denied and consumes its sequence number only a little later, so retry.
+      // An earlier write was denied and left a gap, which the `settled` of the retry closes.
       if (reply?.$case === 'failure' && reply.value.code === 'SEQUENCE_GAP') this.#write(sent);
       else sent.result = reply?.$case === 'failure' ? resultOfFailure(reply.value) : DONE;
     }

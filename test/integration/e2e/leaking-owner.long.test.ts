@@ -132,5 +132,4 @@ it.each(LEAKS)(
       expect(await ctl('leases', 'revoke-all', owner, '--yes')).toMatch(/revoking (\d+) leases .* revoked \1 leases/);
       expect(await good.kv.get('good/k')).toBeDefined();
     }),
-  300_000,
 );

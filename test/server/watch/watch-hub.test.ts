@@ -339,3 +339,13 @@ describe("the server's memory limits for watches", () => {
     expect(brief(read(stream))).toEqual(['refused tooManyWatchers', 'created 1 @1']);
   });
 });
+
+it('WatchHub keeps a reserve above its limit for owners with few watchers', () => {
+  const hub = new WatchHub({ revision: 1, wake: () => undefined, limits: { watchersMax: 160 } });
+  const watchersOf = (owner: string): number => {
+    const stream = hub.open(silentReader, undefined, owner);
+    for (let n = 0; n < 200; n += 1) stream.create(spec('a'));
+    return stream.watchers;
+  };
+  expect([watchersOf('client:leaky'), watchersOf('client:good')]).toEqual([160, 10]);
+});
