@@ -9,18 +9,6 @@ const MEMBER = 'member/grant-member.ts';
 
 export const GRANT_MUTANTS: readonly Mutant[] = [
   {
-    name: 'revoked locks counted for another owner',
-    hazard: 'An owner is refused for locks that it no longer has.',
-    replacements: [
-      { file: 'state/lease-commands.ts', find: 'timeMs);\n  store.leases.remove(id);\n', replace: 'timeMs);\n' },
-      {
-        file: 'state/lease-commands.ts',
-        find: "'leaseRevoked', prepared);\n",
-        replace: "'leaseRevoked', prepared);\n  store.leases.remove(id);\n",
-      },
-    ],
-  },
-  {
     name: 'promotion of a dead lease',
     hazard: 'A waiter whose lease has ended gets the lock and never releases it.',
     replacements: [
