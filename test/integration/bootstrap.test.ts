@@ -209,8 +209,9 @@ describe('three initial members', () => {
     for (const name of ['b', 'c']) await expectRemoved(name);
     await start('b', undefined, FORCE);
     await stop('b');
-    await using client = await connect(await start('b'), { timeout: 30_000 });
+    const client = await connect(await start('b'), { timeout: 30_000 });
     expect((await client.kv.get('k'))?.text()).toBe('kept');
+    await client.close();
     const third = await clusterIdAt('b');
     expect([successionOf(second, first), successionOf(third, first)]).toEqual(['forced', 'forced']);
     expect(third).not.toBe(second);

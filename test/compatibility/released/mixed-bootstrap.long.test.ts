@@ -28,9 +28,10 @@ it.runIf(needsHistory()).each([0, 1, 2])(
           await member.stop();
         });
         await untilServing(member, spec.endpoint);
-        await using client = await connect(spec.endpoint, { timeout: 60_000, connectTimeout: 60_000 });
+        const client = await connect(spec.endpoint, { timeout: 60_000, connectTimeout: 60_000 });
         await client.kv.put(spec.name, 'v');
         ids.add((await client.admin.maintenance.status()).header.clusterId);
+        await client.close();
         return member;
       });
       await Promise.all((await Promise.all(members)).map((member) => member.stop()));
