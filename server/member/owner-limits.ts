@@ -86,7 +86,7 @@ function assertRoom(node: RaftNode, limited: StateLimit, owner: Owner): void {
   const own = limited.tally(machine).of(owner);
   const count = limited.count(machine);
   const max = limitFor(own.count, limited.limit);
-  if (count < max && !node.isHeapReserved(own)) return;
+  if (count < max && node.admission?.isHeapReserved(own) !== true) return;
   const owned = `${labelOf(machine, owner)} has ${own.count}`;
   if (count >= max) throw new QuorateError(limited.code, `${count} ${limited.resource}, at most ${max}, and ${owned}`);
   const reason = 'the rest of the memory is reserved for owners that use little';

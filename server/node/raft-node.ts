@@ -45,7 +45,6 @@ import { Snapshots } from './persist/snapshots.js';
 import { Scheduler, type Ticked, Ticker } from './loop-timing.js';
 import type { ReadWaiter } from './read/revision-waits.js';
 import { type Leadership, StatusNotifier } from './status-notifier.js';
-import type { Usage } from '../lib/owners.js';
 
 export class RaftNode implements PeerReceiver {
   readonly #deps: NodeDeps;
@@ -61,7 +60,7 @@ export class RaftNode implements PeerReceiver {
   readonly quorumClock: QuorumClock;
   readonly #level: ClusterLevel;
   readonly #router: ProposalRouter;
-  readonly #admission: WriteAdmission | undefined;
+  readonly admission: WriteAdmission | undefined;
   readonly #snapshots: Snapshots;
   readonly #fatal = createDeferred<Fatal>();
   readonly #listeners: { readonly applied: (events: readonly Event[]) => void; readonly reloaded: () => void }[] = [];
@@ -117,9 +116,9 @@ export class RaftNode implements PeerReceiver {
     // timeout, a distant leader's response would always arrive too late.
     this.#reads = new Reads(this.#raft, options.electionMs);
     this.#level = new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger });
-    this.#admission = heap && new WriteAdmission({ raft: this.#raft, transport, heap, state });
+    this.admission = heap && new WriteAdmission({ raft: this.#raft, transport, heap, state });
     this.#router = new ProposalRouter({
-      admission: this.#admission,
+      admission: this.admission,
       raft: this.#raft,
       proposals: this.#proposals,
       transport,
@@ -169,10 +168,6 @@ export class RaftNode implements PeerReceiver {
   /** A read-only view of the Raft core. Cheaper than `status()`, for frequent callers. */
   get core(): CoreView {
     return this.#raft;
-  }
-  /** Whether the rest of some member's heap is reserved for owners that use less than `own`. */
-  isHeapReserved(own: Usage): boolean {
-    return this.#admission?.isHeapReserved(own) === true;
   }
   get isDeletingMany(): boolean {
     return this.#applier.isDeletingMany;
@@ -328,7 +323,7 @@ export class RaftNode implements PeerReceiver {
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
-      if (message.kind === 'heapReport') return this.#admission?.receive(from, message, this.#deps.clock.now());
+      if (message.kind === 'heapReport') return this.admission?.receive(from, message, this.#deps.clock.now());
       // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
       // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
@@ -485,7 +480,7 @@ export class RaftNode implements PeerReceiver {
     this.health.tick(ticks, now, lateMs);
     this.#proposals.expire(now);
     this.#router.tick(now);
-    this.#admission?.tick(now);
+    this.admission?.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
     if (this.#raft.role === 'leader') raiseLevelForRoom(this.machine, this.#level, this.#budget.closedSessionsMax);

@@ -536,9 +536,8 @@ export class StateMachine {
     }
     if (command.kind === 'void') return this.#applied({ kind: 'void' }, { events: [], writes: [] });
     const refusal = this.authorize(caller, command);
-    if (refusal !== undefined) return this.#refused(refusal);
     const client = command.kind === 'leaseGrant' ? this.#sessions.clientOf(session) : '';
-    return this.#apply(command, 0, entryIndex, caller, client);
+    return refusal ? this.#refused(refusal) : this.#apply(command, 0, entryIndex, caller, client);
   }
 
   #replay({ reply, writes }: Extract<Admission, { kind: 'known' }>): Applied {

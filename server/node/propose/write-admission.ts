@@ -77,6 +77,7 @@ export class WriteAdmission {
     this.#reports.set(from, { ...report, at: now });
   }
 
+  /** Whether the rest of some member's heap is reserved for owners that use less than `own`. */
   isHeapReserved(own: Usage): boolean {
     for (const report of this.#reports.values()) if (isHeapReserved(own, this.#loadOf(report))) return true;
     return isHeapReserved(own, this.#deps.heap);

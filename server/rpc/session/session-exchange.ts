@@ -37,9 +37,8 @@ import { SessionNotices, type SessionNoticesDeps } from './session-notices.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
 import { SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
-import { clientOfSession } from '#common/client-name.js';
+import { clientOfSession, shortClientName } from '#common/client-name.js';
 import type { Sender } from '../../lib/owners.js';
-import { CLIENT_NAME_LENGTH_MAX } from '../../state/session/session-limits.js';
 
 export const protocolVersion = 1;
 /** Maximum requests in flight on one client stream. At this limit, the member stops reading from the stream. */
@@ -196,7 +195,7 @@ export class Exchange implements SessionExchange {
     }
     if (this.#deps.member.isLearner) throw new QuorateError('NOT_ON_LEARNER');
     this.#stage = 'opening';
-    const client = clientOfSession(clientName.slice(0, CLIENT_NAME_LENGTH_MAX));
+    const client = shortClientName(clientOfSession(clientName));
     this.#sender = { address: () => this.#address, clientName: () => client };
     this.#flow();
     const { sessions } = this.#deps;

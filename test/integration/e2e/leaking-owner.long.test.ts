@@ -30,7 +30,7 @@ interface Leak {
   /** What the leaking SDK client must throw or log. */
   readonly reported?: string;
   readonly hasLeases?: boolean;
-  leak(leaker: Leaker, number: number): Promise<unknown>;
+  readonly leak: (leaker: Leaker, number: number) => Promise<unknown>;
 }
 
 /** Opens a session stream, and resolves after the member's first response. */

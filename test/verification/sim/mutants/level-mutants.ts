@@ -3,6 +3,12 @@ import type { Mutant } from './mutant.js';
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
+    name: 'reserve of lock names below level 7',
+    test: { file: 'test/server/member/owner-limits.test.ts', title: 'the limit on lock names has a reserve' },
+    hazard: 'A member grants a lock that a member of an older release refuses.',
+    replacements: [{ file: 'lib/owners.ts', find: 'level >= OWNER_RESERVE_LEVEL', replace: 'level >= 0' }],
+  },
+  {
     name: 'feature level ignores learners',
     hazard: 'The feature level rises while a learner, which also applies the log, runs the older release.',
     replacements: [

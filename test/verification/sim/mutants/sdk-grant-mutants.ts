@@ -14,6 +14,18 @@ const KEPT = 'client/recipes/locks/cached-lock.ts';
 
 export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
+    name: 'lost locks counted for another owner',
+    hazard: 'An owner is refused for locks that it no longer has.',
+    replacements: [
+      { file: 'state/lease-commands.ts', find: '  for (const id of expired) store.leases.remove(id);\n', replace: '' },
+      {
+        file: 'state/lease-commands.ts',
+        find: "'leaseExpired', prepared);\n",
+        replace: "'leaseExpired', prepared);\n    store.leases.remove(id);\n",
+      },
+    ],
+  },
+  {
     name: 'cached lock reuses its token',
     focus: NARROW.CACHED_LOCKS,
     hazard: 'A fence cannot distinguish writes of the previous use of the lock from writes of the current use.',
