@@ -16,14 +16,18 @@ import type { StateMachine } from '../state/state-machine.js';
 import { encodeDescription } from '../storage/codec/description.js';
 import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import type { MemberStore } from '../storage/member-store.js';
-import type { MemberIdentity, NamedPeer } from '../storage/data-dir/identity.js';
+import type { MemberIdentity, NamedPeer, StoredIdentity } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 
 export interface PeersDeps {
   readonly identity: MemberIdentity;
   readonly bootstrapDisks: BootstrapDisks;
   /** The guard against a second cluster. */
-  readonly guard: { readonly awaitedMembers: readonly NamedPeer[]; onCaller(peerUrls: readonly string[]): void };
+  readonly guard: {
+    readonly identity: Pick<StoredIdentity, 'forcedFrom'>;
+    readonly awaitedMembers: readonly NamedPeer[];
+    onCaller(peerUrls: readonly string[]): void;
+  };
   readonly machine: StateMachine;
   readonly store: Pick<MemberStore, 'openSnapshot'>;
   readonly config: ServerConfig;
@@ -51,7 +55,13 @@ export class Peers {
     this.#deps = deps;
     this.#machine = () => machine;
     this.transport = new GrpcPeerTransport({
-      identity: { clusterId, memberId, namespace, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) },
+      identity: {
+        clusterId,
+        memberId,
+        forcedFrom: guard.identity.forcedFrom,
+        namespace,
+        peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url),
+      },
       listen: config.listenPeerUrls,
       grpcServer: config.grpcServer,
       certificates,

@@ -217,6 +217,18 @@ describe('three initial members', () => {
     expect(third).not.toBe(second);
   });
 
+  it('learn of their removal after a second forced recovery', async () => {
+    await stoppedCluster();
+    for (const flags of [FORCE, {}, FORCE]) {
+      await start('a', undefined, flags);
+      await stop('a');
+    }
+    await start('a');
+    let reason: string | undefined;
+    void (await start('b')).done.then((ended) => (reason = ended));
+    await expect.poll(() => reason).toBe('removed');
+  });
+
   it('finish a forced recovery that crashed before it wrote identity.json', async () => {
     await stoppedCluster();
     const file = join(folder, 'a', 'identity.json');

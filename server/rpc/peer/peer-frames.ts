@@ -30,6 +30,8 @@ export type PeerChannel = 'control' | 'bulk';
 export interface PeerIdentity {
   readonly clusterId: bigint;
   readonly memberId: bigint;
+  /** See `StoredIdentity.forcedFrom`. The cluster ID names only the last of these clusters. */
+  readonly forcedFrom?: readonly bigint[] | undefined;
   /** This member's peer URLs, for peers whose membership does not include it yet. */
   readonly peerUrls?: readonly string[];
   /** A random ID of this process, by which peers detect a restart. Default: 0. */
@@ -89,6 +91,7 @@ export function helloRefusal(
   const foreign = installationRefusal(hello, identity);
   // `--force-new-cluster` has removed all members of the predecessor, even those that its log did not have yet.
   if (successionOf(identity.clusterId, hello.clusterId) === 'forced') return foreign ?? removalMessage(hello.from);
+  if (identity.forcedFrom?.includes(hello.clusterId) === true) return foreign ?? removalMessage(hello.from);
   if (hello.clusterId !== identity.clusterId) {
     return `cluster id mismatch: ${hello.clusterId.toString(16)}, this member's is ${identity.clusterId.toString(16)}`;
   }

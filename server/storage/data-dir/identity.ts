@@ -16,6 +16,7 @@ const PENDING_RESTORE_FORMAT = 2;
 const HELD_FORMAT = 3;
 /** The format version while releases up to 0.3 would serve a removed member, or bootstrap with another cluster ID. */
 const LASTING_FORMAT = 4;
+const FORCED_FROM_MAX = 16;
 
 export interface MemberIdentity {
   readonly clusterId: bigint;
@@ -95,6 +96,8 @@ export interface StoredIdentity extends MemberIdentity {
   readonly isAlone: boolean;
   /** Set once this member has learned that it was removed from its cluster. */
   readonly isRemoved?: boolean;
+  /** The clusters whose other members this member has removed with `--force-new-cluster`, oldest first. */
+  readonly forcedFrom?: readonly bigint[];
 }
 
 /** Returns the identity of a member that bootstraps or joins a cluster, and has no store yet. */
@@ -109,7 +112,8 @@ export function foundingIdentity(
 
 /** Returns the identity after `--force-new-cluster` has made the member the only one of the cluster `clusterId`. */
 export function forcedIdentity(identity: StoredIdentity, clusterId: bigint): StoredIdentity {
-  return { ...identity, clusterId, isAlone: true, isRemoved: false };
+  const forcedFrom = [...(identity.forcedFrom ?? []), identity.clusterId].slice(-FORCED_FROM_MAX);
+  return { ...identity, clusterId, forcedFrom, isAlone: true, isRemoved: false };
 }
 
 /** The storage of identity.json: a real file, or memory. */
@@ -153,6 +157,7 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
     guard,
     ...(isAlone && { isAlone }),
     ...(isRemoved === true && { isRemoved }),
+    forcedFrom: identity.forcedFrom?.map(hexId),
     ...(bootstrapDisks.size > 0 && {
       [bootstrapDisksField(bootstrapDisks)]: Object.fromEntries(
         [...bootstrapDisks].map(([id, disk]) => [hexId(id), disk]),
@@ -196,7 +201,7 @@ export function parseIdentity(text: string): StoredIdentity {
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
-  const pending = fields['pendingRestore'];
+  const { pendingRestore: pending, forcedFrom } = fields;
   return {
     clusterId: parseId(fields, 'clusterId'),
     memberId: parseId(fields, 'memberId'),
@@ -206,6 +211,9 @@ export function parseIdentity(text: string): StoredIdentity {
     ...(fields['guard'] !== undefined && { guard: parseGuard(Object(fields['guard'])) }),
     isAlone: fields['isAlone'] === true,
     ...(fields['isRemoved'] === true && { isRemoved: true }),
+    ...(Array.isArray(forcedFrom) && {
+      forcedFrom: forcedFrom.map((id: unknown) => parseId({ forcedFrom: id }, 'forcedFrom')),
+    }),
     bootstrapDisks: parseBootstrapDisks(fields['datedFounders'] ?? fields['founders'] ?? {}),
   };
 }
