@@ -9,7 +9,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Connection, MemberConnection } from '../../transport/transport.js';
 import { pause, waitAtMost } from '../waiting.js';
-import type { ProbeResult } from './probe.js';
+import { PROBE_MS, type ProbeResult } from './probe.js';
 
 /** Once an endpoint has responded, `connect` waits for silent endpoints as long again as that took, within these limits. */
 const CONNECT_GRACE_MIN_MS = 200;
@@ -144,12 +144,15 @@ export class ClusterGuard {
   /** Probes `connection` for at most `timeoutMs`. `isOwn` is false if its address has last led to another cluster. */
   async verify(address: string, connection: MemberConnection, timeoutMs: number): Promise<Verification> {
     const { clock } = this.#deps;
-    const deadlineAt = clock.now() + timeoutMs;
+    const startedAt = clock.now();
     await waitAtMost(clock, timeoutMs, this.#probe(address, connection));
     // etcd may reveal its ID only after a login. At a member's address, a rejected login is an error of the own cluster.
     const hasOtherUsers = this.#sightings.get(address)?.rejectsLogin === true && !this.#members.has(address);
     const isOwn = this.isVerified(connection) || !(hasOtherUsers || this.#isOther(this.#seen.get(address)));
-    return { isOwn, leftMs: Math.floor(deadlineAt - clock.now()) };
+    const elapsedMs = clock.now() - startedAt;
+    // A stalled server at an unknown address could belong to any cluster, so the call times out without being sent.
+    const isStalled = elapsedMs > PROBE_MS / 2 && !this.#sightings.has(address) && !this.#members.has(address);
+    return { isOwn, leftMs: isStalled ? 0 : Math.floor(timeoutMs - elapsedMs) };
   }
 
   /** Records a failed call or stream. After an outage, any connection may lead to another cluster. */

@@ -14,7 +14,7 @@ const REJECTED_LOGIN: ReadonlySet<string> = new Set([
   'AUTHENTICATION_FAILED',
   'AUTH_NOT_ENABLED',
 ]);
-const PROBE_MS = 2_000;
+export const PROBE_MS = 2_000;
 /** A member without a leader responds at once, unless it waits for one to check the token. */
 const LEADERLESS_PROBE_MS = 500;
 

@@ -158,6 +158,29 @@ describe('a client with an endpoint of another cluster', () => {
     await expect(run(client.kv.get('name'))).rejects.toThrow('the member belongs to another cluster');
   });
 
+  it('sends no write to an unknown endpoint whose probe times out', async () => {
+    const { clock, other, routes, options, run, crash } = await start();
+    const transport: Transport = {
+      connect(address) {
+        const inner = options.transport.connect(address);
+        const unary: typeof inner.unary = (method, request, call, done) => {
+          if (!routes.has(address) || !method.endsWith('/Status')) return inner.unary(method, request, call, done);
+          const late = { name: 'DEADLINE_EXCEEDED', text: 'no answer in time', wasSent: true } as const;
+          const timer = clock.setTimer(() => done(late, undefined), call.timeoutMs);
+          return () => timer.cancel();
+        };
+        return { ...inner, unary };
+      },
+    };
+    const admin = createAdmin([...MEMBERS, EXTRA], { ...options, transport });
+    onTestFinished(() => admin.close());
+    await run(admin.maintenance.status());
+    crash();
+    routes.set(EXTRA, [other]);
+    await expect(run(admin.roles.add('role'))).rejects.toMatchObject({ outcome: 'notApplied' });
+    expect(await run((await other.connect()).admin.roles.list())).not.toContain('role');
+  });
+
   it('sends a call of createAdmin to the other cluster only if the call names the endpoint', async () => {
     const { other, routes, options, run, crash } = await start();
     const admin = createAdmin([...MEMBERS, EXTRA], options);
