@@ -76,6 +76,9 @@ it('quoratectl leases commands match their output snapshots', async () => {
   await text.all(`leases revoke ${lease}`);
   await text.all(`leases show ${lease}`);
   await text.all('leases show nonsense');
+  await text.one('leases revoke-all unnamed --yes');
+  // With equal TTLs, the order of the list would depend on the time at which it is read.
+  for (const ttl of [1_800, 600, 1_200]) await text.one(`leases grant ${ttl}`);
   await text.matches('leases');
   const measured = transcript(true);
   await measured.all('leases ls');
