@@ -28,6 +28,7 @@ export class HeapError extends Error {
 /** The figures of the state machine that the account reads. */
 export interface HeapState {
   readonly heapBytes: number;
+  readonly history?: { readonly heapBytes: number };
   /** The most keys that one request could delete now. */
   readonly deletableKeys: number;
 }
@@ -116,6 +117,10 @@ export class HeapAccount implements HeapLoad {
         ? baseBytes
         : Math.max(baseBytes, this.#restBytes + this.#unloadedBytes))
     );
+  }
+
+  get historyBytes(): number {
+    return this.#state().history?.heapBytes ?? 0;
   }
 
   get deletingBytes(): number {

@@ -52,6 +52,8 @@ export const REQUEST_SHARES = { low: 0.6, high: 0.75 } as const;
 export interface HeapLoad {
   readonly limitBytes: number;
   readonly retainedBytes: number;
+  /** The part of `retainedBytes` that old versions and deleted keys take. */
+  readonly historyBytes?: number;
   /** What the largest possible delete request would need in addition. */
   readonly deletingBytes: number;
 }

@@ -45,9 +45,11 @@ export function limitFor(own: number, limit: number): number {
   return own > Math.max(LITTLE_COUNT, limit * LITTLE_SHARE) ? limit : withReserve(limit);
 }
 
-/** Whether the rest of the heap is reserved for owners that use less than `own`. */
+/** Whether the rest of the heap is reserved for owners that use less than `own`. History does not count: it is compacted. */
 export function isHeapReserved(own: Usage, heap: HeapLoad): boolean {
-  return own.bytes > Math.max(LITTLE_BYTES, heap.limitBytes * LITTLE_SHARE) && shareOf(heap) >= 1 - RESERVE_SHARE;
+  if (own.bytes <= Math.max(LITTLE_BYTES, heap.limitBytes * LITTLE_SHARE)) return false;
+  const { limitBytes, retainedBytes, deletingBytes, historyBytes = 0 } = heap;
+  return shareOf({ limitBytes, retainedBytes: retainedBytes - historyBytes, deletingBytes }) >= 1 - RESERVE_SHARE;
 }
 
 /** The use of one resource by owner. It has at most one entry per item, so the resource's limit bounds it. */

@@ -156,12 +156,13 @@ export class PressureCompaction {
     const all = gains.at(-1);
     if (all === undefined || isOutdated()) return undefined;
     const after = (gain: Gain): number => space.pressure(resource, gain);
-    const firstBelow = (limit: number): Gain => gains.find((gain) => after(gain) <= limit) ?? all;
     const scale = resource === 'disk' && space.isDiskFull ? DISK_ENOUGH : 1;
     const keeping = this.#hasAlarm ? 0 : after(all) + KEPT_PART * (share - after(all));
-    const wanted = firstBelow(Math.max(scale * GOAL_SHARE, keeping));
-    const isUrgent = this.#hasAlarm || share >= URGENT_SHARE;
-    const needed = isUrgent ? Math.min(firstBelow(scale * (PRESSURE_SHARE - GAIN_MIN)).revision, wanted.revision) : 0;
+    const wanted = gains.find((gain) => after(gain) <= Math.max(scale * GOAL_SHARE, keeping)) ?? all;
+    // Only an imminent alarm justifies passing the cursor of a feed. The room for a snapshot does not.
+    const isUrgent = this.#hasAlarm || Math.min(share, space.share(resource, NO_SIZE)) >= URGENT_SHARE;
+    const enough = gains.find((gain) => space.share(resource, gain) <= scale * (PRESSURE_SHARE - GAIN_MIN)) ?? all;
+    const needed = isUrgent ? Math.min(enough.revision, wanted.revision) : 0;
     const cursor = await this.#cursors.lowest(node, clock, needed);
     const allowed = gains.findLast(({ revision }) => revision <= Math.min(wanted.revision, cursor));
     if (allowed === undefined || isOutdated()) return undefined;

@@ -41,7 +41,7 @@ const DISK_TIGHT = 0.7;
 const RECLAIM_SHARE = 0.1;
 
 export interface SpaceDeps {
-  readonly node: Pick<RaftNode, 'isServing' | 'machine' | 'status' | 'trimTail' | 'written'>;
+  readonly node: Pick<RaftNode, 'id' | 'isServing' | 'leader' | 'machine' | 'status' | 'trimTail' | 'written'>;
   /** The quota for keys, values and their history, or 0 for no limit. */
   readonly quotaBytes: number;
   /** Returns the free and total bytes of the data disk. Undefined for in-memory storage. */
@@ -117,7 +117,9 @@ export class Space {
 
   /** The limit of the free space that compaction provides. Unlimited only if a snapshot is possible and can fit. */
   get #copiedBytesMax(): number {
-    const { machine } = this.#deps.node;
+    const { id, leader, machine } = this.#deps.node;
+    // A follower may be using that space for a snapshot now.
+    if (id !== leader) return REWRITTEN_BYTES_MAX;
     const canFit = this.#diskShare(Infinity, machine.history) < DISK_TIGHT;
     return canFit && !this.#isDiskFull && machine.members().length > 1 ? Infinity : REWRITTEN_BYTES_MAX;
   }

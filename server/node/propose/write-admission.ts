@@ -85,7 +85,8 @@ export class WriteAdmission {
 
   #loadOf({ limitBytes, otherBytes }: HeapReport): HeapLoad {
     const { heap, state } = this.#deps;
-    return { limitBytes, retainedBytes: state().machine.heapBytes + otherBytes, deletingBytes: heap.deletingBytes };
+    const { historyBytes, deletingBytes } = heap;
+    return { limitBytes, retainedBytes: state().machine.heapBytes + otherBytes, historyBytes, deletingBytes };
   }
 
   /** Calls `append` if every member has room for the log entry `data`. Otherwise returns why not. */

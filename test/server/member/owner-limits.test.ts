@@ -1,7 +1,8 @@
 /** The reserve above each limit on a count, and the owners of leases, locks and sessions. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { silentLogger } from '../../../client/lib/logger.js';
-import { withReserve } from '../../../server/lib/owners.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
+import { isHeapReserved, withReserve } from '../../../server/lib/owners.js';
 import { AS_MEMBER } from '../../../server/member/member.js';
 import { STATE_LIMITS } from '../../../server/member/owner-limits.js';
 import { FEATURES } from '../../../server/node/options.js';
@@ -123,4 +124,13 @@ it('a session whose writes all lack permission does not expire', async () => {
     await cluster.clock.advance(20_000);
   }
   expect(node.machine.sessions).toMatchObject({ size: 1, lastId: 1 });
+});
+
+it.each([
+  [0, true],
+  [5e8, false],
+])('in a nearly full heap with %i bytes of history, a large owner is refused: %s', (heapBytes, isRefused) => {
+  const heap = new HeapAccount(1e9);
+  heap.track(() => ({ heapBytes: 7.5e8, deletableKeys: 0, history: { heapBytes } }));
+  expect(isHeapReserved({ count: 1e5, bytes: 5e7 }, heap)).toBe(isRefused);
 });

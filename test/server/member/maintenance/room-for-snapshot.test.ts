@@ -15,14 +15,19 @@ const size = 8 * GIB;
 const VALUE = 'x'.repeat(MIB);
 
 /** Overwrites `keys` values of 1 MiB until 12 GiB are written. Returns the largest size of the store. */
-async function largestStore(memberCount: number, keys: number): Promise<number> {
+async function largestStore({
+  memberCount = 3,
+  keys = 100,
+  leader = 1n,
+  hasStalledFeed = false,
+} = {}): Promise<number> {
   const member = (id: number) => ({ id: BigInt(id), name: `m${id}`, peerUrls: [], clientUrls: [], isLearner: false });
   const machine = StateMachine.create({
     members: Array.from({ length: memberCount }, (_, index) => member(index + 1)),
   });
   const done = async (): Promise<void> => undefined;
   const log = { status: () => ({ logBytes: 0 }), trimTail: done, written: done };
-  const node = { id: 1n, leader: 1n, isServing: true, machine, ...log } as never;
+  const node = { id: 1n, leader, isServing: true, machine, ...log } as never;
   const disk = async () => ({ size, free: size - machine.bytes });
   const space = new Space({ node, quotaBytes: 0, disk, store: { reclaim: done } });
   const compact = async (command: Command): Promise<void> => {
@@ -38,6 +43,7 @@ async function largestStore(memberCount: number, keys: number): Promise<number> 
     resources: ['disk'],
     member: { compact } as never,
   });
+  if (hasStalledFeed) machine.apply(put('feed/f/cursor', '{"revision":2,"synced":true}'), 0, 0);
   let largest = 0;
   for (let written = 0; written < 12 * 1_024; written += 1) {
     machine.apply(put(`key ${written % keys}`, VALUE), 0, 0);
@@ -52,7 +58,7 @@ async function largestStore(memberCount: number, keys: number): Promise<number> 
 }
 
 it('a member that left with the longest history has room for the largest snapshot', async () => {
-  const bytes = await largestStore(3, 100);
+  const bytes = await largestStore();
   let received = 0;
   const readSpace = async () => ({ size, free: size - bytes - received });
   const space = new DiskSpace('/data', { logger, signal: new AbortController().signal }, 1, readSpace);
@@ -61,8 +67,10 @@ it('a member that left with the longest history has room for the largest snapsho
 });
 
 it.each([
-  ['the member has no peers', 1, 100],
-  ['the live keys alone leave no room for a snapshot', 3, 4_500],
-])('history may fill most of the disk if %s', async (_, members, keys) => {
-  expect(await largestStore(members, keys)).toBeGreaterThan(6.5 * GIB);
+  ['the member has no peers', { memberCount: 1 }],
+  ['the live keys alone leave no room for a snapshot', { keys: 4_500 }],
+  ['a feed has not read it', { hasStalledFeed: true }],
+  ['only a follower lacks the room, as while it installs a snapshot', { leader: 2n }],
+])('history may fill most of the disk if %s', async (_, options) => {
+  expect(await largestStore(options)).toBeGreaterThan(6.5 * GIB);
 });
