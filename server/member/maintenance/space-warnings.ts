@@ -65,7 +65,7 @@ export class SpaceWarnings {
     this.#hasWarnedOfHistory = this.#hasMuchHistory;
     const used = Math.max(...uses().map(lastingShare));
     const share = WARNED_SHARES.find((one) => used >= one) ?? 0;
-    if (share > this.#warnedShare) logger.warn('running out of space: delete keys and compact', space.describe());
+    if (share > this.#warnedShare) logger.warn('running out of space: run quoratectl doctor', space.describe());
     if (share > this.#warnedShare || used < this.#warnedShare * FORGOTTEN_SHARE) this.#warnedShare = share;
   }
 

@@ -130,6 +130,6 @@ it.each(LEAKS)(
       expect(await ctl('leases', 'revoke-all', owner)).toContain('add --yes');
       expect(await ctl('doctor')).toContain(`leases revoke-all '${owner}'`);
       expect(await ctl('leases', 'revoke-all', owner, '--yes')).toMatch(/revoking (\d+) leases .* revoked \1 leases/);
-      expect(await good.kv.get('good/k')).toBeDefined();
+      expect(await good.kv.get('good/k')).not.toBeNull();
     }),
 );

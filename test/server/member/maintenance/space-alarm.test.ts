@@ -203,8 +203,8 @@ it('a member logs warnings as usage nears the quota, and logs when the NOSPACE a
   expect(space.warnings()).toEqual([]);
   await fill(leader, SECOND);
   expect(logged).toEqual([
-    'running out of space: delete keys and compact',
-    'running out of space: delete keys and compact',
+    'running out of space: run quoratectl doctor',
+    'running out of space: run quoratectl doctor',
     'out of space: NOSPACE alarm raised',
   ]);
   expect(space.warnings()).toEqual([expect.stringMatching(/^keys and history take 1\d\d % of 10000 bytes$/)]);
