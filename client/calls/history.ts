@@ -17,8 +17,8 @@ export interface HistoryChange {
 
 export function historyWarning({ revision, seenRevision }: HistoryChange): string {
   return (
-    `the cluster's revision history was replaced: its revision is ${revision}, but this client had seen ${seenRevision}. ` +
-    'It was restored from a backup or rebuilt on empty disks, or another cluster uses its addresses. Watches resync'
+    `the cluster's revision history was replaced: its revision is ${revision}, and this client last saw ${seenRevision}. ` +
+    'It was restored from a backup, recovered with --force-new-cluster or rebuilt on empty disks, or another cluster uses its addresses. Watches resync'
   );
 }
 

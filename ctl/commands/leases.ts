@@ -93,7 +93,8 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
   const read = async (idsOnly: boolean): Promise<OwnedLeasesResponse> =>
     (await admin.rpc.read(DiagnosisDefinition, 'ownedLeases', { owner, idsOnly })).response;
   const { ids, leases, keys, locks, someKeys, someLocks } = await read(false);
-  if (leases === 0) throw new Failure('notFound', `${owner} has no leases`);
+  const hint = owner.startsWith('client:') ? '; the leases of a client that logs in belong to user:NAME' : '';
+  if (leases === 0) throw new Failure('notFound', `${owner} has no leases${hint}`);
   const examples = (names: readonly Buffer[]): string =>
     names.length === 0 ? '' : ` (such as ${names.map((name) => formatBytes(name)).join(', ')})`;
   const effect =
@@ -112,9 +113,14 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
     }
   };
   // Stop at the number that was shown, because the owner may still be granting leases.
+  try {
   for (let page = ids; page.length > 0; page = (await read(true)).ids.slice(0, leases - revoked))
     for (let from = 0; from < page.length; from += CONCURRENCY)
       await Promise.all(page.slice(from, from + CONCURRENCY).map(revokeOne));
+} catch (error) {
+output.note(`at least ${revoked} of them were revoked; run the command again for the rest`);
+throw error;
+}
   return doneView(`revoked ${pluralize(revoked, 'lease')} of ${owner}`, { ...facts, revoked });
 };
 

@@ -122,7 +122,7 @@ function logLostData({ joinsByItself }: ServerConfig, logger: Logger): void {
   if (joinsByItself) logger.warn(`${known}: its data was lost. Joining as a new member`);
   else
     logger.warn(
-      `${known}. If it was just added, it joins now. Otherwise its data was lost: remove it with \`etcdctl member remove\`, if it is still listed, and add it again`,
+      `${known}. If it was just added, it joins now. Otherwise its data was lost: run \`quoratectl members replace\`, or \`members add\` if it was removed`,
     );
 }
 
