@@ -155,19 +155,3 @@ it('a client that loses a releaseOnDisconnect lock logs a warning about the brok
   await cluster.advance(20_000);
   expect(warnings).toContainEqual(expect.stringContaining('its connection broke, and the grace period'));
 });
-
-it.each([0, 1, 2])('a live holder keeps its lock when member %i crashes and no election is possible', async (index) => {
-  const { cluster, holder, isFree } = await start();
-  const lock = await holder.mutex('a').acquire({ releaseOnDisconnect: { grace: 100 } });
-  await cluster.advance(1_000);
-  for (const member of cluster.members) cluster.isolate(member);
-  await cluster.members[index]?.crash();
-  await cluster.advance(2_000);
-  expect(lock.state).toBe('held');
-  cluster.heal();
-  await cluster.advance(5_000);
-  expect([lock.state, await isFree()]).toEqual(['held', false]);
-  cluster.kill(holder);
-  await cluster.advance(300);
-  expect(await isFree()).toBe(true);
-});

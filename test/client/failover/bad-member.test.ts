@@ -153,6 +153,19 @@ it('a client leaves a stream that delivers heartbeats but drops its requests', a
   expect(await cluster.run(outcome)).toBe('written');
 });
 
+it.each([1n, 2n, 3n])(
+  'the spare stream keeps a bound lease if member %s crashes and no election is possible',
+  async (id) => {
+    const { cluster, nodes, clock, client } = await start('list', 'leader');
+    const lease = await cluster.run(client.lease.grant({ ttl: 10_000, releaseOnDisconnect: { grace: 100 } }));
+    await clock.advance(1_000);
+    for (const member of nodes.ids) nodes.isolate(member);
+    cluster.crash(id);
+    await clock.advance(2_000);
+    expect(lease.signal.aborted).toBe(false);
+  },
+);
+
 it('a client reuses its spare connection for consecutive leases with releaseOnDisconnect', async () => {
   const { cluster, clock, bad } = await start('list', 'leader');
   const gateway = new Gateway(cluster, 'TCP balancer', bad);

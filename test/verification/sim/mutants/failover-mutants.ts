@@ -106,6 +106,7 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'failover has no spare stream',
     focus: failoverWith('crash', 'leader'),
+    test: { file: BAD_MEMBER_TEST, title: 'the spare stream keeps a bound lease' },
     hazard: 'The crash of the leader costs a live client its bound lease.',
     replacements: [{ file: RENEWALS, find: 'if (!isWanted)', replace: 'if (!isWanted || true)' }],
   },
@@ -167,7 +168,11 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
     hazard: 'The probes of thousands of clients delay their lease renewals.',
     replacements: [
-      { file: 'client/calls/guard/guarded-connection.ts', find: ' && guard.sessions.size === 0', replace: '' },
+      {
+        file: 'client/calls/guard/guarded-connection.ts',
+        find: ' && guard.sessions.size === 0) guard.failed(this.#inner)',
+        replace: ') void guard.verify(this.#address, this.#inner, 1_000)',
+      },
     ],
   },
   {
