@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
 import { describeClient, listQueues } from '../inspect/grants.js';
 import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
@@ -100,6 +101,7 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
   const effect =
     `revoking ${pluralize(leases, 'lease')} of ${owner} deletes ${pluralize(keys, 'key')}${examples(someKeys)} ` +
     `and ends ${pluralize(locks, 'held or awaited lock')}${examples(someLocks)}`;
+  if (owner === 'unnamed') output.note(UNNAMED_NOTE);
   const facts = { owner, leases, keys, locks };
   if (!opts.has('yes')) return doneView(`${oneLine(effect)}; to do so, add --yes`, { ...facts, revoked: 0 });
   output.note(effect);
@@ -114,13 +116,13 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
   };
   // Stop at the number that was shown, because the owner may still be granting leases.
   try {
-  for (let page = ids; page.length > 0; page = (await read(true)).ids.slice(0, leases - revoked))
-    for (let from = 0; from < page.length; from += CONCURRENCY)
-      await Promise.all(page.slice(from, from + CONCURRENCY).map(revokeOne));
-} catch (error) {
-output.note(`at least ${revoked} of them were revoked; run the command again for the rest`);
-throw error;
-}
+    for (let page = ids; page.length > 0; page = (await read(true)).ids.slice(0, leases - revoked))
+      for (let from = 0; from < page.length; from += CONCURRENCY)
+        await Promise.all(page.slice(from, from + CONCURRENCY).map(revokeOne));
+  } catch (error) {
+    output.note(`at least ${revoked} of them were revoked; run the command again for the rest`);
+    throw error;
+  }
   return doneView(`revoked ${pluralize(revoked, 'lease')} of ${owner}`, { ...facts, revoked });
 };
 

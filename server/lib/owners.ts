@@ -1,14 +1,15 @@
 /**
  * Keeps one application's leak from stopping the others. Each limited resource has a reserve of one sixteenth, which only
- * owners that use little may take. The reserve of a count lies above its limit. That of the heap lies below the NOSPACE
- * alarm, because the alarm blocks the puts of all clients.
+ * owners that use little may take. The reserve of a count lies above its limit. For the heap, see `isHeapReserved`.
  */
-import { type HeapLoad, shareOf } from './memory-budget.js';
+import { HEAP_GUARANTEED, type HeapLoad, roomFor, shareOf } from './memory-budget.js';
 import { assert } from '#common/assert.js';
 
 const RESERVE_SHARE = 1 / 16;
 /** An owner uses little up to this share of a limit, so one owner cannot exhaust the reserve. */
 const LITTLE_SHARE = RESERVE_SHARE / 2;
+/** An owner with this share of the heap is a cause of a full heap. Locks take about twice their counted bytes. */
+const FILLING_SHARE = 1 / 16;
 /** These amounts are little under any limit. */
 const LITTLE_COUNT = 64;
 const LITTLE_BYTES = 256 * 1024;
@@ -45,11 +46,17 @@ export function limitFor(own: number, limit: number): number {
   return own > Math.max(LITTLE_COUNT, limit * LITTLE_SHARE) ? limit : withReserve(limit);
 }
 
-/** Whether the rest of the heap is reserved for owners that use less than `own`. History does not count: it is compacted. */
+/**
+ * Whether the rest of the heap is reserved for owners that use less than `own`. An owner that fills the heap stops before
+ * the NOSPACE alarm, which would block all puts. Other large owners keep working during an alarm that keys have caused.
+ * History does not count, because it is compacted.
+ */
 export function isHeapReserved(own: Usage, heap: HeapLoad): boolean {
   if (own.bytes <= Math.max(LITTLE_BYTES, heap.limitBytes * LITTLE_SHARE)) return false;
   const { limitBytes, retainedBytes, deletingBytes, historyBytes = 0 } = heap;
-  return shareOf({ limitBytes, retainedBytes: retainedBytes - historyBytes, deletingBytes }) >= 1 - RESERVE_SHARE;
+  const load = { limitBytes, retainedBytes: retainedBytes - historyBytes, deletingBytes };
+  if (own.bytes > limitBytes * FILLING_SHARE) return shareOf(load) >= 1 - RESERVE_SHARE;
+  return roomFor('coordination', load) < limitBytes * HEAP_GUARANTEED;
 }
 
 /** The use of one resource by owner. It has at most one entry per item, so the resource's limit bounds it. */

@@ -75,19 +75,20 @@ export function assertOwnerRoom(node: RaftNode, command: Command, caller: Caller
     const owner = lease
       ? ownerOfLease(lease)
       : machine.userIdOf(caller) || machine.sessions.clientOf(stamp?.session ?? 0);
-    assertRoom(node, STATE_LIMITS.entries, owner);
+    const isHidden = owner !== machine.userIdOf(caller) && (typeof owner === 'number' || machine.auth.isEnabled);
+    assertRoom(node, STATE_LIMITS.entries, owner, isHidden);
     if (grants.nameCount >= GRANT_NAMES_MAX && command.names.some((name) => grants.queue(name) === undefined))
-      assertRoom(node, STATE_LIMITS.names, owner);
+      assertRoom(node, STATE_LIMITS.names, owner, isHidden);
   }
 }
 
-function assertRoom(node: RaftNode, limited: StateLimit, owner: Owner): void {
+function assertRoom(node: RaftNode, limited: StateLimit, owner: Owner, isHidden = false): void {
   const { machine } = node;
   const own = limited.tally(machine).of(owner);
   const count = limited.count(machine);
   const max = limitFor(own.count, limited.limit);
   if (count < max && node.admission?.isHeapReserved(own) !== true) return;
-  const owned = `${labelOf(machine, owner)} has ${own.count}`;
+  const owned = `${isHidden ? "the lease's owner" : labelOf(machine, owner)} has ${own.count}`;
   if (count >= max) throw new QuorateError(limited.code, `${count} ${limited.resource}, at most ${max}, and ${owned}`);
   const reason = 'the rest of the memory is reserved for owners that use little';
   throw new QuorateError('NO_SPACE', `${owned} ${limited.resource} in ${own.bytes} bytes, and ${reason}`);

@@ -10,8 +10,10 @@ type ResourceUse = NonNullable<MemberReport['resources']>[number];
 export const FULL_SHARE = 0.75;
 /** A resource that takes this part of a nearly full memory is one of the causes. */
 const MEMORY_PART = 0.15;
-/** Members refuse an owner with this part of the memory before it is full: 1/32 of the heap limit. */
+/** An owner with this part of the memory cannot use the reserve: 1/32 of the heap limit. */
 const LARGE_OWNER_PART = 0.039;
+export const UNNAMED_NOTE =
+  '`unnamed` can be several applications: all etcd clients, and all leases from 0.3.0 or older';
 const ON_LEASES = /^(leases|locks)/;
 const OF_ONE_MEMBER = /^(watchers|streams|connections)$/;
 
@@ -65,6 +67,7 @@ function isNearLimit({ count, limit }: ResourceUse): boolean {
 function adviceFor({ resource, owner }: ResourceUse): string {
   const restart = `if the application leaks ${resource}, fix or restart it`;
   if (!ON_LEASES.test(resource)) return restart;
+  if (owner === 'unnamed') return `${UNNAMED_NOTE}. \`quoratectl top\` shows the busiest clients; ${restart}`;
   // A client chooses its own name, so only harmless names go into a command that an operator may paste.
   const word = /^[\w:.@/# -]+$/.test(owner) ? `'${owner}'` : 'OWNER';
   return `${restart}. \`quoratectl leases revoke-all ${word}\` shows what revoking its leases would end`;

@@ -103,7 +103,8 @@ it.each(LEAKS)(
       };
       const reports: string[] = [];
       const good = await connectAs(endpoint, 'good');
-      for (let n = 0; n < 22; n += 1) await good.kv.put(`good/${n}`, 'x'.repeat(500_000));
+      // The keys shorten the leak. They fill the memory almost to the level of the alert.
+      for (let n = 0; n < 16; n += 1) await good.kv.put(`good/${n}`, 'x'.repeat(500_000));
       const port = Number(endpoint.split(':').at(-1));
       const grpc = new GrpcClient(`127.0.0.1:${port}`, credentials.createInsecure());
       onTestFinished(() => grpc.close());

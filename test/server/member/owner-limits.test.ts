@@ -127,10 +127,21 @@ it('a session whose writes all lack permission does not expire', async () => {
 });
 
 it.each([
-  [0, true],
-  [5e8, false],
-])('in a nearly full heap with %i bytes of history, a large owner is refused: %s', (heapBytes, isRefused) => {
+  { used: 76, history: 0, own: 7, isRefused: true },
+  { used: 76, history: 50, own: 7, isRefused: false },
+  { used: 82, history: 0, own: 6, isRefused: false },
+  { used: 83.5, history: 0, own: 4, isRefused: true },
+  { used: 83.5, history: 0, own: 3, isRefused: false },
+])('an owner of $own % of a heap that is $used % full, $history % with history, is refused: $isRefused', (row) => {
   const heap = new HeapAccount(1e9);
-  heap.track(() => ({ heapBytes: 7.5e8, deletableKeys: 0, history: { heapBytes } }));
-  expect(isHeapReserved({ count: 1e5, bytes: 5e7 }, heap)).toBe(isRefused);
+  const history = { heapBytes: row.history * 1e7 };
+  heap.track(() => ({ heapBytes: row.used * 1e7 - heap.budget.baseBytes, deletableKeys: 0, history }));
+  expect(isHeapReserved({ count: 1e5, bytes: row.own * 1e7 }, heap)).toBe(row.isRefused);
+});
+
+it('a refusal does not reveal the user who owns the lease of a lock', async () => {
+  const { cluster, member, machine } = await start();
+  vi.spyOn(machine.leases, 'get').mockReturnValue({ id: 1n, ttlMs: 1, remainingMs: 0, grantedIndex: 1, owner: 77 });
+  vi.spyOn(machine.grants, 'size', 'get').mockReturnValue(withReserve(STATE_LIMITS.entries.limit));
+  await expect(cluster.run(member.grants.acquire(acquire('a', 1n)))).rejects.toThrow("the lease's owner has 0");
 });
