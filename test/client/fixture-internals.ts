@@ -57,8 +57,7 @@ export async function countCommands(cluster: TestCluster, ms: number, work?: () 
   let commands = 0;
   machine.apply = (command, ...rest) => {
     // The leader advances the cluster time, and each client renews its session, whatever recipes they use.
-    // A session's write is applied in a nested call, without its stamp.
-    if (rest[2] === undefined && !['clusterTime', 'void', 'raiseLevel'].includes(command.kind)) commands += 1;
+    if (!['clusterTime', 'void', 'raiseLevel'].includes(command.kind)) commands += 1;
     return apply(command, ...rest);
   };
   await cluster.advanceUntil(Promise.resolve(work?.()));

@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type * as Client from '../../client/index.js';
 import { withCluster } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
+import { aborted } from './fixture.js';
 
 const run = promisify(execFile);
 const client = resolve(import.meta.dirname, '../../client/dist/index.js');
@@ -92,7 +93,7 @@ it.skipIf(!requirePeer('quorate')).concurrent(
       try {
         const ended = await user.lease.grant({ ttl: 3_000 });
         await user.lease.revoke(ended.id);
-        await expect.poll(() => ended.state).toBe('lost');
+        await aborted(ended.signal);
         // One of these leases reuses the slot of the lost one in the thread's table.
         const newer = [await user.lease.grant({ ttl: 6_000 }), await user.lease.grant({ ttl: 6_000 })];
         await ended.revoke();

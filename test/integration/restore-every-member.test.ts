@@ -152,6 +152,8 @@ it('a restored member does not join a peer that was restored from another backup
   await restore('c', 'mixed', backup, '--bump-revision=0');
   expect(await reasonToWait('b', 'mixed')).toContain('"a: ');
   const a = await start('a', 'mixed');
+  // Only a cluster with a leader is a reason to wait.
+  await callMember(a, memberList, { linearizable: true });
   expect(await reasonToWait('b', 'mixed')).toContain('from the same backup with the same --bump-revision');
   expect(await reasonToWait('c', 'mixed')).toContain('from the same backup with the same --bump-revision');
   expect((await callMember(a, memberList, { linearizable: false })).members).toHaveLength(1);
@@ -161,7 +163,7 @@ it('a restored member does not join an older cluster, even one from the same bac
   // The old cluster needs c to keep its quorum without b. A cluster that cannot serve is no reason to wait.
   for (const name of ['a', 'b', 'c'] as const) await restore(name, 'old');
   await restore('b', 'new');
-  await start('a', 'source');
+  await callMember(await start('a', 'source'), memberList, { linearizable: true });
   expect(await reasonToWait('b', 'new')).toContain('from the same backup with the same --bump-revision');
   await stopAll();
   const [a, b, c] = await Promise.all([start('a', 'old'), start('b', 'old'), start('c', 'old')]);
