@@ -1,4 +1,5 @@
 /** Encodes the requests for grants (locks, permits and leadership) and decodes their responses. */
+import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import {
   GrantAcquireRequest,
   GrantAcquireResponse,
@@ -13,9 +14,10 @@ import {
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import { decoded, encoded, readResponse } from './generated-message.js';
-import { readPut } from './kv-responses.js';
+import type { KeyValue } from './key-value.js';
+import { readPut, readRange } from './kv-responses.js';
 import type { Request } from './request.js';
-import type { ResponseReader } from './response-reader.js';
+import { ResponseReader } from './response-reader.js';
 
 const MODES = { exclusive: GrantMode.EXCLUSIVE, shared: GrantMode.SHARED } as const;
 
@@ -50,6 +52,8 @@ export interface AcquireFields {
   readonly mayWait: boolean;
   /** Evicts the holders of an exclusive lock, and goes ahead of its waiters. */
   readonly steal?: boolean | undefined;
+  /** The keys whose entries the member sends with the grant, including the namespace. */
+  readonly read?: Buffer[] | undefined;
 }
 
 export interface AcquireResponse {
@@ -61,6 +65,8 @@ export interface AcquireResponse {
   readonly change: number;
   /** The acquire request ID of the last holder that blocked this request. Empty if none, or without read permission. */
   readonly holder: string;
+  /** The existing keys of `read`. Undefined if the member has not read them. */
+  readonly entries?: readonly KeyValue[] | undefined;
   /** Set if the member has subscribed the stream. */
   readonly notice?: PendingNotice | undefined;
 }
@@ -82,6 +88,7 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
     value: fields.value,
     noWait: !fields.mayWait,
     tokens: fields.tokens,
+    read: fields.read ?? [],
     subscribe: subscribe && true,
   };
   return {
@@ -89,9 +96,10 @@ export function grantAcquire(fields: AcquireFields, subscribe?: () => PendingNot
     isWrite: true,
     body: encoded(GrantAcquireRequest, message),
     decode(reader) {
-      const { place, token, slots, change, holder, subscribed } = readResponse(GrantAcquireResponse, reader);
+      const { place, token, slots, change, holder, subscribed, values } = readResponse(GrantAcquireResponse, reader);
       const notice = subscribed === true ? subscribe?.() : undefined;
-      return { place: Number(place), token: Number(token), slots, change: Number(change), holder, notice };
+      const entries = values && readEntries(values, reader);
+      return { place: Number(place), token: Number(token), slots, change: Number(change), holder, notice, entries };
     },
   };
 }
@@ -101,7 +109,7 @@ export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
   readonly isWanted: boolean;
 }
 
-export interface AwaitFields {
+export interface AwaitFields extends Pick<AcquireFields, 'read'> {
   readonly attempt: string;
   /** One of the request's locks. */
   readonly name: Buffer;
@@ -115,7 +123,7 @@ export interface AwaitFields {
  * request is a long poll, and on timeout its response holds the acquire request's current state.
  */
 export function grantAwait(
-  { attempt, name, change, until }: AwaitFields,
+  { attempt, name, change, until, read = [] }: AwaitFields,
   subscribe?: () => PendingNotice,
 ): Request<AwaitResponse> {
   const message = {
@@ -125,6 +133,7 @@ export function grantAwait(
     untilLost: until === 'lost',
     untilWanted: until === 'wanted',
     subscribe: subscribe && true,
+    read: subscribe === undefined ? [] : read,
   };
   return {
     kind: 'grantAwait',
@@ -143,7 +152,15 @@ export function readNotice(reader: ResponseReader): Notice {
   const { attempt, event, state, lost } = decoded(GrantNotice, reader.buffer.subarray(reader.at, reader.end));
   reader.revision = Number(state?.header?.revision ?? 0n) as Revision;
   const until = event === GrantEvent.GRANTED ? 'granted' : event === GrantEvent.WANTED ? 'wanted' : 'lost';
-  return { attempt, until, state: state && stateOf(state), isLost: lost };
+  const entries = state?.values && readEntries(state.values, reader);
+  return { attempt, until, state: state && { ...stateOf(state), entries }, isLost: lost };
+}
+
+/** Converts the values of a grant. Records their revision in the reader, because it can be later than the grant's. */
+function readEntries(values: RangeResponse, reader: ResponseReader): readonly KeyValue[] {
+  const { entries, revision } = readRange(new ResponseReader(encoded(RangeResponse, values), reader.namespaceLength));
+  reader.revision = revision;
+  return entries;
 }
 
 function stateOf({ token, slots, change, wanted, holder }: GrantAwaitResponse, notice?: PendingNotice): AwaitResponse {

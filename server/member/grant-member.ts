@@ -4,6 +4,7 @@
  * state, which may lag: the grant was really given, but only a transaction that compares its fencing token can prove
  * that it is still held.
  */
+import { GRANT_VALUES_BYTES_MAX } from '#common/grant-values.js';
 import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
@@ -15,13 +16,13 @@ import type {
   GrantProclaimCommand,
   GrantReleaseCommand,
 } from '../state/model/command.js';
-import type { GrantEntry } from '../state/model/grant-entry.js';
+import { type GrantEntry, isHeld } from '../state/model/grant-entry.js';
 import { GRANT_CAPACITY_MAX, NAMES_PER_SMALL_ENTRY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
 import { type AwaitRequest, GrantSubscriptions, hasHappened, isFresh, isWanted } from './grant-subscriptions.js';
-import { type Header, LINEARIZABLE, type RequestOptions } from './member.js';
+import { type Header, LINEARIZABLE, type RangeReply, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type MemberDeps, Requests, unwrapResult } from './requests.js';
 
@@ -71,6 +72,12 @@ export interface QueuesReply {
 export interface RankedReply extends QueuesReply {
   /** The cursor for the next page, or undefined on the last page. */
   readonly last: RankedName | undefined;
+}
+
+/** The keys that the acquire request `attempt` reads when it is granted. */
+export interface GrantRead {
+  readonly attempt: string;
+  readonly keys: readonly ByteString[];
 }
 
 export type { AwaitRequest };
@@ -168,6 +175,22 @@ export class NodeGrantMember {
     return this.#subscriptions.add(request, caller, (end) =>
       onEnd(typeof end === 'string' ? end : this.#awaitReply(end.entry, end.holder)),
     );
+  }
+
+  /**
+   * Reads keys from local state in which the request holds its lock, so they include all writes of earlier holders.
+   * Returns undefined without such state, without permission, or if the entries are too large.
+   */
+  values({ attempt, keys }: GrantRead, caller: Caller): RangeReply | undefined {
+    const { machine, isServing } = this.#node;
+    const entry = machine.grants.find(attempt);
+    if (!isServing || entry === undefined || !isHeld(entry)) return undefined;
+    // A watch needs the same permission as a read.
+    if (keys.some((key) => machine.authorize(caller, { kind: 'watch', key, rangeEnd: '' }) !== undefined))
+      return undefined;
+    const kvs = keys.flatMap((key) => machine.live(key) ?? []);
+    const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    return bytes > GRANT_VALUES_BYTES_MAX ? undefined : { header: this.header(), kvs, more: false, count: kvs.length };
   }
 
   /** Returns the number of locks in the acquire request `attempt`, or 0. Reads local state. */

@@ -28,7 +28,7 @@ const AUTH_CHANGE_BYTES = 2_048;
 
 const REFUSAL_ORDER: readonly HeapUse[] = ['data', 'coordination', 'access', 'session'];
 
-type StateView = Pick<StateMachine, 'grants' | 'hasKey'>;
+type StateView = Pick<StateMachine, 'grants' | 'live'>;
 
 /** Returns undefined for a command that frees memory or keeps the cluster running, which must never be refused. */
 export function growthOf(command: Command, state: StateView): Growth | undefined {
@@ -70,7 +70,7 @@ export function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
     case 'release':
       return undefined;
     case 'fence':
-      return state.hasKey(op.key) ? undefined : { use: 'coordination', bytes: keyBytes(op) };
+      return state.live(op.key) !== undefined ? undefined : { use: 'coordination', bytes: keyBytes(op) };
     case 'claim':
       // A claim with a token ends an attempt. Without one, it opens a slot.
       return op.token > 0 ? undefined : { use: 'coordination', bytes: keyBytes(op) + 2 * op.consumer.length };

@@ -10,7 +10,7 @@ import { slotKeys } from './txn/queue.js';
 /** Of a deleted range, only this many keys count as freed, which bounds the work for one command. */
 const COUNTED_KEYS_MAX = 256;
 
-type StateView = Pick<StateMachine, 'grants' | 'hasKey' | 'visitKeys'>;
+type StateView = Pick<StateMachine, 'grants' | 'live' | 'visitKeys'>;
 
 /**
  * Returns what `command` adds to the heap of the present state minus what it frees, and at least 0. Only values count as
@@ -34,7 +34,7 @@ function netGrowthOfOps(ops: readonly TxnOp[], state: StateView): number {
     if (isOverwrite) {
       const leaseBytes = op.lease === 0n ? 0 : LEASED_KEY_BYTES + LEASE_KEY_SET_BYTES;
       addedBytes += OLD_VERSION_BYTES + stringBytes(op.value.length) + leaseBytes;
-    } else if (op.kind === 'add' && state.hasKey(op.key)) addedBytes += OLD_VERSION_BYTES;
+    } else if (op.kind === 'add' && state.live(op.key) !== undefined) addedBytes += OLD_VERSION_BYTES;
     else addedBytes += growthOfOp(op, state)?.bytes ?? 0;
   }
   return addedBytes - [...freed.values()].reduce((sum, bytes) => sum + bytes, 0);

@@ -349,8 +349,9 @@ export class StateMachine {
     return this.#store.keys.get(key)?.bytesAt(at) ?? 0;
   }
 
-  hasKey(key: ByteString): boolean {
-    return this.#store.live(key) !== undefined;
+  /** Returns the current version of `key`, if it exists. */
+  live(key: ByteString): KeyValue | undefined {
+    return this.#store.live(key);
   }
 
   /** Visits up to `max` existing keys from `from` on. Returns the key at which to resume, if any is left. */

@@ -112,6 +112,7 @@ async function grantOf(client: Client): Promise<Grant> {
 const grant: Rows<Grant> = {
   start: null,
   assertHeld: nothing,
+  entry: nothing,
   release: async (client) => {
     const held = await grantOf(client);
     return () => held.release();
@@ -190,6 +191,7 @@ const election: Rows<Election> & Rows<Term> = {
   lead: (client) => () => client.election(fresh()).lead((term) => aborted(term.signal)),
   observe: (client) => () => drained(client.election(fresh()).observe()),
   assertHeld: nothing,
+  entry: nothing,
   stop: nothing,
   releaseOp: nothing,
   onFenced: nothing,

@@ -128,6 +128,7 @@ const expected: Record<string, () => number[]> = {
   'Names in use at one time': () => [grants.GRANT_NAMES_MAX],
   'Length of a name': () => [grants.GRANT_NAME_BYTES_MAX],
   'Names in one `multiLock`': () => [grants.NAMES_PER_ENTRY_MAX],
+  'Keys in the `read` option': () => [constant('grant-values', 'GRANT_READ_KEYS_MAX', 'common')],
   'Holders and waiters per name': () => [grants.ENTRIES_PER_NAME_MAX],
   'Holders and waiters per lease': () => [grants.ENTRIES_PER_LEASE_MAX],
   'Holders and waiters in total': () => [constant('member/owner-limits', 'GRANT_ENTRIES_MAX')],

@@ -6,6 +6,7 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
 import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
 import type { LeadOptions, Term } from '../../recipes/locks/election.js';
+import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
 
 /** Options of {@link LeaderOnly}. They mean the same as for `election.lead`. */
@@ -35,6 +36,7 @@ const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
   priority: true,
   lockDelay: true,
   metadata: true,
+  read: true,
 };
 
 /**
@@ -70,6 +72,7 @@ export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDe
   checkOptions(DEFAULT_POLICY, '@LeaderOnly', options, LEADER_ONLY_OPTIONS, rejectAll);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);
+  keysToRead(options.read);
   return marker({ decorator: '@LeaderOnly', name, options });
 }
 

@@ -8,6 +8,7 @@ import { invalidArgument } from '../../core/quorate-error.js';
 import type { RunOptions } from '../../recipes/locks/run-under.js';
 import { checkStopTimeout } from '../../recipes/runtime/stopping.js';
 import type { Grant } from '../../recipes/locks/grant.js';
+import { keysToRead } from '../../recipes/locks/grant-values.js';
 import { checkMethod } from './check-method.js';
 
 /** Options of {@link WithLock}. They mean the same as for `mutex.run`. */
@@ -33,6 +34,7 @@ const WITH_LOCK_OPTIONS: NamesOf<WithLockOptions> = {
   priority: true,
   lockDelay: true,
   metadata: true,
+  read: true,
 };
 
 /** The property into which Nest injects the client, so that each instance uses the client of its own application. */
@@ -58,6 +60,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);
+  keysToRead(options.read);
   checkStopTimeout(options.stopTimeout);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);

@@ -14,18 +14,20 @@ import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
+import { boundsOf } from '../../wire/key-range.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
 import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
 import { Grant, type GrantArgs } from './grant.js';
 import { type GrantKind, type GrantTracer, withSpan, traceGrant } from './grant-trace.js';
+import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
 
-export interface GrantDeps extends EventDeps, SharedLeaseDeps, OptionPolicy {
+export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
   readonly state: () => ClientState;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
@@ -61,6 +63,8 @@ export interface AcquireOptions extends DisconnectOptions {
    * client's `name`, or else its host name and process ID.
    */
   readonly metadata?: Bytes;
+  /** Up to 128 keys whose values arrive with the lock, which saves a read. See {@link Grant.entry}. Default: none. */
+  readonly read?: readonly Bytes[];
 }
 
 /** What to acquire. Only a semaphore sets `weight` (default: 1) and `capacity`, and only an election sets `value`. */
@@ -86,6 +90,7 @@ export const ACQUIRE_OPTIONS: NamesOf<AcquireOptions> = {
   priority: true,
   lockDelay: true,
   metadata: true,
+  read: true,
 };
 
 const TTL_MS = 10_000;
@@ -120,11 +125,13 @@ export function tryGrant(
   if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
+  const keys = keysToRead(options.read);
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const grant = deps.tasks.untilClosing(options.signal, (signal) => {
     const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
       const id = tracedAttempt(randomId(deps.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
-      return attemptOnce(deps, { id, spec, mayWait, options, signal, deadlineAt, tracer }, new LockLeaseUse(use, id));
+      const lockUse = new LockLeaseUse(use, id);
+      return attemptOnce(deps, { id, spec, mayWait, options, keys, signal, deadlineAt, tracer }, lockUse);
     };
     return lease === undefined
       ? underSharedLease(deps, { ttl, grace, lockDelay, nameCount: spec.names.length, timeout, signal }, attempt)
@@ -160,6 +167,7 @@ interface Attempt {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
   readonly options: AcquireOptions;
+  readonly keys: readonly Buffer[];
   /** Aborts with the `signal` option, and when `client.close` ends the call. */
   readonly signal: AbortSignal;
   readonly deadlineAt: number;
@@ -167,7 +175,7 @@ interface Attempt {
 }
 
 async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Promise<Grant | null> {
-  const { id, spec, options } = attempt;
+  const { id, spec, options, keys, deadlineAt } = attempt;
   const { lease } = use;
   const { writes } = deps.caller;
   const { unknownOutcomes } = writes;
@@ -180,9 +188,15 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
       use.end(true);
       return null;
     }
-    lease.assertAlive();
     const { response, hasWaited } = granted;
-    const { token, slots, change } = response;
+    const { token, slots, change, entries } = response;
+    const values =
+      entries !== undefined || keys.length === 0
+        ? { keys, entries: entries ?? [] }
+        : await underLease(lease, attempt.signal, (signal) =>
+            readValues(deps, keys, { signal, timeout: Math.max(1, deadlineAt - deps.clock.now()) }),
+          );
+    lease.assertAlive();
     checkToken(token);
     const { names, keep } = spec;
     // With `keepFor`, the client keeps a released lock for reuse. Do not keep it if this acquire had to wait, as other
@@ -197,6 +211,7 @@ async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Pr
       token,
       slots,
       change,
+      values,
       lockDelay: options.lockDelay ?? 0,
       startsLater: STARTS_LATER in options,
       tracer: attempt.tracer,
@@ -231,7 +246,7 @@ async function queued(
   const { caller, clock, notices } = deps;
   const { id, spec, tracer, deadlineAt } = attempt;
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
-  const fields = acquireFieldsOf(attempt, lease, deps.instance);
+  const fields = acquireFieldsOf(attempt, lease, deps);
   const request = withSpan(
     tracer,
     grantAcquire(fields, () => notices.expect(id, 'granted')),
@@ -247,7 +262,7 @@ async function queued(
   tracer?.waitsFor(place.holder);
   const response = await awaitEvent(
     deps,
-    { attempt: id, name, change: place.change, until: 'granted' },
+    { attempt: id, name, change: place.change, until: 'granted', read: fields.read },
     { signal, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
   ).catch((error: unknown) => {
     throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
@@ -266,7 +281,8 @@ function throwAsUnsupportedSteal(cause: unknown): never {
   throw new QuorateError('UNSUPPORTED', { detail, cause });
 }
 
-function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, instance: string): AcquireFields {
+function acquireFieldsOf({ id, spec, mayWait, options, keys }: Attempt, lease: Lease, deps: GrantDeps): AcquireFields {
+  const { instance, requests } = deps;
   const { names, mode, weight = 1, capacity = 0, value = NO_VALUE } = spec;
   const {
     priority = 0,
@@ -289,5 +305,6 @@ function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, 
     value,
     mayWait,
     steal: spec.steal,
+    read: keys.map((key) => bufferFrom(boundsOf(requests.namespace, key).key)),
   };
 }

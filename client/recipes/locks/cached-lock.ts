@@ -6,7 +6,7 @@
  * earlier use must never be applied after the next use begins. So if a write has an unknown outcome, the lock is
  * released in the cluster and acquired again.
  */
-import { withTimeout } from '../../calls/waiting.js';
+import { withLinkedSignal, withTimeout } from '../../calls/waiting.js';
 import { graceOf } from '../../core/disconnect-options.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -15,6 +15,7 @@ import { awaitEvent } from './await-event.js';
 import { releaseAbandoned } from './release.js';
 import { Grant, type GrantArgs, stateUnderLease } from './grant.js';
 import { traceGrant } from './grant-trace.js';
+import { type GrantValues, keysToRead, NO_VALUES, readValues } from './grant-values.js';
 
 /**
  * The most locks that a client caches. Each counts against the server's limits of locks per lease and open requests.
@@ -59,9 +60,11 @@ export class CachedLock {
     // An aborted signal or an invalid timeout is left to the normal acquire path, which rejects it.
     if (this.#entry?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
     checkAcquireOptions(this.#deps, 'mutex', options);
+    const keys = keysToRead(options.read);
     const isSettled = await this.#isSettled(this.#entry, timeout);
     await this.#yieldIfBusy();
     const entry = this.#entry;
+    const values = keys.length > 0 && isSettled ? await this.#read(entry, keys, options) : NO_VALUES;
     // Check again: during the awaits, the lock may have been released or reused, or the caller may have aborted.
     if (entry.idle === undefined || isAborted()) return undefined;
     const { use } = entry.idle;
@@ -71,7 +74,7 @@ export class CachedLock {
       return undefined;
     }
     const tracer = traceGrant({ target: 'mutex', mode: 'exclusive', names: entry.idle.names.length });
-    const grant = new Grant({ ...entry.idle, startsLater: STARTS_LATER in options, tracer });
+    const grant = new Grant({ ...entry.idle, values, startsLater: STARTS_LATER in options, tracer });
     this.#idleTimer?.cancel();
     entry.idle = undefined;
     return grant;
@@ -134,6 +137,21 @@ export class CachedLock {
       () => true,
       () => false,
     );
+  }
+
+  /**
+   * Reads the keys again, because the last use or a client without the lock may have written them. A failure ends the
+   * caching, so that the normal acquire path retries or reports it.
+   */
+  async #read(entry: CacheEntry, keys: readonly Buffer[], { signal, timeout }: AcquireOptions): Promise<GrantValues> {
+    try {
+      return await withLinkedSignal([signal, entry.ended.signal], (either) =>
+        readValues(this.#deps, keys, { signal: either, timeout }),
+      );
+    } catch {
+      this.#end(entry);
+      return NO_VALUES;
+    }
   }
 
   async #yieldIfBusy(): Promise<void> {

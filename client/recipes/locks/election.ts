@@ -11,6 +11,7 @@ import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
+import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps } from './acquire.js';
 import type { Grant, GrantState } from './grant.js';
@@ -80,6 +81,10 @@ export class Term {
   /** The unique ID of this candidacy, in the form that {@link Term.resign} takes as `to`. */
   get attempt(): string {
     return this.#grant.attempt;
+  }
+  /** Returns the entry that a key of the `read` option had at the start of this term. See {@link Grant.entry}. */
+  entry(key: Bytes): KeyValue | null {
+    return this.#grant.entry(key);
   }
   /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
   assertHeld(): void {

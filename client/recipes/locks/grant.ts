@@ -11,10 +11,13 @@ import { grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { printAsJson } from '../../lib/printing.js';
+import type { Bytes } from '../../wire/bytes.js';
+import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
 import { releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
+import { entryOf, type GrantValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
@@ -39,6 +42,7 @@ export interface GrantArgs {
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
+  readonly values: GrantValues;
   readonly lockDelay: number;
   /** Whether the lock-delay is due only after `start`. */
   readonly startsLater?: boolean;
@@ -139,6 +143,18 @@ export class Grant implements AsyncDisposable {
   /** How much longer this lock's lease is guaranteed to live without another keepalive; 0 once lost or released. */
   get remainingMs(): number {
     return this.#isLeaving || this.#loss !== undefined ? 0 : this.#lease.remainingMs;
+  }
+
+  /**
+   * Returns the entry that a key of the `read` option had when the lock was acquired, or null if the key did not exist.
+   * It includes all writes of earlier holders, and does not change with later writes.
+   *
+   * @throws INVALID_ARGUMENT if `read` did not name the key.
+   * @example
+   * await client.locks.request('stock', { read: ['stock/count'] }, (lock) => lock.entry('stock/count')?.text());
+   */
+  entry(key: Bytes): KeyValue | null {
+    return entryOf(this.#args.values, key);
   }
 
   /**

@@ -102,8 +102,10 @@ export class Mutex {
   ): Promise<Result | Grant> {
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
-    const take = async (own: AcquireOptions): Promise<Result | Grant> =>
-      (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, own);
+    const take = async (own: AcquireOptions): Promise<Result | Grant> => {
+      const left = this.#cache === undefined || own.read === undefined ? undefined : this.#timeLeft(own);
+      return (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, left?.() ?? own);
+    };
     if (this.#waitsForOwn) {
       const acquiring =
         this.#queue?.take(take, copy) ?? inCallOrder(this.#deps, this.#spec, (spec) => acquire(this.#deps, spec, copy));
@@ -111,6 +113,14 @@ export class Mutex {
     }
     assertNotHeld(this.#deps, this.#spec);
     return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
+  }
+
+  /** Returns a function that yields the options with the rest of their timeout, of which a cached lock's read uses some. */
+  #timeLeft({ timeout = Infinity, ...options }: AcquireOptions): () => AcquireOptions {
+    const { clock } = this.#deps;
+    checkMs('timeout', timeout);
+    const deadlineAt = clock.now() + timeout;
+    return () => ({ ...options, timeout: Math.max(1, deadlineAt - clock.now()) });
   }
 
   /** @internal */

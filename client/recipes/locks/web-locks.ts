@@ -74,7 +74,7 @@ export class WebLocks {
     const { acquired, result } = await Promise.race([running, eviction.promise]).catch((cause: unknown) => {
       if (lock === undefined) options.signal?.throwIfAborted();
       // A steal evicts the holders before it waits for their lock-delay.
-      if (lock?.wasRemoved !== true) throw steal && endsWait(cause) ? withUnknownOutcome(cause) : cause;
+      if (lock?.wasRemoved !== true) throw steal && endsWait(cause, options) ? withUnknownOutcome(cause) : cause;
       const message = `the lock ${JSON.stringify(name)} was stolen, or otherwise removed in the cluster`;
       throw Object.assign(new DOMException(message, 'AbortError'), { cause });
     });
@@ -122,6 +122,7 @@ export class WebLocks {
 }
 
 /** Returns whether `error` can end a request that the cluster has accepted. */
-function endsWait(error: unknown): boolean {
+function endsWait(error: unknown, { read }: AcquireOptions): boolean {
+  if (read !== undefined && isQuorateError(error, 'PERMISSION_DENIED')) return true;
   return isQuorateError(error, 'DEADLINE_EXCEEDED') || isQuorateError(error, 'CLOSED') || isLoss(error);
 }

@@ -8,6 +8,7 @@ import {
   type GrantProclaimRequest,
   type GrantReleaseRequest,
 } from '@quorate/proto/quorate/v1/coordination.js';
+import { GRANT_READ_KEYS_MAX } from '#common/grant-values.js';
 import { type ByteString, byteStringFrom, compareByteStrings } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AwaitRequest } from '../../member/grant-member.js';
@@ -70,6 +71,12 @@ export function forceFrom({ name, token }: GrantForceRequest): GrantForceCommand
 export function placeFrom({ attempt, name, change, untilLost, untilWanted }: GrantAwaitRequest): AwaitRequest {
   const until = untilLost ? 'lost' : untilWanted ? 'wanted' : 'granted';
   return { attempt: attemptFrom(attempt), name: nameFrom(name), change: changeFrom(change), until };
+}
+
+export function readKeysFrom({ read }: GrantAcquireRequest | GrantAwaitRequest): readonly ByteString[] {
+  if (read.length > GRANT_READ_KEYS_MAX)
+    throw new QuorateError('INVALID_GRANT', `${read.length} keys to read, at most ${GRANT_READ_KEYS_MAX}`);
+  return read.map(byteStringFrom);
 }
 
 function attemptFrom(attempt: string): string {

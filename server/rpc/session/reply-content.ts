@@ -1,6 +1,6 @@
 /** Converts the member's results to session replies. Large results are encoded later, when the client can take them. */
 import type { Reply } from '@quorate/proto/quorate/v1/session.js';
-import type { AwaitRequest } from '../../member/grant-member.js';
+import type { AwaitRequest, GrantRead } from '../../member/grant-member.js';
 import type { LeaseTimeToLiveReply } from '../../member/lease-member.js';
 import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
 import type { WriteReply } from '../../member/session-member.js';
@@ -19,7 +19,8 @@ import { encodeTimeToLive, leaseGrantToWire, timeToLiveToWire } from '../lease/l
 import { isPlainRange, type PlainResponse } from './plain-response.js';
 import { responseField } from './session-frames.js';
 
-type SmallReply = NonNullable<Reply['reply']>;
+export type SmallReply = NonNullable<Reply['reply']>;
+export type Subscription = AwaitRequest & GrantRead;
 
 /** The payload of one reply. `bytes` is its estimated encoded size. */
 export type Content =
@@ -28,8 +29,10 @@ export type Content =
       readonly reply: () => SmallReply;
       readonly bytes: number;
       /** The subscription that this reply announces. */
-      readonly subscription?: AwaitRequest | undefined;
+      readonly subscription?: Subscription | undefined;
     }
+  /** A small reply whose content and size are determined when it is written. */
+  | { readonly kind: 'deferred'; readonly build: () => Content; readonly bytes: number }
   | { readonly kind: 'plain'; readonly plain: PlainResponse; readonly bytes: number }
   | {
       readonly kind: 'large';
@@ -39,14 +42,14 @@ export type Content =
     };
 
 /** The estimated size of a reply that holds only integers. */
-const PLAIN_BYTES = 64;
+export const PLAIN_BYTES = 64;
 
-export function small(reply: SmallReply, subscription?: AwaitRequest): Content {
+export function small(reply: SmallReply, subscription?: Subscription): Content {
   return { kind: 'small', reply: () => reply, bytes: PLAIN_BYTES, subscription };
 }
 
 /** A reply with keys is converted only when it is written, because its message takes about 500 bytes for each key. */
-function listing(reply: () => SmallReply, bytes: number): Content {
+export function listing(reply: () => SmallReply, bytes: number): Content {
   return { kind: 'small', reply, bytes };
 }
 

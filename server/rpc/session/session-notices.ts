@@ -2,10 +2,11 @@
 import { GrantEvent } from '@quorate/proto/quorate/v1/coordination.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { SHARE_WITH_ROOM, shareOf } from '../../lib/memory-budget.js';
-import type { AwaitRequest, GrantMember, NoticeReply } from '../../member/grant-member.js';
+import type { GrantMember, NoticeReply } from '../../member/grant-member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { awaitToWire } from '../coordination/grant-response.js';
-import { small } from './reply-content.js';
+import { withGrantValues } from './grant-values.js';
+import type { Subscription } from './reply-content.js';
 import type { SessionReplies } from './session-replies.js';
 
 /** The most subscriptions and unsent notices of one stream. Further waits use long polls. */
@@ -14,12 +15,14 @@ const SUBSCRIPTIONS_MAX = 131_072;
 const SUBSCRIPTION_BYTES = 2_048;
 /** A subscription to waiters also listens to each lock of its request. */
 const LISTENER_BYTES = 384;
+/** The heap of a key to read, without its characters. */
+const KEY_BYTES = 32;
 
 const EVENTS = { granted: GrantEvent.GRANTED, wanted: GrantEvent.WANTED, lost: GrantEvent.LOST } as const;
 const noop = (): void => undefined;
 
 export interface SessionNoticesDeps {
-  readonly grants: Pick<GrantMember, 'subscribe' | 'nameCount'>;
+  readonly grants: Pick<GrantMember, 'subscribe' | 'nameCount' | 'values'>;
   readonly replies: Pick<SessionReplies, 'add'>;
   readonly heap: HeapAccount;
   readonly caller: Caller;
@@ -37,12 +40,13 @@ export class SessionNotices {
   }
 
   /** Subscribes the stream, unless it already is. The reply that announces the notice must be queued first. */
-  subscribe(request: AwaitRequest): void {
+  subscribe(request: Subscription): void {
     const { grants, heap, caller } = this.#deps;
     const key = request.until + request.attempt;
     if (this.#cancels.has(key)) return;
     const listeners = request.until === 'wanted' ? grants.nameCount(request.attempt) : 0;
-    const bytes = SUBSCRIPTION_BYTES + request.name.length + listeners * LISTENER_BYTES;
+    const keyBytes = request.keys.reduce((sum, read) => sum + KEY_BYTES + read.length, 0);
+    const bytes = SUBSCRIPTION_BYTES + request.name.length + listeners * LISTENER_BYTES + keyBytes;
     // Long polls work too, so subscriptions stop well before they could raise the NOSPACE alarm.
     if (this.#count >= SUBSCRIPTIONS_MAX || shareOf(heap) > SHARE_WITH_ROOM || !heap.tryRetain(bytes))
       return this.#send(request, 'dropped', noop);
@@ -72,9 +76,14 @@ export class SessionNotices {
     this.#deps.heap.dismiss(bytes);
   }
 
-  #send({ attempt, until }: AwaitRequest, reply: NoticeReply, written: () => void): void {
+  #send({ attempt, until, keys }: Subscription, reply: NoticeReply, written: () => void): void {
+    const { grants, caller, replies } = this.#deps;
     const state = typeof reply === 'string' ? undefined : awaitToWire(reply);
-    const value = { attempt, event: EVENTS[until], state, lost: reply === 'lost' };
-    this.#deps.replies.add({ number: 0, content: small({ $case: 'grantNotice', value }), written });
+    const read = { attempt, keys: state === undefined ? [] : keys };
+    const content = withGrantValues(grants, read, caller, (values) => {
+      if (state !== undefined) state.values = values;
+      return { $case: 'grantNotice', value: { attempt, event: EVENTS[until], state, lost: reply === 'lost' } };
+    });
+    replies.add({ number: 0, content, written });
   }
 }

@@ -140,14 +140,15 @@ export class SessionReplies {
 
   #writeFrame(): number {
     let bytes = 0;
-    let count = 0;
-    for (const { content } of this.#small) {
-      count += 1;
-      bytes += content.bytes;
+    const taken: PendingReply[] = [];
+    for (const queued of this.#small) {
+      const reply = queued.content.kind === 'deferred' ? { ...queued, content: queued.content.build() } : queued;
+      if (reply !== queued) this.#hold(reply);
+      taken.push(reply);
+      bytes += reply.content.bytes;
       if (bytes >= frameBytesTarget) break;
     }
-    const taken = this.#small.slice(0, count);
-    this.#small = this.#small.slice(count);
+    this.#small = this.#small.slice(taken.length);
     this.#write(repliesFrame(taken.map(toFramedReply), this.#deps.time()), taken);
     return bytes;
   }

@@ -2,6 +2,7 @@
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type GrantAwaitRequest, GrantAwaitResponse } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Read } from '@quorate/proto/quorate/v1/session.js';
+import type { ByteString } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
 import type { AcquireReply, GrantMember } from '../../member/grant-member.js';
@@ -14,13 +15,15 @@ import {
   SETTLED_WHEN_CLOSED,
   type WriteReply,
 } from '../../member/session-member.js';
+import { NOBODY } from '../../state/model/caller.js';
 import type { GrantAcquireCommand, Stamp } from '../../state/model/command.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
 import { acquireToWire, awaitToWire } from '../coordination/grant-response.js';
-import { acquireFrom, placeFrom, proclaimFrom, releaseFrom } from '../coordination/grant-request.js';
+import { acquireFrom, placeFrom, proclaimFrom, readKeysFrom, releaseFrom } from '../coordination/grant-request.js';
 import { headerToWire } from '../kv/kv-response.js';
 import { checkedPut, compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
+import { withGrantValues } from './grant-values.js';
 import { type Content, rangeContent, small, timeToLiveContent, txnContent, writeContent } from './reply-content.js';
 import type { SizedRequest } from './session-frames.js';
 
@@ -28,7 +31,7 @@ export interface SessionRequestsDeps {
   readonly member: Pick<Member, 'txn'>;
   readonly leases: Pick<LeaseMember, 'keepAlive' | 'timeToLive'>;
   readonly sessions: SessionMember;
-  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder'>;
+  readonly grants: Pick<GrantMember, 'granted' | 'blockingHolder' | 'values'>;
   readonly limits: KvLimits;
 }
 
@@ -112,7 +115,8 @@ export class SessionRequests {
   }
 
   #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): PendingWrite<Content> {
-    if (request.subscribe === true) return reading(sequence, async () => small(SUBSCRIBED, placeFrom(request)));
+    if (request.subscribe === true)
+      return reading(sequence, async () => small(SUBSCRIBED, { ...placeFrom(request), keys: readKeysFrom(request) }));
     const aborter = new AbortController();
     const { answer } = reading(sequence, async () => {
       const granted = await this.#deps.grants.granted(placeFrom(request), { ...options, signal: aborter.signal });
@@ -129,7 +133,9 @@ export class SessionRequests {
       return refused(new QuorateError('INVALID_SEQUENCE', `a write cannot have sequence number ${sequence}`));
     }
     let command: SessionWrite;
+    let keys: readonly ByteString[] | undefined;
     try {
+      if (operation?.$case === 'grantAcquire') keys = readKeysFrom(operation.value);
       command = this.#commandOf(operation);
       assertFits({ requestBytes: sized.bytes }, this.#deps.limits);
     } catch (error) {
@@ -153,28 +159,34 @@ export class SessionRequests {
       if (written.kind === 'void' && command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
       }
-      if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0)
+      if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || keys === undefined)
         return writeContent(written);
       const subscribes = operation?.$case === 'grantAcquire' && operation.value.subscribe === true;
-      return this.#notGranted(written.answer, command, subscribes, options);
+      return this.#acquireContent(written.answer, command, { subscribes, keys }, options);
     };
     return { answer: answer.then(toContent, failed), abandon };
   }
 
-  /** Returns the reply to a request that did not get its lock, with the holder that blocks it. */
-  #notGranted(
+  /** Returns the reply to an acquire request: with its values if it got the lock, else with the holder that blocks it. */
+  #acquireContent(
     answer: AcquireReply,
     { attempt, names }: GrantAcquireCommand,
-    subscribes: boolean,
+    { subscribes, keys }: { readonly subscribes: boolean; readonly keys: readonly ByteString[] },
     options: RequestOptions,
   ): Content {
     const value = acquireToWire(answer);
+    if (answer.token > 0) {
+      return withGrantValues(this.#deps.grants, { attempt, keys }, options.caller ?? NOBODY, (values) => {
+        value.values = values;
+        return { $case: 'grantAcquire', value };
+      });
+    }
     value.holder = this.#deps.grants.blockingHolder(attempt, options);
     if (!subscribes || answer.place === 0) return small({ $case: 'grantAcquire', value });
     value.subscribed = true;
     return small(
       { $case: 'grantAcquire', value },
-      { attempt, name: names[0] ?? '', change: answer.change, until: 'granted' },
+      { attempt, name: names[0] ?? '', change: answer.change, until: 'granted', keys },
     );
   }
 

@@ -1,4 +1,4 @@
-/** `releaseOp` works at every stage of an upgrade from each release that lacks it. */
+/** `read` and `releaseOp` work at every stage of an upgrade from each release. */
 import { describe, expect, it } from 'vitest';
 import { connect, put } from '../../../client/index.js';
 import { type Cluster, withCluster } from '../../harness/cluster.js';
@@ -12,8 +12,8 @@ async function increments({ members }: Cluster): Promise<readonly number[]> {
   const clients = await Promise.all(members.map(({ spec }) => connect(spec.endpoint, { timeout: 60_000 })));
   try {
     const values = [...clients, ...clients].map((client) =>
-      client.mutex('x').run(async (lock) => {
-        const value = Number((await client.kv.get('n'))?.text() ?? 0) + 1;
+      client.locks.request('x', { read: ['n'] }, async (lock) => {
+        const value = Number(lock.entry('n')?.text() ?? 0) + 1;
         await client
           .txn()
           .require(lock)
@@ -29,13 +29,13 @@ async function increments({ members }: Cluster): Promise<readonly number[]> {
   }
 }
 
-describe.runIf(requirePeer('quorate') && needsHistory())('releasing a lock inside a transaction (releaseOp)', () => {
-  // Later releases have the operation.
-  it.each(RELEASES.slice(0, 3))('loses no update during an upgrade from %s', { timeout }, async (release) => {
+describe.runIf(requirePeer('quorate') && needsHistory())('a critical section with read and releaseOp', () => {
+  it.each(RELEASES)('loses no update during an upgrade from %s', { timeout }, async (release) => {
     await withCluster({ program: 'quorate', main: await buildRelease(release) }, async (cluster) => {
       const values = [...(await increments(cluster))];
       for (const member of cluster.members) {
-        expect(cluster.logTails(1_000)).not.toContain('feature level raised');
+        // Later releases have the release operation, and raise the level themselves.
+        if (RELEASES.indexOf(release) < 3) expect(cluster.logTails(1_000)).not.toContain('feature level raised');
         await member.stop();
         await member.start(quorateMain);
         await cluster.untilSettled();

@@ -23,7 +23,7 @@ const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-types-')));
 /** Types are kept compatible since 0.3.0. */
 const releases = RELEASES.slice(3);
 /** A new member of a class breaks only a hand-written fake of the whole class. List it here, and in the upgrade steps. */
-const NEW_CLASS_MEMBERS = ['Client.locks', 'Grant.wantedSignal'];
+const NEW_CLASS_MEMBERS = ['Client.locks', 'Grant.entry', 'Grant.wantedSignal', 'Term.entry'];
 
 const PROGRAM = `
   import type { RateDecision, RateLimiter } from 'quorate';

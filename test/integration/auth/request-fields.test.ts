@@ -91,6 +91,8 @@ const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'StuckRequest.feed': NEEDS_MONITOR,
   'RevisionAgesRequest.revisions': NEEDS_MONITOR,
   'GrantAcquireRequest.subscribe': 'It needs a session and a held lock: see notices.test.ts in test/client.',
+  'GrantAcquireRequest.read': 'It needs a session and a free lock: see grant-values.test.ts in test/client.',
+  'GrantAwaitRequest.read': 'It needs a subscription: see grant-values.test.ts in test/client.',
   'LeaseRevoke: LeaseRevokeRequest.forced': 'Outside a session, every revocation is forced.',
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
 };

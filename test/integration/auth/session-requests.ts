@@ -30,7 +30,7 @@ const VALUES: { readonly [K in Kind]: (generator: ArgumentGenerator) => ValueOf<
   grantAwait: (generator) => {
     const attempt = generator.attempt();
     const name = bytesFrom(generator.attempts.get(attempt)?.names[0] ?? '');
-    return { attempt, name, change: 0n, untilLost: generator.flag(), untilWanted: false };
+    return { attempt, name, change: 0n, untilLost: generator.flag(), untilWanted: false, read: [] };
   },
 };
 

@@ -14,6 +14,7 @@ export const NO_GRANTS: GrantMember = {
   nameCount: unexpected,
   granted: unexpected,
   blockingHolder: unexpected,
+  values: unexpected,
   describe: unexpected,
   ranked: unexpected,
   next: unexpected,

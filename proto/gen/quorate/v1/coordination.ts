@@ -18,6 +18,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { ResponseHeader } from "../../etcd/header.js";
+import { RangeResponse } from "../../etcd/kv.js";
 
 export const protobufPackage = "quorate.v1";
 
@@ -136,7 +137,11 @@ export interface GrantAcquireRequest {
    */
   tokens: number;
   /** On a session stream: if the request has to wait, subscribe the stream to its grant. See GrantNotice. */
-  subscribe?: boolean | undefined;
+  subscribe?:
+    | boolean
+    | undefined;
+  /** On a session stream: up to 128 keys, whose entries the response or notice with the fencing token has as `values`. */
+  read: Buffer[];
 }
 
 /** The result of an acquire request. */
@@ -159,7 +164,14 @@ export interface GrantAcquireResponse {
    */
   holder: string;
   /** True if a GrantNotice will follow on this stream. */
-  subscribed?: boolean | undefined;
+  subscribed?:
+    | boolean
+    | undefined;
+  /**
+   * The existing keys of `read`, at one revision at which the request held the lock. If it is absent, the client must
+   * read them itself: they exceed 64 KiB, permission is missing, the lock is gone, or the member is older than 0.4.0.
+   */
+  values: RangeResponse | undefined;
 }
 
 /** Waits until a queued acquire request is granted. Only available on a session stream. */
@@ -178,7 +190,11 @@ export interface GrantAwaitRequest {
   /** Instead of waiting only to acquire the lock, wait until this request holds it and another request is waiting. */
   untilWanted: boolean;
   /** Respond at once, and subscribe the stream to the event. See GrantNotice. Members before 0.4.0 ignore it and wait. */
-  subscribe?: boolean | undefined;
+  subscribe?:
+    | boolean
+    | undefined;
+  /** With `subscribe`: the `read` keys of the acquire request. */
+  read: Buffer[];
 }
 
 /** The state of an acquire request. If it was lost or released, the call fails with GRANT_NOT_FOUND instead. */
@@ -201,7 +217,11 @@ export interface GrantAwaitResponse {
    */
   holder: string;
   /** True if a GrantNotice will follow on this stream. No other field is set then. */
-  subscribed?: boolean | undefined;
+  subscribed?:
+    | boolean
+    | undefined;
+  /** Only in a GrantNotice. See `GrantAcquireResponse.values`. */
+  values: RangeResponse | undefined;
 }
 
 /**
@@ -420,6 +440,7 @@ function createBaseGrantAcquireRequest(): GrantAcquireRequest {
     noWait: false,
     tokens: 0,
     subscribe: undefined,
+    read: [],
   };
 }
 
@@ -469,6 +490,9 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
     }
     if (message.subscribe !== undefined) {
       writer.uint32(112).bool(message.subscribe);
+    }
+    for (const v of message.read) {
+      writer.uint32(122).bytes(v!);
     }
     return writer;
   },
@@ -598,6 +622,14 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
             message.subscribe = reader.bool();
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.read.push(Buffer.from(reader.bytes()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -629,12 +661,22 @@ export const GrantAcquireRequest: MessageFns<GrantAcquireRequest> = {
     message.noWait = object.noWait ?? false;
     message.tokens = object.tokens ?? 0;
     message.subscribe = object.subscribe ?? undefined;
+    message.read = object.read?.map((e) => e) || [];
     return message;
   },
 };
 
 function createBaseGrantAcquireResponse(): GrantAcquireResponse {
-  return { header: undefined, place: 0n, token: 0n, slots: [], change: 0n, holder: "", subscribed: undefined };
+  return {
+    header: undefined,
+    place: 0n,
+    token: 0n,
+    slots: [],
+    change: 0n,
+    holder: "",
+    subscribed: undefined,
+    values: undefined,
+  };
 }
 
 export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
@@ -672,6 +714,9 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     }
     if (message.subscribed !== undefined) {
       writer.uint32(56).bool(message.subscribed);
+    }
+    if (message.values !== undefined) {
+      RangeResponse.encode(message.values, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -755,6 +800,14 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
             message.subscribed = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.values = RangeResponse.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -781,12 +834,23 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     message.change = (object.change !== undefined && object.change !== null) ? BigInt(object.change) : 0n;
     message.holder = object.holder ?? "";
     message.subscribed = object.subscribed ?? undefined;
+    message.values = (object.values !== undefined && object.values !== null)
+      ? RangeResponse.fromPartial(object.values)
+      : undefined;
     return message;
   },
 };
 
 function createBaseGrantAwaitRequest(): GrantAwaitRequest {
-  return { attempt: "", name: Buffer.alloc(0), change: 0n, untilLost: false, untilWanted: false, subscribe: undefined };
+  return {
+    attempt: "",
+    name: Buffer.alloc(0),
+    change: 0n,
+    untilLost: false,
+    untilWanted: false,
+    subscribe: undefined,
+    read: [],
+  };
 }
 
 export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
@@ -811,6 +875,9 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
     }
     if (message.subscribe !== undefined) {
       writer.uint32(48).bool(message.subscribe);
+    }
+    for (const v of message.read) {
+      writer.uint32(58).bytes(v!);
     }
     return writer;
   },
@@ -876,6 +943,14 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
             message.subscribe = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.read.push(Buffer.from(reader.bytes()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -899,12 +974,22 @@ export const GrantAwaitRequest: MessageFns<GrantAwaitRequest> = {
     message.untilLost = object.untilLost ?? false;
     message.untilWanted = object.untilWanted ?? false;
     message.subscribe = object.subscribe ?? undefined;
+    message.read = object.read?.map((e) => e) || [];
     return message;
   },
 };
 
 function createBaseGrantAwaitResponse(): GrantAwaitResponse {
-  return { header: undefined, token: 0n, slots: [], change: 0n, wanted: false, holder: "", subscribed: undefined };
+  return {
+    header: undefined,
+    token: 0n,
+    slots: [],
+    change: 0n,
+    wanted: false,
+    holder: "",
+    subscribed: undefined,
+    values: undefined,
+  };
 }
 
 export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
@@ -939,6 +1024,9 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     }
     if (message.subscribed !== undefined) {
       writer.uint32(56).bool(message.subscribed);
+    }
+    if (message.values !== undefined) {
+      RangeResponse.encode(message.values, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -1022,6 +1110,14 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
             message.subscribed = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.values = RangeResponse.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1048,6 +1144,9 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     message.wanted = object.wanted ?? false;
     message.holder = object.holder ?? "";
     message.subscribed = object.subscribed ?? undefined;
+    message.values = (object.values !== undefined && object.values !== null)
+      ? RangeResponse.fromPartial(object.values)
+      : undefined;
     return message;
   },
 };

@@ -1,5 +1,6 @@
 /** Tests the backoff of a candidate that repeatedly loses its place in the queue, on a manual clock. */
 import { describe, expect, it } from 'vitest';
+import { Requests } from '../../../../client/api/requests.js';
 import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import type { Lease } from '../../../../client/api/lease.js';
 import { LeaseLocks } from '../../../../client/api/lease-revoker.js';
@@ -52,7 +53,7 @@ class Setup {
       observers: { count: 0 },
       instance: 'test',
       tasks: new RunningTasks(),
-      nameOf: () => name,
+      requests: new Requests(undefined),
     };
     this.election = new Election(deps, name, () => undefined as unknown as ObserveStream);
   }

@@ -60,6 +60,7 @@ class Setup {
       token: 1,
       slots: [],
       change: 1,
+      values: { keys: [], entries: [] },
       lockDelay: 0,
       tracer: undefined,
       keep: undefined,

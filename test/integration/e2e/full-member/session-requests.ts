@@ -30,7 +30,14 @@ const VALUES: { readonly [K in Kind]: (draw: Draw) => Extract<Asked, { $case: K 
   grantAcquire: acquire,
   grantRelease: () => GrantReleaseRequest.fromPartial({ attempt: 'attempt-3' }),
   grantProclaim: () => GrantProclaimRequest.fromPartial({ attempt: 'attempt-2', token: 1n }),
-  grantAwait: () => ({ attempt: 'attempt-4', name: lockOf(0), change: 0n, untilLost: true, untilWanted: false }),
+  grantAwait: () => ({
+    attempt: 'attempt-4',
+    name: lockOf(0),
+    change: 0n,
+    untilLost: true,
+    untilWanted: false,
+    read: [],
+  }),
 };
 
 function exchange(kind: Kind, draw: Draw): WireCall {

@@ -284,7 +284,7 @@ describe("lock requests on the SDK's multiplexed request stream", () => {
       { $case: 'grantAcquire', value: { place: 2n, token: 0n } },
       { $case: 'grantAcquire', value: { place: 2n, token: 0n } },
     ]);
-    const value = { attempt: 'b', name: Buffer.from('n'), change: 2n, untilLost: false, untilWanted: false };
+    const value = { attempt: 'b', name: Buffer.from('n'), change: 2n, untilLost: false, untilWanted: false, read: [] };
     session.send([
       request(4, { $case: 'grantAwait', value }),
       request(5, { $case: 'grantRelease', value: { attempt: 'a', to: '' } }, 3),
@@ -309,7 +309,7 @@ describe("lock requests on the SDK's multiplexed request stream", () => {
     const session = new GrpcClient(client);
     session.open();
     await session.until(({ welcome }) => welcome !== undefined);
-    const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
+    const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false, read: [] };
     session.send([
       request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
       request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),

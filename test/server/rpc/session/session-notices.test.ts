@@ -22,7 +22,7 @@ async function start() {
     heap,
     notices,
     queued,
-    waiter: { attempt: 'b', name: 'n', change, until: 'granted' } as const,
+    waiter: { attempt: 'b', name: 'n', change, until: 'granted', keys: [] } as const,
     release: (attempt: string) => cluster.run(grants.release(release(attempt))),
     sent: () => queued.map(({ content }) => content.kind === 'small' && content.reply().value),
   };
@@ -64,4 +64,19 @@ it('a member whose heap is near the alarm drops a subscription', async () => {
   heap.track(() => ({ heapBytes: heap.limitBytes * 0.7 - heap.budget.baseBytes, deletableKeys: 0 }));
   notices.subscribe(waiter);
   expect(sent()).toMatchObject([{ lost: false, state: undefined }]);
+});
+
+it('a subscription counts its keys, and its notice has no values once the lock is gone', async () => {
+  const { notices, waiter, heap, queued, ...member } = await start();
+  const before = heap.retainedBytes;
+  notices.subscribe({ ...waiter, keys: ['k'.repeat(100_000)] });
+  expect(heap.retainedBytes - before).toBeGreaterThan(100_000);
+  const written = () => {
+    const content = queued[0]?.content.kind === 'deferred' ? queued[0].content.build() : undefined;
+    return content?.kind === 'small' && content.reply().value;
+  };
+  await member.release('a');
+  expect(written()).toMatchObject({ state: { token: 2n, values: { kvs: [] } } });
+  await member.release('b');
+  expect(written()).toMatchObject({ state: { token: 2n, values: undefined } });
 });

@@ -70,6 +70,9 @@ export class GrantWaits implements GrantMember {
   ranked(ranking: Ranking, limit: number, options?: RequestOptions): Promise<RankedReply> {
     return this.#deps.grants.ranked(ranking, limit, options);
   }
+  values(...args: Parameters<GrantMember['values']>): ReturnType<GrantMember['values']> {
+    return this.#deps.grants.values(...args);
+  }
   nameCount(attempt: string): number {
     return this.#deps.grants.nameCount(attempt);
   }

@@ -41,6 +41,9 @@ export class HeldChecks implements HeldRecords {
   readonly #granted = new Map<string, readonly string[]>();
   /** The entry of every attempt that was ever granted. */
   readonly #entries = new Map<string, GrantEntry>();
+  /** The revision at which each attempt was granted. */
+  readonly #grantRevisions = new Map<string, number>();
+  readonly #writes: { readonly key: string; readonly token: number; readonly revision: number }[] = [];
   readonly #ends = new Map<string, Ended>();
   readonly #states = new Map<string, NameState[]>();
   readonly #guarded = new Map<string, GuardedTxn>();
@@ -108,6 +111,18 @@ export class HeldChecks implements HeldRecords {
     if (agrees) return;
     const detail = `${state}, ${remainingMs} ms left, ${signal.aborted ? '' : 'not '}aborted`;
     this.#report('held', `${who}: assertHeld ${isSure ? 'passes' : 'fails'}, but the grant is ${detail}`);
+  }
+
+  checkValue({ who, grant }: Holding, key: string, modRevision: number): void {
+    const grantRevision = this.#grantRevisions.get(grant.attempt) ?? 0;
+    const firstToken = this.#entries.get(grant.attempt)?.token ?? Infinity;
+    for (const { token, revision } of this.#writes.filter((write) => write.key === key)) {
+      // The earlier uses of a cached lock write after its grant.
+      const isEarlier = revision <= grantRevision || (token >= firstToken && token < grant.token);
+      if (!isEarlier || revision <= modRevision) continue;
+      const missed = `but token ${token} wrote revision ${revision}`;
+      this.#report('held-value', `${who}: token ${grant.token} came with revision ${modRevision} of ${key}, ${missed}`);
+    }
   }
 
   // Queries about the committed log
@@ -202,6 +217,7 @@ export class HeldChecks implements HeldRecords {
     for (const entry of granted) {
       if (!isHeld(entry) || this.#entries.has(entry.attempt)) continue;
       this.#entries.set(entry.attempt, entry);
+      this.#grantRevisions.set(entry.attempt, this.#machine?.revision ?? 0);
       this.#granted.set(entry.attempt, entry.names);
     }
     const states = this.#states.get(name) ?? [];
@@ -243,6 +259,7 @@ export class HeldChecks implements HeldRecords {
       this.#report('held-guard', `the write of ${value} under ${tokens} ${was}; current: ${isCurrent}`);
     }
     this.#guarded.set(value, { revision, puts });
+    for (const { key } of puts) this.#writes.push({ key, token: guards[0]?.operand ?? 0, revision });
     if (puts.length > 0) this.#revisions.add(revision);
   }
 }

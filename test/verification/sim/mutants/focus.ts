@@ -3,7 +3,7 @@ import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failove
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
-import { RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
+import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
 import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { FaultKind } from '../plan/plan-types.js';
 import { drawWorkMix, type WorkMix } from '../recipes/work-process.js';
@@ -40,6 +40,7 @@ export const SESSIONS: Focus = { from: 1, clients: 'sessionClients' };
 export const GRANTS: Focus = { from: 30_000, clients: 'grantClients' };
 export const SDK_GRANTS: Focus = { from: 100_000, clients: 'sdkGrantClients' };
 export const RELEASE_OPS: Focus = { ...SDK_GRANTS, from: RELEASE_OP_SEEDS.from };
+export const GRANT_READS: Focus = { ...SDK_GRANTS, from: GRANT_READ_SEEDS_FROM };
 /** A member changes its release when it restarts, and only a spare can become a learner. */
 export const RELEASES: Focus = {
   from: 1_000_000,

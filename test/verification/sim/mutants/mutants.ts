@@ -17,6 +17,7 @@ import { NODE_MUTANTS } from './node-mutants.js';
 import { PROGRESS_MUTANTS } from './progress-mutants.js';
 import { RAFT_MUTANTS } from './raft-mutants.js';
 import { RECIPE_MUTANTS } from './recipe-mutants.js';
+import { GRANT_VALUE_MUTANTS } from './grant-value-mutants.js';
 import { RELEASE_OP_MUTANTS } from './release-op-mutants.js';
 import { SDK_GRANT_MUTANTS } from './sdk-grant-mutants.js';
 import { SESSION_MUTANTS } from './session-mutants.js';
@@ -45,6 +46,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
   ...LOCK_MUTANTS,
   ...focused(RELEASE_OP_MUTANTS, FOCUS.RELEASE_OPS),
+  ...focused(GRANT_VALUE_MUTANTS, FOCUS.GRANT_READS),
   ...focused(CRON_MUTANTS, FOCUS.CRON),
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),

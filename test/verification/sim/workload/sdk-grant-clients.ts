@@ -6,7 +6,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { Target, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 import { SdkGrantClient } from './sdk-grant-client.js';
-import { hasReleaseOps } from '../plan/draw-release-ops.js';
+import { hasGrantReads, hasReleaseOps } from '../plan/draw-release-ops.js';
 import { drawSdkGrantMix } from './sdk-grant-mix.js';
 import { GuardedWriteChecker } from './guarded-write-checker.js';
 import type { Tally } from './tally.js';
@@ -42,7 +42,7 @@ export class SdkGrantClients {
       { length: plan.sdkGrantClients },
       () =>
         new SdkGrantClient(
-          { ...shared, hasReleaseOps: hasReleaseOps(plan.seed) },
+          { ...shared, hasReleaseOps: hasReleaseOps(plan.seed), hasGrantReads: hasGrantReads(plan.seed) },
           seededRandom(random.below(0x1_0000_0000)),
         ),
     );

@@ -28,7 +28,8 @@ async function lead(worker: SdkGrantWorker, election: Election, terms: { open: n
   const { instance, random, who } = worker;
   const { tally, findings, mix, deps } = instance.args;
   const { ttl, priority, lockDelay, signal } = worker.options();
-  const options = { ttl, priority, lockDelay, signal, value: who, stopTimeout: pick(random, mix.stopTimeoutsMs) };
+  const stopTimeout = pick(random, mix.stopTimeoutsMs);
+  const options = { ttl, priority, lockDelay, signal, value: who, stopTimeout, ...worker.reading(NAMES) };
   let last: SdkHolding | undefined;
   let isFailure = false;
   const isOverrun = terms.open > 0;

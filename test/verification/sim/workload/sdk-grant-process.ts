@@ -18,6 +18,8 @@ export interface SdkGrantArgs {
   readonly mix: SdkGrantMix;
   /** Whether holders often release their grant in their last transaction. */
   readonly hasReleaseOps: boolean;
+  /** Whether each acquire reads the key that its holders write. */
+  readonly hasGrantReads: boolean;
   /** Allocates a client ID for the history. Calls with the same ID must not overlap. */
   readonly nextClient: () => number;
   /** Recent grants, newest last, from which the `force` action picks. */

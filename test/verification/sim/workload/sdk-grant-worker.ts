@@ -14,6 +14,7 @@ import type { SdkGrantProcess, SdkHolding } from './sdk-grant-process.js';
 
 /** The prefix of the guarded writes' keys, which no other workload writes or deletes. */
 const KEY = 'c';
+const keyOf = (names: readonly string[]): Buffer => Buffer.from(`${KEY}.${names[0]}`, 'latin1');
 const ROUNDS_MAX = 3;
 const CALL_MS = [300, 5000] as const;
 const CANCELED_AFTER_MS = 2000;
@@ -77,6 +78,11 @@ export class SdkGrantWorker {
     };
   }
 
+  /** Returns the `read` option of a request for these names. */
+  reading(names: readonly string[]): AcquireOptions {
+    return this.instance.args.hasGrantReads ? { read: [keyOf(names)] } : {};
+  }
+
   /** Acquires, uses and releases a grant. Returns false if it was not acquired within `timeout`. */
   async canAcquire(wanted: Wanted, timeout: number): Promise<boolean> {
     const grant = await this.#asked(wanted, { ttl: 5000, timeout });
@@ -105,7 +111,12 @@ export class SdkGrantWorker {
   /** Simulates a holder's work for a few rounds. It usually stops early when the grant's signal reports a loss. */
   async work(holding: SdkHolding, holder: Grant | Term): Promise<void> {
     const { instance, random } = this;
-    const { mix } = instance.args;
+    const { mix, deps, hasGrantReads, tally } = instance.args;
+    if (hasGrantReads) {
+      const key = keyOf(holding.names);
+      deps.held.checkValue(holding, key.toString('latin1'), holder.entry(key)?.modRevision ?? 0);
+      tally.add('sdk grant values checked');
+    }
     const isStubborn = chance(random, mix.stubbornPercent);
     for (let rounds = between(random, 1, ROUNDS_MAX); rounds > 0 && !instance.isOver; rounds -= 1) {
       await instance.pause(random.below(2 * mix.holdMs));
@@ -160,7 +171,7 @@ export class SdkGrantWorker {
       findings.add('sdk-patience', `${this.#who} ${what} ${names.join()}: returned ${lateMs} ms after its timeout`);
     };
     try {
-      const grant = await acquire(options);
+      const grant = await acquire({ ...options, ...this.reading(names) });
       checkTimeout();
       if (grant !== null) return grant;
       tally.add('sdk grants not free');
@@ -224,8 +235,7 @@ export class SdkGrantWorker {
       reported: undefined,
     };
     reported.add(ask);
-    const key = Buffer.from(`${KEY}.${holding.names[0]}`, 'latin1');
-    const txn = txnOf(put(key, Buffer.from(value, 'latin1')));
+    const txn = txnOf(put(keyOf(holding.names), Buffer.from(value, 'latin1')));
     try {
       const { revision } = await txn.commit({ timeout: pick(random, CALL_MS) });
       ask.reported = { kind: 'ok', endMs: deps.clock.now(), revision };

@@ -94,6 +94,7 @@ export class ServedGrants {
       metadata: bytesFrom(metadata),
       value: bytesFrom(value),
       noWait: !mayWait,
+      read: [],
     }).finish();
     const answer = GrantAcquireResponse.decode(await this.#call('Acquire', request, options));
     const { header, place, token, slots, change } = answer;

@@ -121,6 +121,8 @@ export interface HeldRecords {
   untrack(holding: Holding): void;
   /** Checks now that the state which the SDK reports for the grant is safe and self-consistent. */
   check(holding: Holding): void;
+  /** Checks that the version of `key` that arrived with a grant is not older than any write of an earlier holder. */
+  checkValue(holding: Holding, key: string, modRevision: number): void;
   /** Checks the holdings of a process that has just resumed, before any of its overdue timers run. */
   resumed(process: string): void;
   processEnded(process: string): void;
