@@ -19,8 +19,19 @@ import {
 import { RemoteProcess, serve } from '../../harness/remote-process.js';
 
 export interface Work {
-  /** A lock operation is an acquire and a release. For the increments, see `Counters`. */
-  readonly operation: 'put' | 'get' | 'lock' | 'cached lock' | 'increment' | 'increment, then release';
+  /**
+   * A lock operation is an acquire and a release. A queued lock uses etcd's Lock service instead of the lock of `etcd3`.
+   * For the increments, see `Counters`.
+   */
+  readonly operation:
+    | 'put'
+    | 'get'
+    | 'lock'
+    | 'queued lock'
+    | 'cached lock'
+    | 'increment'
+    | 'increment, then release'
+    | 'increment, fastest read';
   /** The lock or counter that all callers use. By default, each caller has its own key or lock. */
   readonly sharedName?: string;
   /** The number of clients, each with its own connection. */
@@ -31,7 +42,7 @@ export interface Work {
 
 type Request =
   | { readonly kind: 'open'; readonly target: Target; readonly work: Work }
-  | { readonly kind: 'measure'; readonly seconds: number }
+  | { readonly kind: 'measure'; readonly seconds: number; readonly work: Work | undefined }
   | { readonly kind: 'acquire'; readonly settings: LockSettings; readonly releases: boolean }
   | { readonly kind: 'close' };
 
@@ -61,8 +72,9 @@ export class ClientLoad implements Run {
     return load;
   }
 
-  measure(seconds: number): Promise<Measurement> {
-    return this.#process.call<Measurement>({ kind: 'measure', seconds });
+  /** `work` replaces the work of `start` for this measurement, on the same clients or the first of them. */
+  measure(seconds: number, work?: Work): Promise<Measurement> {
+    return this.#process.call<Measurement>({ kind: 'measure', seconds, work });
   }
 
   /** Waits for the lock of every caller, and returns the acquisition times (see `machineMs`). */
@@ -116,15 +128,25 @@ async function call(operation: Work['operation'], { client, key }: Caller): Prom
   if (operation === 'put') await kvOf(client).put(key, VALUE);
   else if (operation === 'get') {
     if ((await kvOf(client).get(key))?.length !== VALUE.length) throw new Error(`${key} has a wrong value`);
+  } else if (operation === 'increment, fastest read') {
+    await countersOf(client).incrementWithFastestRead(key);
   } else if (operation.startsWith('increment')) {
     await countersOf(client).increment(key, operation === 'increment, then release');
   } else {
-    const release = await client.lock(key, { ttlSeconds: TTL_SECONDS, isCached: operation === 'cached lock' });
+    const release = await client.lock(key, {
+      ttlSeconds: TTL_SECONDS,
+      isCached: operation === 'cached lock',
+      usesLockService: operation === 'queued lock',
+    });
     await release();
   }
 }
 
-async function measure(callers: readonly Caller[], { operation }: Work, seconds: number): Promise<Measurement> {
+async function measure(opened: readonly Caller[], work: Work, seconds: number): Promise<Measurement> {
+  const { operation, sharedName } = work;
+  const callers = opened
+    .slice(0, work.clients * work.callers)
+    .map(({ client, key }) => ({ client, key: sharedName ?? key }));
   const hasWrites = operation === 'put' || operation.startsWith('increment');
   const writesBefore = hasWrites ? await storedWrites(callers, operation) : 0;
   const latencies: number[] = [];
@@ -187,7 +209,7 @@ function serveCallers(): void {
       return undefined;
     }
     if (open === undefined) throw new Error('not open');
-    if (request.kind === 'measure') return measure(open.callers, open.work, request.seconds);
+    if (request.kind === 'measure') return measure(open.callers, request.work ?? open.work, request.seconds);
     if (request.kind === 'acquire') return acquire(open.callers, request.settings, request.releases);
     for (const client of new Set(open.callers.map((caller) => caller.client))) await client.close();
     setImmediate(() => process.disconnect());

@@ -47,6 +47,9 @@ async function openQuorate(target: Target): Promise<BenchClient> {
     return mutex;
   };
   const read = async (name: string): Promise<number> => Number((await client.kv.get(name))?.text() ?? 0);
+  const lockOptions = { ttl: TTL_SECONDS * 1_000, timeout: LOCK_WAIT_MS };
+  /** Whether the SDK has the acquire option `read`, which a baseline may lack. */
+  let hasGrantReads: boolean | undefined;
   return {
     kv: {
       put: (key, value) => client.kv.put(key, value),
@@ -56,7 +59,7 @@ async function openQuorate(target: Target): Promise<BenchClient> {
     counters: {
       read,
       async increment(name, releasesSeparately) {
-        const lock = await client.mutex(name).acquire({ ttl: TTL_SECONDS * 1_000, timeout: LOCK_WAIT_MS });
+        const lock = await client.mutex(name).acquire(lockOptions);
         const write = put(name, String((await read(name)) + 1));
         const ops = releasesSeparately ? [write] : [write, lock.releaseOp()];
         await client
@@ -65,6 +68,19 @@ async function openQuorate(target: Target): Promise<BenchClient> {
           .then(...ops)
           .commit();
         if (releasesSeparately) await lock.release();
+      },
+      async incrementWithFastestRead(name) {
+        const mutex = client.mutex(name);
+        hasGrantReads ??= await mutex.run((lock) => 'entry' in lock, lockOptions);
+        const options = hasGrantReads ? { ...lockOptions, read: [name] } : lockOptions;
+        await mutex.run(async (lock) => {
+          const count = hasGrantReads ? Number(lock.entry(name)?.text() ?? 0) : await read(name);
+          await client
+            .txn()
+            .require(lock)
+            .then(put(name, String(count + 1)), lock.releaseOp())
+            .commit();
+        }, options);
       },
     },
     async lock(name, { ttlSeconds, isCached = false, releaseOnDisconnect = false }) {

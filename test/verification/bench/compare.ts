@@ -29,6 +29,8 @@ export interface Load {
   readonly programs: readonly Contender['target']['program'][];
   /** The lowest ratios that are expected, by column title, such as `rocksdb / etcd`. */
   readonly targets?: Readonly<Record<string, number>> | undefined;
+  /** Whether the clients and servers are already warmed up for this load. */
+  readonly isWarm?: boolean;
   start(contender: Contender): Promise<Run>;
 }
 
@@ -74,7 +76,7 @@ export async function compare(
 }
 
 async function measure(contenders: readonly Contender[], load: Load, schedule: Schedule): Promise<readonly Result[]> {
-  const warmUpSecondsMax = 2 * schedule.rounds * schedule.seconds;
+  const warmUpSecondsMax = load.isWarm ? 0 : 2 * schedule.rounds * schedule.seconds;
   const results: (Result & { readonly run: Run })[] = [];
   for (const contender of contenders) {
     const run = await load.start(contender);

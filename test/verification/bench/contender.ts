@@ -17,7 +17,12 @@ export interface Target extends Pick<ConnectOptions, 'tls' | 'auth'> {
   readonly checkout?: string;
   /** ZooKeeper's session timeout, which is the TTL of its locks. Default: 30,000. */
   readonly sessionTimeoutMs?: number;
+  /** Whether ZooKeeper's client minimizes round trips instead of following the standard lock recipe. */
+  readonly usesTunedRecipe?: boolean;
 }
+
+/** Opens a proxy for a host:port, and returns the proxy's host:port. */
+export type Detour = (endpoint: string) => Promise<string>;
 
 export interface Server {
   /** host:port for clients. */
@@ -58,6 +63,8 @@ export interface Counters {
    * lock. `releasesSeparately` applies only to Quorate, so that both of its forms are compared with the others' best.
    */
   increment(name: string, releasesSeparately: boolean): Promise<void>;
+  /** Like `increment`, with the fastest read that still includes the previous holder's write. */
+  incrementWithFastestRead(name: string): Promise<void>;
   read(name: string): Promise<number>;
 }
 

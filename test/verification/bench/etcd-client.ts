@@ -17,7 +17,14 @@ export function openEtcd({ endpoint }: Target): BenchClient {
     if (!response.ok) throw new Error(response.text);
     return Buffer.from(LockResponse.decode(response.bytes).key);
   };
-  const read = async (name: string): Promise<number> => (await client.get(name).number()) ?? 0;
+  const read = async (name: string, serializable = false): Promise<number> =>
+    (await client.get(name).serializable(serializable).number()) ?? 0;
+  const increment = async (name: string, serializable: boolean): Promise<void> => {
+    const key = await lockOnServer(name, TTL_SECONDS);
+    const write = client.put(name).value((await read(name, serializable)) + 1);
+    const { succeeded } = await client.if(key, 'Create', '>', 0).then(write, client.delete().key(key)).commit();
+    if (!succeeded) throw new Error(`${name} was lost`);
+  };
   return {
     kv: {
       put: (key, value) => client.put(key).value(value).exec(),
@@ -26,12 +33,9 @@ export function openEtcd({ endpoint }: Target): BenchClient {
     },
     counters: {
       read,
-      async increment(name) {
-        const key = await lockOnServer(name, TTL_SECONDS);
-        const write = client.put(name).value((await read(name)) + 1);
-        const { succeeded } = await client.if(key, 'Create', '>', 0).then(write, client.delete().key(key)).commit();
-        if (!succeeded) throw new Error(`${name} was lost`);
-      },
+      increment: (name) => increment(name, false),
+      // The member that granted the lock has applied the previous holder's write, so its local state is current.
+      incrementWithFastestRead: (name) => increment(name, true),
     },
     async lock(name, { ttlSeconds, usesLockService = false }) {
       if (usesLockService) {

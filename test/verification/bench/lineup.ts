@@ -6,7 +6,7 @@ import { Redis } from 'ioredis';
 import { Cluster, type ClusterOptions, until } from '../../harness/cluster.js';
 import { freePort } from '../../harness/ports.js';
 import { startProcess } from '../../harness/process.js';
-import type { Contender } from './contender.js';
+import type { Contender, Detour } from './contender.js';
 import { startZooKeeper } from './zookeeper.js';
 
 export const ENGINES = ['rocksdb', 'classic-level'] as const;
@@ -20,6 +20,8 @@ export interface Lineup {
   readonly extraArgs?: readonly string[];
   /** Node.js flags for Quorate's members. */
   readonly nodeArgs: readonly string[];
+  /** Carries the client and peer links of every system except Redis. */
+  readonly detour?: Detour | undefined;
 }
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../../..');
@@ -33,9 +35,10 @@ const MICROS_PER_TICK = 10_000;
 const START_MS_MAX = 60_000;
 
 /** Returns a function for each contender of the lineup that starts it. */
-export function startersOf({ systems, baseline, ...shared }: Lineup): readonly (() => Promise<Contender>)[] {
+export function startersOf({ systems, baseline, detour, ...args }: Lineup): readonly (() => Promise<Contender>)[] {
+  const shared = { ...args, ...(detour && { detours: { forClients: detour, forPeers: detour } }) };
   return systems.flatMap((system) => {
-    if (system === 'zookeeper') return [startZooKeeper];
+    if (system === 'zookeeper') return [() => startZooKeeper(detour)];
     if (system === 'redis') return [startRedis];
     if (system === 'etcd') return [() => startCluster('etcd', false, { ...shared, program: 'etcd' })];
     const start = (name: string, checkout: string) => async (): Promise<Contender> => {
@@ -70,7 +73,7 @@ export async function startCluster(name: string, isSubject: boolean, options: Cl
   return {
     name,
     isSubject,
-    target: { program: options.program === 'quorate' ? 'quorate' : 'etcd', endpoint: leader.spec.endpoint },
+    target: { program: options.program === 'quorate' ? 'quorate' : 'etcd', endpoint: leader.spec.advertised },
     pids: [leader, ...followers].map((member) => member.process.pid),
     async servers() {
       const current = await cluster.untilSettled();

@@ -13,7 +13,7 @@ const CRASH_WORK: Work = { operation: 'lock', clients: 20, callers: 1 };
 const CRASH_AFTER_MS = 1_500;
 const LATE_MS_MAX = 500;
 /** No load may be more than 10 % slower than with the server and the SDK of `--baseline`. */
-const BASELINE_TARGETS = Object.fromEntries(ENGINES.map((engine) => [`${engine} / baseline ${engine}`, 0.9]));
+export const BASELINE_TARGETS = Object.fromEntries(ENGINES.map((engine) => [`${engine} / baseline ${engine}`, 0.9]));
 
 const PLAIN_LOADS: readonly Load[] = [
   lockLoad('1 client, 64 locks', { operation: 'lock', clients: 1, callers: 64 }, 5),

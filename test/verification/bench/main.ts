@@ -1,7 +1,8 @@
 /**
  * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
- * npm run bench -- lock [--seconds 0.5] [--rounds 5] [--part plain,guarded,release-op,handover] [SYSTEMS]
+ * npm run bench -- lock [--part plain,guarded,release-op,handover,delayed,loopback] [--rounds 5] [SYSTEMS]
+ *                       [--seconds 0.5, for delayed and loopback 1] [--warm-up 60, only for delayed and loopback]
  * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
@@ -43,9 +44,10 @@ import { withBusyProcesses } from './busy-processes.js';
 import { compare, type Load, type Schedule } from './compare.js';
 import { runConsoleCost } from './console-cost.js';
 import { runConsole } from './console.js';
-import type { Contender } from './contender.js';
+import type { Contender, Detour } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
 import { countingReport } from './counting.js';
+import { DelayedNetwork } from './delayed-network.js';
 import { runExpiry } from './expiry.js';
 import { holderReport, leaderReport } from './failover.js';
 import { runDisconnect } from './failures/disconnect.js';
@@ -57,6 +59,7 @@ import { ROUTE_NAMES, type Selection, subjectsOf } from './failures/selection.js
 import { handoverReport } from './handover.js';
 import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
+import { compareLockLatency } from './lock-latency.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
 import { runPartitions } from './partitions.js';
@@ -76,6 +79,7 @@ const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: 'string' },
+    'warm-up': { type: 'string' },
     minutes: { type: 'string' },
     rounds: { type: 'string' },
     only: { type: 'string' },
@@ -104,15 +108,21 @@ const nodeArgs = profileFolder === undefined ? [] : ['--cpu-prof', '--cpu-prof-d
 const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
   unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
-  lock() {
-    const parts = chosen('part', values.part, [...Object.keys(LOCK_LOADS), 'handover']);
+  async lock() {
+    const parts = chosen('part', values.part, [...Object.keys(LOCK_LOADS), 'handover', 'delayed', 'loopback']);
+    const systems = chosen<System>('only', values.only, [...ENGINES, 'etcd', 'zookeeper', 'redis']);
     const loads = parts.flatMap((part) => LOCK_LOADS[part] ?? []);
     const times = schedule(0.5, 5);
-    return withSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], async (contenders) => {
-      await compare(contenders, loads, times);
-      if (!parts.includes('handover')) return;
-      for (const one of contenders) if (one.isSubject) console.log(await handoverReport(one, times));
-    });
+    if (loads.length > 0 || parts.includes('handover')) {
+      await withSystems(systems, async (contenders) => {
+        await compare(contenders, loads, times);
+        if (!parts.includes('handover')) return;
+        for (const one of contenders) if (one.isSubject) console.log(await handoverReport(one, times));
+      });
+    }
+    const replicated = systems.filter((system) => system !== 'redis');
+    if (parts.includes('delayed')) await runLockLatency(replicated, new DelayedNetwork());
+    if (parts.includes('loopback')) await runLockLatency(replicated);
   },
   async failover() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd', 'zookeeper']));
@@ -214,16 +224,26 @@ process.env['PATH'] = `${newerEtcdFolder}${delimiter}${process.env['PATH']}`;
 await benchmark();
 
 function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
-  return withSystems(known, (contenders) => compare(contenders, loads, times));
+  return withSystems(chosen('only', values.only, known), (contenders) => compare(contenders, loads, times));
+}
+
+/** Starts new clusters, because the peer addresses of a cluster decide whether its links pass through `network`. */
+async function runLockLatency(systems: readonly System[], network?: DelayedNetwork): Promise<void> {
+  try {
+    const times = { ...schedule(1, 5), warmUpSeconds: positive('warm-up', values['warm-up'] ?? '60') };
+    await withSystems(systems, (clusters) => compareLockLatency(clusters, times, network), network?.detour);
+  } finally {
+    network?.end();
+  }
 }
 
 async function withSystems(
-  known: readonly System[],
+  systems: readonly System[],
   use: (contenders: readonly Contender[]) => Promise<void>,
+  detour?: Detour,
 ): Promise<void> {
-  const systems = withEtcdInstalled(chosen('only', values.only, known));
   const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
-  await withContenders(startersOf({ systems, baseline, nodeArgs }), (contenders) =>
+  await withContenders(startersOf({ systems: withEtcdInstalled(systems), baseline, nodeArgs, detour }), (contenders) =>
     withBusyProcesses(busy, () => use(contenders)),
   );
 }

@@ -6,34 +6,31 @@ import type { BenchClient, BenchQueue, Target, Writer } from './contender.js';
 /** The longest random pause between a writer's connection attempts. The library's default of 1 s would add to a gap. */
 const RECONNECT_MS_MAX = 20;
 
-export async function openZooKeeper({ endpoint, sessionTimeoutMs = 30_000 }: Target): Promise<BenchClient> {
+export async function openZooKeeper(target: Target): Promise<BenchClient> {
+  const { endpoint, sessionTimeoutMs = 30_000, usesTunedRecipe = false } = target;
   const client = await connect(endpoint, { sessionTimeout: sessionTimeoutMs });
   const existing = new Set<string>();
   const createOnce = async (path: string): Promise<void> => {
     await call<string>((done) => client.mkdirp(path, done));
     existing.add(path);
   };
-  const untilDeleted = (path: string): Promise<void> =>
-    new Promise((resolve, reject) => {
-      call<Stat | null>((done) => client.exists(path, () => resolve(), done)).then((stat) => stat ?? resolve(), reject);
-    });
-  /** ZooKeeper's lock recipe: the lowest ephemeral sequential node holds the lock, and each waits for the one before. */
-  const acquire = async (name: string): Promise<string> => {
+  const lockOf = async (name: string): Promise<LockRecipes> => {
     const parent = `/locks/${name}`;
     if (!existing.has(parent)) await createOnce(parent);
-    const mode = zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL;
-    const own = await call<string>((done) => client.create(`${parent}/n`, mode, done));
-    for (;;) {
-      const children = await call<string[]>((done) => client.getChildren(parent, done));
-      const earlier = children.map((child) => `${parent}/${child}`).filter((path) => path < own);
-      const predecessor = earlier.sort().at(-1);
-      if (predecessor === undefined) return own;
-      await untilDeleted(predecessor);
-    }
+    return new LockRecipes(client, parent);
   };
   const read = async (name: string): Promise<number> => {
     if (!existing.has(`/${name}`)) await createOnce(`/${name}`);
     return Number((await call<Buffer | undefined>((done) => client.getData(`/${name}`, done)))?.toString() ?? 0);
+  };
+  const increment = async (name: string): Promise<void> => {
+    const lock = await lockOf(name);
+    const [own, count] = usesTunedRecipe
+      ? await lock.tunedWithRead(() => read(name))
+      : [await lock.standard(), await read(name)];
+    const value = Buffer.from(String(count + 1));
+    // The multi fails as a whole if the lock's node is gone.
+    await call<unknown>((done) => client.transaction().setData(`/${name}`, value, -1).remove(own, -1).commit(done));
   };
   return {
     kv: {
@@ -44,21 +41,86 @@ export async function openZooKeeper({ endpoint, sessionTimeoutMs = 30_000 }: Tar
       get: (key) => call<Buffer>((done) => client.getData(`/${key}`, done)),
       version: async (key) => (await call<Stat>((done) => client.exists(`/${key}`, done))).version,
     },
-    counters: {
-      read,
-      async increment(name) {
-        const own = await acquire(name);
-        const value = Buffer.from(String((await read(name)) + 1));
-        // The multi fails as a whole if the lock's node is gone.
-        await call<unknown>((done) => client.transaction().setData(`/${name}`, value, -1).remove(own, -1).commit(done));
-      },
-    },
+    counters: { read, increment, incrementWithFastestRead: increment },
     async lock(name) {
-      const own = await acquire(name);
+      const lock = await lockOf(name);
+      const own = await (usesTunedRecipe ? lock.tuned() : lock.standard());
       return () => call<void>((done) => client.remove(own, done));
     },
     close: () => client.close(),
   };
+}
+
+/**
+ * Acquires a lock, and returns the path of its node. The lowest ephemeral sequential node holds the lock. The tuned
+ * recipes pipeline requests, which is safe because ZooKeeper executes the requests of a session in order.
+ */
+class LockRecipes {
+  readonly #client: Client;
+  readonly #parent: string;
+
+  constructor(client: Client, parent: string) {
+    this.#client = client;
+    this.#parent = parent;
+  }
+
+  /** The recipe of ZooKeeper's documentation: a waiter lists the nodes again after its predecessor is deleted. */
+  async standard(): Promise<string> {
+    const own = await this.#create();
+    for (;;) {
+      const [predecessor] = nodesBefore(own, await this.#list());
+      if (predecessor === undefined) return own;
+      await this.#untilDeleted(predecessor);
+    }
+  }
+
+  /** Lists the nodes one turn early. If only the predecessor is left, its deletion grants the lock without a request. */
+  async tuned(): Promise<string> {
+    const [own, listed] = await Promise.all([this.#create(), this.#list()]);
+    let watch: { readonly path: string; readonly deleted: Promise<void> } | undefined;
+    for (let nodes = listed; ; nodes = await this.#list()) {
+      const [predecessor, second] = nodesBefore(own, nodes);
+      if (predecessor === undefined) return own;
+      if (watch?.path !== predecessor) watch = { path: predecessor, deleted: this.#untilDeleted(predecessor) };
+      if (second === undefined) return watch.deleted.then(() => own);
+      await this.#untilDeleted(second);
+    }
+  }
+
+  /** A watch event carries no data, so the new holder needs one round trip anyway. It sends `read` with each listing. */
+  async tunedWithRead(read: () => Promise<number>): Promise<[own: string, value: number]> {
+    const created = this.#create();
+    for (;;) {
+      const [own, nodes, value] = await Promise.all([created, this.#list(), read()]);
+      const [predecessor] = nodesBefore(own, nodes);
+      if (predecessor === undefined) return [own, value];
+      await this.#untilDeleted(predecessor);
+    }
+  }
+
+  #create(): Promise<string> {
+    return call((done) => this.#client.create(`${this.#parent}/n`, zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL, done));
+  }
+
+  async #list(): Promise<readonly string[]> {
+    const children = await call<string[]>((done) => this.#client.getChildren(this.#parent, done));
+    return children.map((child) => `${this.#parent}/${child}`);
+  }
+
+  #untilDeleted(path: string): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const exists = call<Stat | null>((done) => this.#client.exists(path, () => resolve(), done));
+      exists.then((stat) => stat ?? resolve(), reject);
+    });
+  }
+}
+
+/** Returns the nodes that are queued before `own`, the nearest first. */
+function nodesBefore(own: string, nodes: readonly string[]): readonly string[] {
+  return nodes
+    .filter((path) => path < own)
+    .sort()
+    .reverse();
 }
 
 /** A follower closes its client connections during an election, and the writer resumes its session right after it. */

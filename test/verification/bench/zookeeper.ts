@@ -9,22 +9,23 @@ import { text } from 'node:stream/consumers';
 import { until } from '../../harness/cluster.js';
 import { freePort } from '../../harness/ports.js';
 import { startProcess } from '../../harness/process.js';
-import type { Contender } from './contender.js';
+import type { Contender, Detour } from './contender.js';
 
 const JAR = '/usr/share/java/zookeeper.jar';
 const START_MS_MAX = 120_000;
 
-export async function startZooKeeper(): Promise<Contender> {
+export async function startZooKeeper(detour: Detour = async (endpoint) => endpoint): Promise<Contender> {
   if (!existsSync(JAR)) throw new Error(`${JAR} is missing: install Debian's package zookeeper`);
   const root = await mkdtemp(join(tmpdir(), 'quorate-bench-zookeeper-'));
-  const plans = [];
+  const plans: { id: number; port: number; listened: string; dialed: string }[] = [];
   for (const id of [1, 2, 3]) {
-    plans.push({ id, port: await freePort(), peers: `127.0.0.1:${await freePort()}:${await freePort()}` });
+    const [port, quorum, election] = [await freePort(), `127.0.0.1:${await freePort()}`, await freePort()];
+    plans.push({ id, port, listened: `${quorum}:${election}`, dialed: `${await detour(quorum)}:${election}` });
   }
-  const ensemble = plans.map(({ id, peers }) => `server.${id}=${peers}`);
   const servers = await Promise.all(
     plans.map(async ({ id, port }) => {
       const folder = join(root, String(id));
+      const ensemble = plans.map((plan) => `server.${plan.id}=${plan.id === id ? plan.listened : plan.dialed}`);
       const settings = [
         ['tickTime=2000', 'initLimit=10', 'syncLimit=5', 'maxClientCnxns=0', 'admin.enableServer=false'],
         [`dataDir=${folder}`, 'clientPortAddress=127.0.0.1', `clientPort=${port}`, ...ensemble],
@@ -54,7 +55,7 @@ export async function startZooKeeper(): Promise<Contender> {
   return {
     name: 'zookeeper',
     isSubject: false,
-    target: { program: 'zookeeper', endpoint: leader.endpoint },
+    target: { program: 'zookeeper', endpoint: await detour(leader.endpoint) },
     pids: [...new Set([leader, ...servers])].map((server) => server.process.pid),
     servers: async () => [...new Set([await untilLeader(), ...servers])],
     async assertSameLeader() {

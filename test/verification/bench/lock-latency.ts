@@ -1,0 +1,100 @@
+/** The parts `delayed` and `loopback` of the `lock` benchmark: four loads, with and without a delay on every link. */
+import { ClientLoad, type Work } from './client-load.js';
+import { compare, type Load, type Run, type Schedule } from './compare.js';
+import type { Contender } from './contender.js';
+import type { DelayedNetwork } from './delayed-network.js';
+import { invalidResult } from './lineup.js';
+import { BASELINE_TARGETS } from './lock.js';
+
+export interface LatencySchedule extends Schedule {
+  /** Duration of the warm-up of each cluster. */
+  readonly warmUpSeconds: number;
+}
+
+interface Shape {
+  readonly name: string;
+  readonly work: Work;
+  /** The lowest expected ratio to ZooKeeper, by round-trip time in ms. */
+  readonly leastRatios: Readonly<Record<number, number>>;
+}
+
+const ROUND_TRIPS_MS = [2, 20];
+/** An acquire and a release each travel from the client to the leader, and from the leader to a follower. */
+const ROUND_TRIPS_MIN = 4;
+const ALL_CLIENTS: Work = { operation: 'queued lock', clients: 8, callers: 1 };
+const SHAPES: readonly Shape[] = [
+  { name: '1 client, 1 lock', work: { ...ALL_CLIENTS, clients: 1 }, leastRatios: { 2: 1 } },
+  { name: '8 clients, 1 lock', work: { ...ALL_CLIENTS, sharedName: 'shared' }, leastRatios: { 2: 1 } },
+  { name: '8 clients, 8 locks', work: ALL_CLIENTS, leastRatios: { 2: 1 } },
+  {
+    name: 'read-modify-write',
+    work: { ...ALL_CLIENTS, operation: 'increment, fastest read', sharedName: 'counter' },
+    leastRatios: { 2: 1.2, 20: 1.7 },
+  },
+];
+
+/** Compares the clusters at each delay of `network`, which must carry all their links, or on plain loopback. */
+export async function compareLockLatency(
+  clusters: readonly Contender[],
+  schedule: LatencySchedule,
+  network?: DelayedNetwork,
+): Promise<void> {
+  // One client process runs all loads of a contender: a delayed load has too few calls to warm up a new process.
+  const clients = new Map<Contender, ClientLoad>();
+  try {
+    for (const variants of clusters.map(variantsOf)) {
+      for (const contender of variants) {
+        const client = await ClientLoad.start(contender.target, ALL_CLIENTS);
+        clients.set(contender, client);
+        await warmUp(client, schedule.warmUpSeconds / variants.length);
+      }
+    }
+    for (const ms of network === undefined ? [0] : ROUND_TRIPS_MS) {
+      const measuredMs = await network?.setRoundTrip(ms);
+      if (measuredMs !== undefined) console.log(`\nround trip: ${ms} ms added, ${measuredMs.toFixed(2)} ms measured`);
+      const loads = SHAPES.map((shape) => loadOf(shape, ms, clients));
+      await compare([...clients.keys()], loads, schedule);
+    }
+  } finally {
+    for (const client of clients.values()) client.kill();
+  }
+}
+
+/** ZooKeeper's locks are client code, so one ensemble competes with both the standard and the tuned recipe. */
+function variantsOf(cluster: Contender): readonly Contender[] {
+  if (cluster.target.program !== 'zookeeper') return [cluster];
+  return [cluster, { ...cluster, name: 'tuned zookeeper', target: { ...cluster.target, usesTunedRecipe: true } }];
+}
+
+/** Alternates between the loads at least once per second, so that the compiled code covers all of them. */
+async function warmUp(client: ClientLoad, seconds: number): Promise<void> {
+  const cycles = Math.ceil(seconds / SHAPES.length);
+  for (let cycle = 0; cycle < cycles; cycle += 1) {
+    for (const { work } of SHAPES) await client.measure(seconds / cycles / SHAPES.length, work);
+  }
+}
+
+function loadOf({ name, work, leastRatios }: Shape, ms: number, clients: ReadonlyMap<Contender, ClientLoad>): Load {
+  const least = leastRatios[ms];
+  return {
+    name: `${ms === 0 ? 'loopback' : `${ms} ms`}, ${name}`,
+    programs: ['quorate', 'etcd', 'zookeeper'],
+    targets: {
+      ...BASELINE_TARGETS,
+      ...(least !== undefined && { 'rocksdb / zookeeper': least, 'rocksdb / tuned zookeeper': least }),
+    },
+    isWarm: true,
+    async start(contender): Promise<Run> {
+      const client = clients.get(contender);
+      if (client === undefined) throw new Error(`${contender.name} has no client`);
+      return {
+        async measure(seconds) {
+          const measured = await client.measure(seconds, work);
+          if (measured.p50Ms < ROUND_TRIPS_MIN * ms) throw invalidResult(contender.name, 'a link bypasses the delay');
+          return measured;
+        },
+        end: () => Promise.resolve(),
+      };
+    },
+  };
+}
