@@ -84,7 +84,15 @@ export const PARTS: readonly Part[] = [
   { name: 'rocksdb', share: 10, steps: ({ seed }) => [testStep(seed, 'long', [ROCKSDB_TEST])] },
   { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
-  { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3'), benchStep('crash', '1')] },
+  {
+    name: 'benches',
+    share: 6,
+    steps: () => [
+      benchStep('sdk', '3'),
+      benchStep('lock', '3', ['--part', 'plain,guarded,release-op,handover']),
+      benchStep('crash', '1'),
+    ],
+  },
   { name: 'failover', share: 3, steps: () => [benchStep('failover', '3')] },
   {
     name: 'failures',

@@ -150,14 +150,14 @@ export function kubernetesStep(): Step {
 }
 
 /** Returns a step that runs a benchmark, and reports each ratio to etcd that misses its target. */
-export function benchStep(what: string, rounds: string): Step {
+export function benchStep(what: string, rounds: string, flags: readonly string[] = []): Step {
   return {
     name: `bench ${what}`,
-    args: () => ['--import', 'tsx', 'test/verification/bench/main.ts', what, '--rounds', rounds],
+    args: () => ['--import', 'tsx', 'test/verification/bench/main.ts', what, '--rounds', rounds, ...flags],
     read: (output) => ({
       findings: verdictsIn(output, 'MISSED').map((missed) => ({
         what: `bench ${what}: ${missed}`,
-        repeat: `npm run bench -- ${what}`,
+        repeat: ['npm run bench --', what, ...flags].join(' '),
       })),
       summary: `${verdictsIn(output, 'reached').length} figures reached`,
     }),
