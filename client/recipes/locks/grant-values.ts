@@ -3,7 +3,7 @@ import { GRANT_READ_KEYS_MAX } from '#common/grant-values.js';
 import { checkKey, type Requests } from '../../api/requests.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { invalid } from '../../core/numbers.js';
-import { invalidArgument } from '../../core/quorate-error.js';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { isUnavailableOrBusy, type RetryDeps, withRetries } from '../runtime/retry.js';
@@ -36,12 +36,26 @@ export function keysToRead(read: readonly Bytes[] | undefined): readonly Buffer[
 
 /** Reads the keys at one revision, linearizably, for a lock that did not arrive with its values. */
 export async function readValues(deps: ReadDeps, keys: readonly Buffer[], options: CallOptions): Promise<GrantValues> {
-  const gets = keys.map((key) => ({ kind: 'getOne', key }) as const);
-  const request = deps.requests.txn([], gets, []);
-  const { results } = await withRetries(deps, { ...options, retryIf: isUnavailableOrBusy }, (attempt) =>
-    deps.caller.call(request, attempt),
+  const results = await withRetries(deps, { ...options, retryIf: isUnavailableOrBusy }, (attempt) =>
+    readAtOneRevision(deps, keys, attempt),
   );
   return { keys, entries: results.filter((entry) => entry !== null) as KeyValue[] };
+}
+
+async function readAtOneRevision(
+  { caller, requests }: ReadDeps,
+  keys: readonly Buffer[],
+  options: CallOptions,
+): Promise<readonly unknown[]> {
+  const gets = keys.map((key) => ({ kind: 'getOne', key }) as const);
+  try {
+    return (await caller.call(requests.txn([], gets, []), options)).results;
+  } catch (error) {
+    // The member runs with a lower `--max-txn-ops`.
+    if (!isQuorateError(error, 'TOO_MANY_OPS')) throw error;
+    const { revision } = await caller.call(requests.txn([], gets.slice(0, 1), []), options);
+    return Promise.all(keys.map((key) => caller.call(requests.get(key, { revision }), options)));
+  }
 }
 
 /** See `Grant.entry`. */

@@ -3,6 +3,7 @@ import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
+import { keysToRead } from './grant-values.js';
 import { CachedLock } from './cached-lock.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
 import { ReentrancyGuard } from './reentrancy-guard.js';
@@ -102,6 +103,7 @@ export class Mutex {
   ): Promise<Result | Grant> {
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
+    if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
       const left = this.#cache === undefined || own.read === undefined ? undefined : this.#timeLeft(own);
       return (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, left?.() ?? own);

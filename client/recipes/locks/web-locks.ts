@@ -73,8 +73,10 @@ export class WebLocks {
     );
     const { acquired, result } = await Promise.race([running, eviction.promise]).catch((cause: unknown) => {
       if (lock === undefined) options.signal?.throwIfAborted();
-      // A steal evicts the holders before it waits for their lock-delay.
-      if (lock?.wasRemoved !== true) throw steal && endsWait(cause, options) ? withUnknownOutcome(cause) : cause;
+      // A steal evicts the holders before it waits for their lock-delay, and before the client reads any keys.
+      const mayHaveRead = options.read !== undefined && !isQuorateError(cause, 'INVALID_ARGUMENT');
+      if (lock?.wasRemoved !== true)
+        throw steal && (endsWait(cause) || mayHaveRead) ? withUnknownOutcome(cause) : cause;
       const message = `the lock ${JSON.stringify(name)} was stolen, or otherwise removed in the cluster`;
       throw Object.assign(new DOMException(message, 'AbortError'), { cause });
     });
@@ -122,7 +124,6 @@ export class WebLocks {
 }
 
 /** Returns whether `error` can end a request that the cluster has accepted. */
-function endsWait(error: unknown, { read }: AcquireOptions): boolean {
-  if (read !== undefined && isQuorateError(error, 'PERMISSION_DENIED')) return true;
+function endsWait(error: unknown): boolean {
   return isQuorateError(error, 'DEADLINE_EXCEEDED') || isQuorateError(error, 'CLOSED') || isLoss(error);
 }

@@ -1,6 +1,7 @@
 /** Tests the values that arrive with a lock: the `read` option and `entry`. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type AcquireOptions, type Client, type Grant, put, type Term } from '../../../../client/index.js';
+import { type AcquireOptions, type Client, connect, type Grant, put, type Term } from '../../../../client/index.js';
+import { startServer } from '../../../../server/index.js';
 import { errorOf, startCluster, startWithClients } from '../../fixture.js';
 import { SdkCluster } from '../../sdk-cluster.js';
 
@@ -44,8 +45,9 @@ describe('the values of a grant', () => {
     const keys = [binary, 'ä', 'missing', 'ä'];
     const expected = await Promise.all(keys.map((key) => client.kv.get(key)));
     const read = [...keys];
-    const lock = await client.mutex('m').acquire({ read });
+    const acquiring = client.mutex('m').acquire({ read });
     read.length = 0;
+    const lock = await acquiring;
     await client.kv.put('missing', 'v');
     expect(keys.map((key) => lock.entry(key))).toEqual(expected);
     expect(() => lock.entry('other')).toThrow('the key "other" is not in the "read" option of this lock');
@@ -114,6 +116,14 @@ describe('a client that gets no values from its member', () => {
     expect((await cluster.run(client.kv.get('n')))?.text()).toBe('3');
   });
 
+  it('reads more keys than a transaction of the member may have', async () => {
+    const server = await startServer({ dataDir: ':memory:', maxTxnOps: 2 });
+    const client = await connect(server);
+    onTestFinished(() => client.close().then(() => server.stop()));
+    await client.kv.put('n', 'x'.repeat(70_000));
+    expect(await client.mutex('m').run(textOf, { read: ['a', 'b', 'n'] })).toHaveLength(70_000);
+  });
+
   it('rejects with PERMISSION_DENIED without read permission, and releases the lock', async () => {
     const cluster = await startCluster();
     const { users, roles, auth } = (await cluster.connect('setup')).admin;
@@ -143,6 +153,8 @@ describe('a client that gets no values from its member', () => {
     expect(await cluster.advanceUntil(waiting)).toMatchObject(denied);
     await cluster.advance(100);
     expect(await isFree(root)).toBe(true);
+    const stealing = app.locks.request('m', { ...READ, steal: true }, textOf);
+    expect(await errorOf(cluster, stealing)).toMatchObject({ ...denied, outcome: 'unknown' });
   });
 });
 

@@ -52,6 +52,7 @@ const run: SdkGrantAction = async (worker) => {
   const name = anyLock(worker);
   const mutex = worker.mutex(name);
   const fails = chance(random, 20);
+  const options = { ...worker.options(), ...worker.reading([`mutex/${name}`]) };
   let runs = 0;
   try {
     const result = await mutex.run(async (grant) => {
@@ -62,7 +63,7 @@ const run: SdkGrantAction = async (worker) => {
       holding.isBusy = false;
       if (fails) throw new WorkFailed();
       return name;
-    }, worker.options());
+    }, options);
     if (fails || runs !== 1 || result !== name) {
       findings.add(
         'sdk-run',
