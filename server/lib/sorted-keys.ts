@@ -29,6 +29,7 @@ export class SortedKeys<V> {
   }
 
   get(key: ByteString): V | undefined {
+    if (this.#isAfterLast(key)) return undefined;
     const chunk = this.#chunks[this.#chunkFor(key)];
     if (chunk === undefined) return undefined;
     const at = lowerBound(chunk.keys, key);
@@ -36,13 +37,10 @@ export class SortedKeys<V> {
   }
 
   set(key: ByteString, value: V): void {
+    if (this.#isAfterLast(key)) return this.#append(key, value);
     const index = this.#chunkFor(key);
     const chunk = this.#chunks[index];
-    if (chunk === undefined) {
-      this.#insertChunk(0, { keys: [key], values: [value] });
-      this.#size = 1;
-      return;
-    }
+    if (chunk === undefined) return this.#append(key, value);
     const at = lowerBound(chunk.keys, key);
     if (chunk.keys[at] === key) {
       chunk.values[at] = value;
@@ -108,20 +106,27 @@ export class SortedKeys<V> {
   /** Returns a new map with the entries whose value `keeps` accepts. It compares no keys. */
   filter(keeps: (value: V) => boolean): SortedKeys<V> {
     const kept = new SortedKeys<V>();
-    let chunk: Chunk<V> | undefined;
     this.scan('', undefined, Infinity, (value, key) => {
-      if (!keeps(value)) return true;
-      kept.#size += 1;
-      if (chunk === undefined || chunk.keys.length === CHUNK_KEYS_MAX) {
-        chunk = { keys: [key], values: [value] };
-        kept.#insertChunk(kept.#chunks.length, chunk);
-      } else {
-        chunk.keys.push(key);
-        chunk.values.push(value);
-      }
+      if (keeps(value)) kept.#append(key, value);
       return true;
     });
     return kept;
+  }
+
+  /** Whether `key` is known to sort after all keys. Keys that arrive in ascending order thus need no search. */
+  #isAfterLast(key: ByteString): boolean {
+    const last = this.#chunks.at(-1)?.keys.at(-1);
+    return last !== undefined && last < key;
+  }
+
+  /** Adds a key that sorts after all others. */
+  #append(key: ByteString, value: V): void {
+    const chunk = this.#chunks.at(-1);
+    this.#size += 1;
+    if (chunk === undefined || chunk.keys.length === CHUNK_KEYS_MAX)
+      return this.#insertChunk(this.#chunks.length, { keys: [key], values: [value] });
+    chunk.keys.push(key);
+    chunk.values.push(value);
   }
 
   /** Returns the index of the only chunk that can contain `key`. */

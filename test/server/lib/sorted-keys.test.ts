@@ -127,3 +127,15 @@ it('SortedKeys.filter returns an independent copy', () => {
   expect([odd.size, odd.count('', '1001'), odd.get('2001'), odd.get('2002')]).toEqual([1_500, 501, 2_001, undefined]);
   expect(keys.size).toBe(3_000);
 });
+
+it('SortedKeys finds and orders keys that are set after the highest keys were deleted', () => {
+  const keys = new SortedKeys<number>();
+  const name = (at: number) => String(at).padStart(4, '0');
+  for (let at = 0; at < 1_100; at += 1) {
+    keys.set(name(at + 1), -1);
+    keys.delete(name(at + 1));
+    keys.set(name(at), at);
+    expect([keys.get(name(at)), keys.get(name(at + 1)), keys.size]).toEqual([at, undefined, at + 1]);
+  }
+  expect(scanAll(keys)).toEqual(Array.from({ length: 1_100 }, (_, at) => [name(at), at]));
+});
