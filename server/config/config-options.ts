@@ -1,6 +1,6 @@
 /** The table of a member's options. Flags, QUORATE_* variables, config file keys and help all derive from it. */
 import { isIP } from 'node:net';
-import { z } from 'zod';
+import * as z from 'zod';
 import { parseBoolean, parseDuration } from '#common/flag-values.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { parseTokenKind } from './auth-token.js';

@@ -1,5 +1,5 @@
 /** Builds `quorate --help` from the option table. `scripts/docs.ts` builds the reference page from the same rows. */
-import { z } from 'zod';
+import * as z from 'zod';
 import { optionTopics } from './config-options.js';
 import { environmentName } from './config-sources.js';
 

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { z } from 'zod';
+import * as z from 'zod';
 import { FatalError } from '../host/exit-codes.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';

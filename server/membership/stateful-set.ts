@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { get, type RequestOptions } from 'node:https';
 import { join } from 'node:path';
-import { z } from 'zod';
+import * as z from 'zod';
 import { parsePodName } from '../config/peer-service.js';
 
 /** The pods that a StatefulSet should have: `replicas` ordinals, starting at `firstNumber`. */

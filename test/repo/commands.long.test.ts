@@ -18,6 +18,11 @@ describe.skipIf(!requirePeer('quorate')).each(['server/quorate.cjs', 'ctl/quorat
       expect(stdout).toContain(basename(command, '.cjs'));
     });
 
+    // `import { z } from 'zod'` keeps esbuild from dropping unused code, which slows the start. Use `import * as z`.
+    it("omits zod's translations", async () => {
+      expect((await readFile(command, 'utf8')).includes('zod/v4/locales/de.js')).toBe(false);
+    });
+
     it('contains no path of the build machine', async () => {
       expect((await readFile(command, 'utf8')).includes(join(root, 'dist'))).toBe(false);
     });
