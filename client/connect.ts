@@ -38,7 +38,7 @@ import { SessionCaller, type SessionCallerOptions } from './calls/session/sessio
 import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
-import { canceled, orAborted, withTimeout } from './calls/waiting.js';
+import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
@@ -102,8 +102,9 @@ export async function connect(
   try {
     if (signal?.aborted === true) throw canceled(signal);
     if (typeof options.tls === 'object' && options.transport === undefined) await checkTlsMaterial(options.tls);
-    if (deps.renewer !== undefined) await orAborted(deps.renewer.started(), signal);
-    return await openClient(deps, options);
+    return await (deps.renewer === undefined
+      ? openClient(deps, options)
+      : openWithRenewer(deps, options, deps.renewer));
   } catch (error) {
     deps.renewer?.close();
     deps.end();
@@ -111,13 +112,29 @@ export async function connect(
   }
 }
 
+/** Connects while the renewer thread starts. A failure of the thread takes precedence, because no retry can fix it. */
+async function openWithRenewer(deps: SharedDeps, options: ConnectOptions, renewer: WorkerKeeper): Promise<Client> {
+  const failing = new AbortController();
+  const opening = withLinkedSignal([options.signal, failing.signal], (signal) =>
+    openClient(deps, { ...options, signal }),
+  );
+  const opened = opening.catch(() => undefined);
+  try {
+    await orAborted(renewer.started(), options.signal);
+  } catch (error) {
+    failing.abort();
+    await (await opened)?.close({ timeout: 0 });
+    throw error;
+  }
+  return opening;
+}
+
 async function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
   const { guard } = deps;
   const assertOneCluster = (): Promise<void> | undefined => guard && orAborted(guard.assertOneCluster(signal), signal);
   let client: Client | undefined;
-  // With credentials, the probes start after the login, so that members do not count them as denied calls.
-  guard?.beginOpening(options.auth === undefined);
+  guard?.beginOpening();
   try {
     const leftMs = options.auth === undefined ? connectTimeout : await logIn(deps, connectTimeout, signal);
     const { caller, isExactlyOnce } = await openCaller(deps, options, leftMs);
@@ -365,6 +382,8 @@ export interface Opened {
 /** @internal Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
 export async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
+  // The probes run beside the handshake. They follow the login, so that members do not count them as denied calls.
+  deps.guard?.probeEndpoints();
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
   const clientName = `${shortClientName(deps.instance)} ${randomId(deps.random, NAME_WORDS)}`;

@@ -74,7 +74,7 @@ async function keepConnecting(deps: SharedDeps, options: ConnectOptions, deferre
   };
   while (!closed.aborted) {
     let opened: Opened | undefined;
-    guard?.beginOpening(options.auth === undefined);
+    guard?.beginOpening();
     try {
       await prepare(deps, options).catch(async (error: unknown) => {
         // The login may have reached a cluster that has other users.

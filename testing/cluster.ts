@@ -71,7 +71,7 @@ export class VirtualCluster implements TestCluster {
   readonly warnings = new InstanceWarnings();
   /** Undefined if instances have real globals and nothing watches their timers. */
   #scope: InstanceScope | undefined;
-  readonly peers: PeerNetwork;
+  readonly #peers: PeerNetwork;
   readonly #random: Random;
   readonly #wallAheadMs: number;
   readonly #processes = new WeakMap<object, ClientProcess>();
@@ -112,10 +112,10 @@ export class VirtualCluster implements TestCluster {
       this.clients.forEach((one) => one.abandon(...failure)),
     );
     this.events = new Timeline(this.scheduler.time);
-    this.peers = new PeerNetwork(this.scheduler.time, seed, this.events);
+    this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
     const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
     const deps = {
-      ...{ seed, ids, scheduler: this.scheduler, timeline: this.events, peers: this.peers },
+      ...{ seed, ids, scheduler: this.scheduler, timeline: this.events, peers: this.#peers },
       newProcess: () => this.#newProcess(),
       onEnded: (process: SimProcess) => this.clients.forEach(({ transport }) => transport.memberEnded(process)),
     };
@@ -220,11 +220,11 @@ export class VirtualCluster implements TestCluster {
     const heal = (): void => {
       if (!this.#partitions.delete(side)) return;
       this.events.add(`${subject} no longer cut off`);
-      for (const [from, to] of links) this.peers.reconnect(from, to);
+      for (const [from, to] of links) this.#peers.reconnect(from, to);
     };
     this.events.add(`${subject} cut off`);
     this.#partitions.set(side, heal);
-    for (const [from, to] of links) this.peers.cut(from, to);
+    for (const [from, to] of links) this.#peers.cut(from, to);
     for (const { transport } of this.clients.values()) transport.breakCutStreams();
     return heal;
   }

@@ -106,6 +106,9 @@ export class SessionEvents {
     const subject = REQUEST_NAMES[first as RequestCase];
     const isLockStep = first === 'leaseGrant' || first === 'grantAcquire';
     if (subject !== undefined) this.#listener({ event, subject, isLockStep, leaseTtlMs });
+    // A lock request that travels with its lease grant is an event of its own, as in the replays of earlier releases.
+    if (cases.includes('leaseGrant') && cases.lastIndexOf('grantAcquire') > cases.indexOf('leaseGrant'))
+      this.#report(event, ['grantAcquire']);
   }
 }
 

@@ -13,7 +13,7 @@ import { waitAtMost } from '../calls/waiting.js';
 import { warnOnce } from '../lib/logger.js';
 import { onAbort } from '../lib/on-abort.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
-import { leaseGrant, type LeaseInfo, leaseTimeToLive } from '../wire/lease-wire.js';
+import { type Granted, leaseGrant, type LeaseInfo, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { LeaseEvent } from './lease-event.js';
 import { type EndedLease, LeaseLocks, LeaseRevoker, type RevokerDeps } from './lease-revoker.js';
 
@@ -21,7 +21,12 @@ import { type EndedLease, LeaseLocks, LeaseRevoker, type RevokerDeps } from './l
 export interface GrantOptions extends CallOptions, DisconnectOptions {
   /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
+  /** @internal */
+  readonly [CHOSEN_ID]?: LeaseId | undefined;
 }
+
+/** @internal Marks the options of a grant whose lease ID the client has chosen. */
+export const CHOSEN_ID = Symbol('chosen lease ID');
 
 /** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
 const BINDING_WAIT_MS_MAX = 1_000;
@@ -136,6 +141,12 @@ export class Lease implements AsyncDisposable {
     return this.#args.revoker.giveUp(this.end('it was revoked'));
   }
 
+  /** @internal Revokes a lease without locks and keys while the client closes. If that fails, the lease expires. */
+  discard(): void {
+    const request = { ...leaseRevoke(this.end('the client was closed').id), isOptional: true };
+    this.#args.deps.caller.call(request, {}).catch(() => undefined);
+  }
+
   /** @internal Stops the keepalives and aborts `signal`, without a request. Idempotent. */
   end(cause: string): EndedLease {
     if (this.#end !== undefined) return this.#end;
@@ -168,6 +179,8 @@ export class Leases {
   readonly #deps: LeaseDeps;
   readonly #onEvent: (event: LeaseEvent) => void;
   readonly #held = new Map<LeaseId, Lease>();
+  /** The chosen IDs of the grants in flight. These leases may already have a lock. */
+  readonly #requested = new Set<LeaseId>();
   #isClosed = false;
   #marginMsMin = Infinity;
 
@@ -198,8 +211,9 @@ export class Leases {
     const graceMs = graceOf({ releaseOnDisconnect });
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#deps.clock);
-    const granted = { ...(await this.#deps.caller.call(leaseGrant(ttl), options)), sent, graceMs };
+    const granted = { ...(await this.#request(ttl, options[CHOSEN_ID], options)), sent, graceMs };
     const { id, ttlMs, revision } = granted;
+    this.#requested.delete(id);
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const bound = createDeferred<void>();
@@ -280,10 +294,19 @@ export class Leases {
     this.#isClosed = true;
     const pending = this.#revoker.close();
     const held = [...this.#held.values()].map((lease) => lease.end('the client was closed'));
-    // During an outage, leases that were already given up must not delay `close`.
-    const ended = this.#deps.state() === 'connected' ? [...pending, ...held] : held;
+    const requested = [...this.#requested].map((id) => ({ id, revocableAt: -Infinity, undelayed: [] }));
+    // During an outage, leases that were already given up or never arrived must not delay `close`.
+    const ended = this.#deps.state() === 'connected' ? [...pending, ...requested, ...held] : held;
     await Promise.allSettled(ended.map((lease) => this.#revoker.revoke(lease, { timeout: timeoutMs })));
     this.#keeper.close();
+  }
+
+  #request(ttl: number, id: LeaseId | undefined, options: CallOptions): Promise<Granted> {
+    const response = this.#deps.caller.call(leaseGrant(ttl, id), options);
+    if (id === undefined) return response;
+    this.#requested.add(id);
+    response.catch(() => this.#requested.delete(id));
+    return response;
   }
 
   #onRenewed({ id, remainingMs }: HeldLease, marginMs: number): void {

@@ -2,14 +2,14 @@
  * Sends writes that have a `ttl`. Each key is attached to a lease that the client never renews or revokes. Keys with
  * close deadlines share a lease, but only if that lease is certain to outlast the TTL of each key.
  */
-import { type LeaseId, leaseIdFrom } from '../core/ids.js';
+import type { LeaseId } from '../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { BoundedMap } from '../lib/bounded-map.js';
 import type { Clock } from '../lib/clock.js';
-import { type Random, randomId } from '../lib/random.js';
-import { leaseGrant } from '../wire/lease-wire.js';
+import type { Random } from '../lib/random.js';
+import { leaseGrant, randomLeaseId } from '../wire/lease-wire.js';
 import type { Request } from '../wire/request.js';
 import type { Caller, CallOptions } from './caller.js';
 import { timeLeft, withTimeout } from './waiting.js';
@@ -110,8 +110,7 @@ export class ExpiringWrites {
       if (fits(known)) lease = known;
     }
     if (lease === undefined) {
-      // The client chooses the ID, so that it can send the write without waiting for the grant. IDs are positive.
-      const id = leaseIdFrom(BigInt(`0x${randomId(random, 2)}`) >> 1n || 1n);
+      const id = randomLeaseId(random);
       lease = { id, ttlMs: Math.ceil((ttl + slack) / SECOND_MS) * SECOND_MS, sent: at, keys: 0 };
       this.#leases.set(formatSlotKey(slack, at.now + lease.ttlMs), lease);
     }

@@ -21,6 +21,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly isWrite: boolean;
   override readonly isLongPoll: boolean;
   override readonly isLowPriority: boolean;
+  readonly isOptional: boolean;
   frameBytesMax: number;
   decode: Request<unknown>['decode'];
   freshness: Buffer | undefined;
@@ -50,6 +51,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.isWrite = request.isWrite;
     this.isLongPoll = request.kind === 'grantAwait';
     this.isLowPriority = request.isLowPriority === true;
+    this.isOptional = request.isOptional === true;
     this.body = request.body;
     this.decode = request.decode;
     this.field = field;

@@ -9,6 +9,7 @@ import {
   LeaseTimeToLiveResponse,
 } from '@quorate/proto/etcd/lease.js';
 import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core/ids.js';
+import { type Random, randomId } from '../lib/random.js';
 import { bufferFrom, copyOf } from './bytes.js';
 import type { BindingFields } from '../core/lease-binding.js';
 import { decoded, readResponse } from './generated-message.js';
@@ -20,6 +21,11 @@ const EMPTY = Buffer.alloc(0);
 
 export interface Granted extends Renewed {
   readonly revision: Revision;
+}
+
+/** Returns a positive lease ID. A client that chooses the ID can use the lease without waiting for the grant. */
+export function randomLeaseId(random: Random): LeaseId {
+  return leaseIdFrom(BigInt(`0x${randomId(random, 2)}`) >> 1n || 1n);
 }
 
 /** Returns a LeaseGrant request. The TTL is rounded up to whole seconds. Without `id`, the server chooses one. */

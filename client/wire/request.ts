@@ -59,6 +59,8 @@ export interface Request<Result> {
   readonly decode: (reader: ResponseReader) => Result;
   /** Marks a long poll that no caller is waiting for, such as one for the loss of a lock. Other requests go first. */
   readonly isLowPriority?: boolean;
+  /** Marks a cleanup whose failure is harmless, so that a closing session need not stay open for its retries. */
+  readonly isOptional?: boolean;
   /** The W3C `traceparent` of the request's span, which is sent to the member. */
   readonly traceparent?: string | undefined;
   readonly trace?: CallTrace | undefined;

@@ -1,6 +1,7 @@
 /** Counts the sequential round trips of common operations in virtual time, and compares them with the docs. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
 import { type Client, type ConnectOptions, type Grant, put } from '../../client/index.js';
 import { createDeferred } from '../../common/deferred.js';
 import type { VirtualCluster } from '../../testing/cluster.js';
@@ -21,8 +22,12 @@ interface Setup {
 type Scenario = (setup: Setup) => Promise<number>;
 
 const REPEATS = 8;
+const JOBS = { value: z.number() };
+/** Ends between two lease renewals, because a read waits for the leadership check that a renewal has begun. */
+const SETTLE_MS = 4_000;
 const nothing = (): void => undefined;
-const meanInterval = (times: readonly number[]): number => (Math.max(...times) - Math.min(...times)) / (times.length - 1);
+const meanInterval = (times: readonly number[]): number =>
+  (Math.max(...times) - Math.min(...times)) / (times.length - 1);
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   '`connect` and the first lock': ({ connect, time }) => time(async () => (await connect()).mutex('m').acquire()),
@@ -58,11 +63,11 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   async 'Queue job, from `add` to an idle consumer'({ warmClient, time }) {
     const [producer, consumer] = [await warmClient(), await warmClient()];
     const started = createDeferred<void>();
-    void consumer.queue('q').process(() => started.resolve());
-    return time(() => Promise.all([producer.queue('q').add(1), started.promise]));
+    void consumer.queue('q', JOBS).process(() => started.resolve());
+    return time(() => Promise.all([producer.queue('q', JOBS).add(1), started.promise]));
   },
   async 'Queue job from a backlog, per job'({ cluster, warmClient }) {
-    const queue = (await warmClient()).queue('q');
+    const queue = (await warmClient()).queue('q', JOBS);
     await cluster.advanceUntil(Promise.all(Array.from({ length: REPEATS }, (_, job) => queue.add(job))));
     const starts: number[] = [];
     void queue.process(() => starts.push(cluster.now));
@@ -104,7 +109,9 @@ async function count(scenario: Scenario, route: 'leader' | 'follower', delaysPee
   const endpoints = route === 'leader' ? [cluster.leader.address, ...followers] : followers.slice(0, 1);
   const connect: Setup['connect'] = (options) => network.connect(endpoints, options);
   // The first release operation raises the cluster's feature level.
-  await cluster.advanceUntil(admin.mutex('level').run((lock) => admin.txn().then(lock.releaseOp()).commit(), { ttl: 2_000 }));
+  await cluster.advanceUntil(
+    admin.mutex('level').run((lock) => admin.txn().then(lock.releaseOp()).commit(), { ttl: 2_000 }),
+  );
   const elapsedMs = await scenario({
     ...{ cluster, admin, connect },
     async warmClient() {
@@ -113,7 +120,7 @@ async function count(scenario: Scenario, route: 'leader' | 'follower', delaysPee
       return client;
     },
     async time(work) {
-      await cluster.advance(20 * ROUND_TRIP_MS);
+      await cluster.advance(SETTLE_MS);
       const startedAt = cluster.now;
       return cluster.advanceUntil(work().then(() => cluster.now - startedAt));
     },

@@ -1,8 +1,10 @@
 /** A test cluster with a fixed delay on its links, so that elapsed virtual time counts sequential round trips. */
+import { onTestFinished, vi } from 'vitest';
 import { type Client, type Clock, connect, type ConnectOptions } from '../../client/index.js';
 import type { Transport } from '../../client/transport/transport.js';
 import { seededRandom } from '../../server/lib/random.js';
 import type { VirtualCluster } from '../../testing/cluster.js';
+import { VirtualNetwork } from '../../testing/virtual/network.js';
 import { clockOf } from '../../testing/virtual/process.js';
 import { startCluster } from './fixture.js';
 
@@ -20,8 +22,9 @@ export interface SlowNetwork {
 export async function startSlowNetwork(delaysPeers: boolean): Promise<SlowNetwork> {
   const cluster = (await startCluster({ members: 3 })) as VirtualCluster;
   const admin = await cluster.connect('admin');
-  for (const from of delaysPeers ? cluster.members : [])
-    for (const to of cluster.members) cluster.peers.slow(from.id, to.id, ROUND_TRIP_MS / 2);
+  const peerLatency = vi.spyOn(VirtualNetwork.prototype, 'latencyMs');
+  peerLatency.mockReturnValue(delaysPeers ? ROUND_TRIP_MS / 2 : 0);
+  onTestFinished(() => peerLatency.mockRestore());
   const host = cluster.processOf(admin);
   const clock = clockOf(host.process);
   const transport = delayed(host.transport, clock);

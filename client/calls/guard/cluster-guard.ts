@@ -68,11 +68,15 @@ export class ClusterGuard {
     this.#deps = deps;
   }
 
-  /** Begins a first connection. Without `probesNow`, the endpoints are probed only by `assertOneCluster`. */
-  beginOpening(probesNow: boolean): void {
+  /** Begins a first connection. */
+  beginOpening(): void {
     this.#opening = { startedAt: this.#deps.clock.now() };
     this.#sightings.clear();
-    if (probesNow) for (const address of this.#unknownEndpoints) void this.#probe(address);
+  }
+
+  /** Starts to probe the endpoints whose cluster is unknown or another. */
+  probeEndpoints(): void {
+    for (const address of this.#unknownEndpoints) void this.#probe(address);
   }
 
   /** Waits briefly for the probes of all endpoints, and rejects with MULTIPLE_CLUSTERS if several clusters serve. */
@@ -130,7 +134,7 @@ export class ClusterGuard {
     this.#updateMembers();
     if (this.#respondedAt >= this.#pollAt) {
       this.#pollAt = this.#respondedAt + REPROBE_MS;
-      for (const unknown of this.#unknownEndpoints) void this.#probe(unknown);
+      this.probeEndpoints();
     }
     return true;
   }

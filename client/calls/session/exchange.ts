@@ -89,13 +89,19 @@ export class Exchange implements LinkReader {
     }
   }
 
-  /** Closes the session with a request numbered `number`, and then the stream. Never rejects or calls the handler. */
-  async closeSession(number: number, timeoutMs: number): Promise<void> {
+  /**
+   * Closes the session with a request numbered `number`, and then the stream. Never rejects. Replies to earlier
+   * requests go to `onReply` instead of the handler.
+   */
+  async closeSession(number: number, timeoutMs: number, onReply: Parameters<typeof eachReply>[2]): Promise<void> {
     if (this.link.isClosed || timeoutMs <= 0) return this.link.close();
     const closed = new Promise<void>((resolve) => {
       this.link.reader = {
         onMessage(bytes) {
-          if (serverFrame(bytes).kind === 'replies') eachReply(bytes, 0, (replied) => replied === number && resolve());
+          if (serverFrame(bytes).kind !== 'replies') return;
+          eachReply(bytes, 0, (replied, field, reader) =>
+            replied === number ? resolve() : onReply(replied, field, reader),
+          );
         },
         onStatus: () => resolve(),
         expectsReply: () => false,

@@ -174,11 +174,23 @@ export class SessionCaller implements Caller {
       ...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll),
       ...this.#keepalive.calls,
     ]);
-    if (this.#pending.count > 0 && !this.#isClosed) await this.#pending.drained(timeoutMs);
+    const isPipelined = this.#flushIfOptional();
+    if (!isPipelined && this.#pending.count > 0 && !this.#isClosed) await this.#pending.drained(timeoutMs);
     const exchange = this.#failover.current;
     this.#failover.stop(exchange);
+    if (!isPipelined) this.#end();
+    await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now(), (number, field, reader) => {
+      if (field !== FAILURE_FIELD) this.#onResponse(number, field, reader);
+    });
     this.#end();
-    await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now());
+  }
+
+  /** Sends the pending calls and returns true if all are optional, so that the end of the session can follow at once. */
+  #flushIfOptional(): boolean {
+    const optional = this.#ledger.pendingEntries().filter(({ isOptional }) => isOptional);
+    if (optional.length === 0 || optional.length < this.#pending.count) return false;
+    this.#flush();
+    return optional.every(({ place }) => place === 'inFlight');
   }
 
   /** See `Client.abandon`. */

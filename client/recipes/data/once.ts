@@ -1,10 +1,10 @@
-/** Runs a function under a lock, and stores its result in a transaction that requires that lock. */
+/** Runs a function under a lock, and stores its result in a transaction that releases that lock. */
 import { assert } from '#common/assert.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
-import { cmp, get, put, ttlOf } from '../../api/txn.js';
+import { cmp, get, type Op, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { timeLeft, withLinkedSignal } from '../../calls/waiting.js';
+import { timeLeft } from '../../calls/waiting.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -64,25 +64,25 @@ export async function runOnce<Result>(
   const ttl = ttlOf(options);
   const values = new TypedValues(schema, codec);
   const left = timeLeft(deps.clock, options);
-  const read = (until = signal): Promise<KeyValue | null> =>
-    withRetries(deps, { ...left(), signal: until }, (attempt) => deps.kv.get(key, attempt));
-  const readBeforeStart = (until = signal): Promise<KeyValue | null> =>
-    deps.tasks.untilClosing(until, read).catch(throwWithTimeoutReason);
-  let stored = (await readBeforeStart())?.value;
+  const read = (limits: CallOptions): Promise<KeyValue | null> =>
+    withRetries(deps, limits, (attempt) => deps.kv.get(key, attempt));
+  const firstRead = deps.tasks.untilClosing(signal, (until) => read({ ...left(), signal: until }));
+  let stored = (await firstRead.catch(throwWithTimeoutReason))?.value;
   let returned: Result | undefined;
-  const prepare = async (grant: Grant): Promise<void> => {
-    stored = (await withLinkedSignal([signal, grant.signal], readBeforeStart))?.value;
-  };
+  let lock: Grant | undefined;
   const body = async (grant: Grant): Promise<void> => {
+    stored = grant.entry(key)?.value;
     if (stored !== undefined) return;
+    lock = grant;
+    const release = retryableReleaseOp(grant);
     grant.releaseOp = (): never => {
       throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
     };
     returned = await run(grant);
     const result = bufferFrom(await values.encode(returned));
     const guarded = deps.txn().require(grant).if(cmp(key).absent());
-    const store = guarded.then(put(key, result, { ttl })).else(get(key));
-    // This is retried for as long as the lock is held. The condition makes a retry harmless.
+    const store = guarded.then(put(key, result, { ttl }), release).else(get(key));
+    // This is retried for as long as the lock is held. A retry of an applied transaction is fenced.
     const { ok, results } = await commitWithRetries(deps, { retryIf: isTransient }, store);
     stored = ok ? result : results[0]?.value;
   };
@@ -90,21 +90,42 @@ export async function runOnce<Result>(
     const acquiring = {
       // The read may have used up the timeout, and a mutex accepts only a positive one.
       timeout: Math.max(1, left().timeout ?? Infinity),
+      read: [key],
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
     };
-    const call = { keys: mutex.keys, prepare, body, options: acquiring };
+    const call = { keys: mutex.keys, body, options: acquiring };
     if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));
   } catch (error) {
-    // The result may have been stored just before the lock was lost, or by the next runner.
-    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;
+    // The result may have been stored by a transaction whose response was lost, or by the next runner. A cluster that
+    // has reported the lock as gone is reachable, so the read is worth sending even after the call's timeout.
+    const isOver = signal?.aborted === true || (left().timeout ?? Infinity) < deps.timeoutMs;
+    const limits = isOver && lock?.wasRemoved === true ? { timeout: deps.timeoutMs } : left();
+    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read(limits).catch(() => null))?.value;
     if (stored === undefined) throw error;
   }
   assert(stored !== undefined, 'a run has stored its result');
   // This check follows the write, so that its error does not make the next call run the function again.
   if (options.value === undefined && options.codec === undefined) checkJson(deps, key, returned);
   return values.decode(stored, key);
+}
+
+/**
+ * Like `grant.releaseOp`, but the client keeps the lock after an unknown outcome, so that it can still store the result.
+ * That is safe because the function has returned, and only fenced transactions follow.
+ */
+function retryableReleaseOp(grant: Grant): Op<undefined> {
+  const op = grant.releaseOp();
+  op.releases = {
+    guards: grant.guards,
+    isCacheable: false,
+    assertHeld: () => grant.assertHeld(),
+    onFenced: (guards, sender) => grant.onFenced(guards, sender),
+    beginTxn: () => grant.beginTxn(),
+    endTxn: (outcome, options) => grant.endTxn(outcome === 'unknown' ? 'notReleased' : outcome, options),
+  };
+  return op;
 }
 
 /** Reports a result that callers would not receive with the type that the function declares. */

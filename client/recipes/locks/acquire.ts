@@ -6,6 +6,7 @@
 import type { Lease } from '../../api/lease.js';
 import type { ClientState } from '../../calls/caller.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
+import type { LeaseId } from '../../core/ids.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
@@ -15,7 +16,9 @@ import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
+import type { Request } from '../../wire/request.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
+import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
 import type { Turn } from './request-order.js';
 import { queueTimeout, throwWithTimeoutReason } from './timeout-reason.js';
@@ -114,7 +117,7 @@ export function tryGrant(
   options: AcquireOptions,
   mayWait = false,
 ): Promise<Grant | null> {
-  const { ttl = TTL_MS, lease, lockDelay, timeout = Infinity } = options;
+  const { ttl = TTL_MS, lease, timeout = Infinity } = options;
   checkAcquireOptions(deps, spec.target, options);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
@@ -128,14 +131,10 @@ export function tryGrant(
   const keys = keysToRead(options.read);
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const grant = deps.tasks.untilClosing(options.signal, (signal) => {
-    const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
-      const id = tracedAttempt(randomId(deps.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
-      const lockUse = new LockLeaseUse(use, id);
-      return attemptOnce(deps, { id, spec, mayWait, options, keys, signal, deadlineAt, tracer }, lockUse);
-    };
+    const call = { spec, mayWait, options, keys, signal, deadlineAt: deps.clock.now() + timeout, tracer };
     return lease === undefined
-      ? underSharedLease(deps, { ttl, grace, lockDelay, nameCount: spec.names.length, timeout, signal }, attempt)
-      : attempt({ lease, isRetired: false, end: () => undefined }, deps.clock.now() + timeout);
+      ? attemptWithPool(deps, call, ttl, grace)
+      : attemptOnce(deps, newAttempt(deps, call), { lease, isRetired: false, end: () => undefined });
   });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
@@ -162,8 +161,7 @@ async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>)
   }
 }
 
-interface Attempt {
-  readonly id: string;
+interface AcquireCall {
   readonly spec: GrantSpec;
   readonly mayWait: boolean;
   readonly options: AcquireOptions;
@@ -174,16 +172,62 @@ interface Attempt {
   readonly tracer: GrantTracer | undefined;
 }
 
-async function attemptOnce(deps: GrantDeps, attempt: Attempt, use: LeaseUse): Promise<Grant | null> {
-  const { id, spec, options, keys, deadlineAt } = attempt;
+/** One acquire request of a call, with the client's state from before the request was sent. */
+interface Attempt extends AcquireCall {
+  readonly id: string;
+  readonly unknownOutcomes: number;
+  readonly checkToken: (token: number) => void;
+}
+
+function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
+  const id = tracedAttempt(randomId(random, ATTEMPT_WORDS), call.tracer?.traceparent ?? '');
+  return { id, unknownOutcomes: caller.writes.unknownOutcomes, checkToken: tokenMonitor.expectGrant(), ...call };
+}
+
+function attemptWithPool(
+  deps: GrantDeps,
+  call: AcquireCall,
+  ttl: number,
+  grace: number | undefined,
+): Promise<Grant | null> {
+  const { spec, signal } = call;
+  const { lockDelay, timeout } = call.options;
+  let early: EarlyAcquire<Attempt> | undefined;
+  const send = (lease: LeaseId): typeof early => {
+    if (signal.aborted || spec.turn?.isNext() === false) return undefined;
+    const attempt = newAttempt(deps, call);
+    early = new EarlyAcquire(deps, attempt, acquireRequest(deps, attempt, lease));
+    return early;
+  };
+  // A steal cannot be withdrawn, and `releaseOnDisconnect` covers a lock only once its lease is bound to a connection.
+  const sendEarly = spec.steal === true || grace !== undefined ? undefined : send;
+  const options = { ttl, grace, lockDelay, nameCount: spec.names.length, timeout, signal, sendEarly };
+  return underSharedLease(deps, options, (use) => {
+    const sent = early?.isWithdrawn === false ? early : undefined;
+    early = undefined;
+    return attemptOnce(deps, sent?.attempt ?? newAttempt(deps, call), use, sent);
+  });
+}
+
+async function attemptOnce(
+  deps: GrantDeps,
+  attempt: Attempt,
+  leaseUse: LeaseUse,
+  early?: EarlyAcquire<Attempt>,
+): Promise<Grant | null> {
+  const { id, spec, options, keys, deadlineAt, unknownOutcomes, checkToken } = attempt;
+  const use = new LockLeaseUse(leaseUse, id);
   const { lease } = use;
   const { writes } = deps.caller;
-  const { unknownOutcomes } = writes;
   lease.locks.mayDelay ||= (options.lockDelay ?? 0) > 0;
-  const checkToken = deps.tokenMonitor.expectGrant();
   try {
     const either = attempt.signal === deps.tasks.stopSignal ? deps.tasks.stopSignalOr(lease.signal) : undefined;
-    const granted = await underLease(lease, attempt.signal, (signal) => queued(deps, attempt, lease, signal), either);
+    const granted = await underLease(
+      lease,
+      attempt.signal,
+      (signal) => queued(deps, attempt, lease, signal, early),
+      either,
+    );
     if (granted === undefined) {
       use.end(true);
       return null;
@@ -242,17 +286,17 @@ async function queued(
   attempt: Attempt,
   lease: Lease,
   signal: AbortSignal,
+  early: EarlyAcquire<Attempt> | undefined,
 ): Promise<Granted | undefined> {
-  const { caller, clock, notices } = deps;
+  const { caller, clock } = deps;
   const { id, spec, tracer, deadlineAt } = attempt;
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
-  const fields = acquireFieldsOf(attempt, lease, deps);
-  const request = withSpan(
-    tracer,
-    grantAcquire(fields, () => notices.expect(id, 'granted')),
-  );
-  const sent = withRetries(deps, { signal, timeout: deadlineAt - clock.now() }, (options) =>
-    caller.call(request, options),
+  lease.assertAlive();
+  const request = acquireRequest(deps, attempt, lease.id);
+  const sent = withRetries(
+    deps,
+    { signal, timeout: deadlineAt - clock.now() },
+    (options) => early?.receive(options) ?? caller.call(request, options),
   );
   spec.turn?.pass();
   const place = await (spec.steal === true ? sent.catch(throwAsUnsupportedSteal) : sent);
@@ -262,7 +306,7 @@ async function queued(
   tracer?.waitsFor(place.holder);
   const response = await awaitEvent(
     deps,
-    { attempt: id, name, change: place.change, until: 'granted', read: fields.read },
+    { attempt: id, name, change: place.change, until: 'granted', read: storedKeys(deps, attempt) },
     { signal, timeout: deadlineAt - clock.now(), notice: place.notice, tracer },
   ).catch((error: unknown) => {
     throw isQuorateError(error, 'DEADLINE_EXCEEDED') ? queueTimeout(deps.state()) : error;
@@ -281,20 +325,20 @@ function throwAsUnsupportedSteal(cause: unknown): never {
   throw new QuorateError('UNSUPPORTED', { detail, cause });
 }
 
-function acquireFieldsOf({ id, spec, mayWait, options, keys }: Attempt, lease: Lease, deps: GrantDeps): AcquireFields {
-  const { instance, requests } = deps;
+function acquireRequest(deps: GrantDeps, attempt: Attempt, lease: LeaseId): Request<AcquireResponse> {
+  const { id, spec, mayWait, options, tracer } = attempt;
+  const { instance, notices } = deps;
   const { names, mode, weight = 1, capacity = 0, value = NO_VALUE } = spec;
   const {
     priority = 0,
     lockDelay: lockDelayMs = 0,
     metadata: description = instance.slice(0, NAME_LENGTH_MAX),
   } = options;
-  lease.assertAlive();
   const metadata = bufferFrom(description);
-  return {
+  const fields: AcquireFields = {
     attempt: id,
     names,
-    lease: lease.id,
+    lease,
     mode,
     weight,
     capacity,
@@ -305,6 +349,15 @@ function acquireFieldsOf({ id, spec, mayWait, options, keys }: Attempt, lease: L
     value,
     mayWait,
     steal: spec.steal,
-    read: keys.map((key) => bufferFrom(boundsOf(requests.namespace, key).key)),
+    read: storedKeys(deps, attempt),
   };
+  return withSpan(
+    tracer,
+    grantAcquire(fields, () => notices.expect(id, 'granted')),
+  );
+}
+
+/** Returns the keys of the `read` option with their namespace. */
+function storedKeys({ requests }: GrantDeps, { keys }: Attempt): Buffer[] {
+  return keys.map((key) => bufferFrom(boundsOf(requests.namespace, key).key));
 }

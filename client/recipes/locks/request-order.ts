@@ -14,6 +14,8 @@ const UNSENT_MAX = 65_536;
 
 /** The position of one request in the call order. */
 export interface Turn {
+  /** Returns whether all earlier requests have passed. */
+  isNext(): boolean;
   /** Resolves when all earlier requests have passed. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   wait(options: CallOptions): Promise<void>;
   /** Lets the later requests proceed, because this one is submitted or has failed. Idempotent. */
@@ -61,6 +63,7 @@ export class RequestOrder {
     const own: Unsent = { number: this.#calls };
     let queue: Unsent[] | undefined;
     return {
+      isNext: () => queue?.[0] === own,
       wait: async (options) => {
         if (queue?.[0] === own) return;
         const { promise, resolve } = createDeferred<void>();

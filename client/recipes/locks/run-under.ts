@@ -36,14 +36,11 @@ interface RunCall<Result> {
   readonly keys: readonly string[];
   readonly body: LockCallback<Result>;
   readonly options: RunOptions;
-  readonly prepare?: Start<Result>['prepare'];
 }
 
 /** The steps that lead to the start of a callback. */
-interface Start<Result, Acquired = Grant> {
+interface Start<Result, Acquired> {
   readonly acquire: (options: AcquireOptions) => Promise<Acquired>;
-  /** Runs under the lock, before the callback counts as started. */
-  readonly prepare?: ((grant: Grant) => Promise<void>) | undefined;
   readonly start: (grant: Acquired) => Promise<Result>;
 }
 
@@ -67,7 +64,7 @@ export async function runUnder<Result>(
   acquire: (options: AcquireOptions) => Promise<Grant>,
 ): Promise<Result> {
   const start = (grant: Grant): Promise<Result> => runHolding(deps, call, grant);
-  return startWhenHeld(deps, toAcquireOptions(call), { acquire, prepare: call.prepare, start });
+  return startWhenHeld(deps, toAcquireOptions(call), { acquire, start });
 }
 
 /** Like `runUnder`, if `acquire` yields a grant. A lock that this process holds counts as taken, not as an error. */
@@ -94,7 +91,7 @@ export async function tryRunUnder<Result>(
 export async function startWhenHeld<Result, Acquired extends Grant | null>(
   { tasks, clock, timeoutMs }: RunDeps,
   options: AcquireOptions,
-  { acquire, prepare, start }: Start<Result, Acquired>,
+  { acquire, start }: Start<Result, Acquired>,
 ): Promise<Result> {
   const { signal, lease, timeout = Infinity } = options;
   const calledAt = clock.now();
@@ -109,7 +106,6 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
     });
     if (grant === null) return start(grant);
     try {
-      if (prepare !== undefined) await prepare(grant);
       tasks.assertMayStart(signal);
       grant.assertHeld();
     } catch (error) {

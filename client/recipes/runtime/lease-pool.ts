@@ -3,11 +3,13 @@
  * locks with the same TTL and grace period share one lease. A lease that stays unused for its TTL is revoked, and so
  * is a lost lease. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
-import type { Lease, Leases } from '../../api/lease.js';
+import { CHOSEN_ID, type Lease, type Leases } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { LeaseId } from '../../core/ids.js';
+import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
+import { randomLeaseId } from '../../wire/lease-wire.js';
 import { type RetryDeps, withRetries } from './retry.js';
 
 /** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
@@ -28,12 +30,26 @@ export interface LeaseKind {
   readonly takesOverKeys?: boolean;
 }
 
+export interface TakeOptions extends LeaseKind {
+  /** Called if the lease request is still in flight, to send a request that uses the lease right behind it. */
+  readonly sendEarly?: ((lease: LeaseId) => EarlyRequest | undefined) | undefined;
+}
+
+interface EarlyRequest {
+  /** Called if `take` does not return that lease. Resolves with false if the request may remain on the lease. */
+  withdraw(): Promise<boolean>;
+}
+
 interface Shared {
   /** Identifies the TTL and the {@link LeaseKind}. */
   readonly key: number | string;
   readonly ttl: number;
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
+  /** The ID that the client has chosen for the first lease request, while that request is pending. */
+  pendingId: LeaseId | undefined;
+  /** The requests that were sent with `pendingId`, each until it is withdrawn or its `take` succeeds. */
+  readonly early: Set<EarlyRequest>;
   users: number;
   /** See {@link LeaseUse.isRetired}. */
   isRetired: boolean;
@@ -70,7 +86,7 @@ export class LeasePool {
    * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
    * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, LEASE_LOST, LEASE_AT_RISK, or a permanent error of `Leases.grant`.
    */
-  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, kind: LeaseKind = {}): Promise<LeaseUse> {
+  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, kind: TakeOptions = {}): Promise<LeaseUse> {
     if (this.#waiting >= WAITING_MAX) {
       throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
     }
@@ -79,14 +95,19 @@ export class LeasePool {
     shared.users += weight;
     shared.idle?.cancel();
     this.#waiting += 1;
+    let early: EarlyRequest | undefined;
     try {
+      if (shared.pendingId !== undefined) early = kind.sendEarly?.(shared.pendingId);
+      if (early !== undefined) shared.early.add(early);
       const ready = signal?.aborted === true ? undefined : shared.lease;
       const lease = ready ?? (await withTimeout(this.#deps.clock, { timeout, signal }, shared.granted));
       lease.assertAlive();
+      if (early !== undefined) shared.early.delete(early);
       return this.#use(shared, lease, weight);
     } catch (error) {
+      if (early !== undefined) this.#withdraw(shared, early);
       this.#leave(shared, weight, true);
-      // The outcome of the lease request does not concern the caller, which has sent nothing yet.
+      // The outcome of the lease request does not concern the caller, whose own request is unsent or withdrawn.
       throw isQuorateError(error, 'CLOSED')
         ? new QuorateError('CLOSED', { detail: error.detail, outcome: 'notApplied' })
         : error;
@@ -95,31 +116,55 @@ export class LeasePool {
     }
   }
 
-  /** Cancels the idle timers, so that they do not keep the process alive. The client revokes the leases itself. */
+  /** Cancels the idle timers and discards the unused leases. The client revokes the other leases itself. */
   close(): void {
     this.#isClosed = true;
-    for (const { idle } of this.#byKey.values()) idle?.cancel();
+    for (const shared of [...this.#byKey.values()]) {
+      shared.idle?.cancel();
+      if (shared.users > 0 || shared.lease === undefined) continue;
+      this.#drop(shared);
+      shared.lease.discard();
+    }
   }
 
-  #shared(ttl: number, { grace, lockDelay = 0, takesOverKeys = false }: LeaseKind): Shared {
+  #shared(ttl: number, { grace, lockDelay = 0, takesOverKeys = false, sendEarly }: TakeOptions): Shared {
     const isPlain = grace === undefined && lockDelay === 0 && !takesOverKeys;
     const key = isPlain ? ttl : `${ttl} ${grace} ${lockDelay > 0} ${takesOverKeys}`;
     const known = this.#byKey.get(key);
     if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
+    const pendingId = sendEarly && randomLeaseId(this.#deps.random);
     let isAgain = false;
-    const granted = withRetries(this.#deps, {}, () => {
+    const retryIf = (error: QuorateError): boolean => error.code === 'LEASE_EXISTS' || isUnavailable(error);
+    const granted = withRetries(this.#deps, { retryIf }, () => {
+      if (isAgain) {
+        // The failed request may still have created its lease, with the locks of the early requests.
+        shared.pendingId = undefined;
+        for (const early of shared.early) this.#withdraw(shared, early);
+      }
       if (isAgain && shared.users === 0) {
         this.#forget(shared);
         throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
       }
+      const chosen = isAgain ? undefined : pendingId;
       isAgain = true;
-      return this.#grant(ttl, grace);
+      return this.#grant(ttl, grace, chosen);
     });
-    const shared: Shared = { key, ttl, granted, lease: undefined, users: 0, isRetired: false, idle: undefined };
+    const shared: Shared = {
+      key,
+      ttl,
+      granted,
+      lease: undefined,
+      pendingId,
+      early: new Set(),
+      users: 0,
+      isRetired: false,
+      idle: undefined,
+    };
     this.#byKey.set(key, shared);
     granted.then(
       (lease) => {
         shared.lease = lease;
+        shared.pendingId = undefined;
         onAbort(lease.signal, () => (takesOverKeys ? this.#drop(shared) : this.#revoke(shared)));
       },
       () => {
@@ -131,11 +176,17 @@ export class LeasePool {
     return shared;
   }
 
+  /** Idempotent. A failure retires the lease. */
+  #withdraw(shared: Shared, early: EarlyRequest): void {
+    if (shared.early.delete(early)) void early.withdraw().then((isGone) => isGone || this.#leave(shared, 0, false));
+  }
+
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
-  async #grant(ttl: number, grace: number | undefined): Promise<Lease> {
+  async #grant(ttl: number, grace: number | undefined, id: LeaseId | undefined): Promise<Lease> {
     try {
       return await this.#leases.grant({
         ttl,
+        [CHOSEN_ID]: id,
         timeout: Math.min(this.#grantMs, ttl),
         ...(grace !== undefined && { releaseOnDisconnect: { grace } }),
       });

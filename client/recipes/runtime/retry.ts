@@ -23,7 +23,7 @@ export interface RetryOptions extends CallOptions {
 /** Errors that replace the lost reply of a write. A new request gets a real reply. */
 const REPLY_LOST: readonly ErrorCode[] = ['SEQUENCE_SETTLED', 'REPLY_TOO_OLD'];
 /** The timeout of one attempt. */
-const ATTEMPT_MS = 30_000;
+export const ATTEMPT_MS = 30_000;
 
 /** Also selects TOO_MANY_WAITING, for background work that no caller would repeat. */
 export function isUnavailableOrBusy(error: QuorateError): boolean {

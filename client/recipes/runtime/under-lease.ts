@@ -4,7 +4,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import type { LeaseKind, LeasePool, LeaseUse } from './lease-pool.js';
+import type { LeasePool, LeaseUse, TakeOptions } from './lease-pool.js';
 import type { RetryDeps } from './retry.js';
 
 /**
@@ -29,7 +29,7 @@ export interface SharedLeaseDeps extends RetryDeps {
   readonly pool: LeasePool;
 }
 
-export interface SharedLeaseOptions extends CallOptions, LeaseKind {
+export interface SharedLeaseOptions extends CallOptions, TakeOptions {
   readonly ttl: number;
 }
 

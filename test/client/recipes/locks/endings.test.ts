@@ -1,6 +1,7 @@
 /** Tests the ways in which a lock can end, beyond the rules that `contract.test.ts` checks for every recipe. */
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { createDeferred } from '../../../../common/deferred.js';
 import { type Client, cmp, type Grant, type Lease, put } from '../../../../client/index.js';
 import { aborted, errorOf, never, OUTAGE_MS, startWithClients, waitFor } from '../../fixture.js';
 import { silentLogger } from '../../../../client/lib/logger.js';
@@ -238,21 +239,16 @@ describe('mutex.run whose release gets no response', () => {
   });
 });
 
-describe('client.once between its grant and the start of its function', () => {
-  /** Calls `fault` just before the read under the lock. */
-  function beforeSecondRead({ kv }: Client, fault: () => unknown): void {
-    const get = kv.get.bind(kv);
-    let reads = 0;
-    kv.get = (...args) => {
-      if (++reads === 2) fault();
-      return get(...args);
-    };
-  }
-
+describe('client.once before the start of its function', () => {
   it('queues again after a loss', async () => {
-    const { cluster, client } = await startWithClients();
-    beforeSecondRead(client, () => cluster.isolate(client));
+    const { cluster, client, other } = await startWithClients();
+    const failing = createDeferred<void>();
+    void other.once('k', () => failing.promise).catch(() => undefined);
+    await cluster.advance(100);
     const result = client.once('k', ({ state }) => state);
+    await cluster.advance(100);
+    cluster.pause(client);
+    failing.reject(new Error('the first run fails'));
     await cluster.advance(15_000);
     await cluster.recover();
     expect(await cluster.advanceUntil(result)).toBe('held');
@@ -261,8 +257,13 @@ describe('client.once between its grant and the start of its function', () => {
   it('rejects as notApplied when the client closes', async () => {
     const { cluster, client, sleep } = await startWithClients();
     await new Promise((started) => void client.mutex('m').run((lock) => (started(lock), sleep(1_000))));
-    beforeSecondRead(client, () => client.close());
-    expect(await errorOf(cluster, client.once('k', never))).toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
+    // The lease of the lock arrives together with the grant.
+    const grant = client.lease.grant.bind(client.lease);
+    client.lease.grant = (options) => grant(options).finally(() => void client.close());
+    expect(await errorOf(cluster, client.once('k', never, { lockTtl: 5_000 }))).toMatchObject({
+      code: 'CLOSED',
+      outcome: 'notApplied',
+    });
   });
 });
 

@@ -31,7 +31,7 @@ class Setup {
 
   readonly lease = (number: number): Lease => {
     const giveUp = async (): Promise<void> => void this.revoked.push(number);
-    return { state: 'held', assertAlive: () => undefined, giveUp } as unknown as Lease;
+    return { state: 'held', assertAlive: () => undefined, giveUp, discard: giveUp } as unknown as Lease;
   };
 }
 
@@ -125,6 +125,7 @@ describe('LeasePool (shares leases among the locks of a client)', () => {
     await clock.advance(0);
     expect(revoked).toEqual([1]);
     pool.close();
+    expect(revoked).toEqual([1, 2]);
     expect(clock.pendingTimers).toBe(0);
   });
 });

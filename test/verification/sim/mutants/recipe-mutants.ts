@@ -38,6 +38,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
     hazard: 'A runner that lost its lock overwrites the result that other callers have received.',
     replacements: [
       { file: ONCE, find: '.require(grant).if(cmp(key).absent())', replace: '.if(cmp(key).version.lessThan(9))' },
+      { file: ONCE, find: '{ ttl }), release)', replace: '{ ttl }))' },
     ],
   },
   {

@@ -191,11 +191,11 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: '    caller.call(request, options),\n',
+        find: 'early?.receive(options) ?? caller.call(request, options),\n',
         replace:
-          '    caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
+          'caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
           '      Object.assign(attempt, { id: randomId(deps.random, ATTEMPT_WORDS) });\n' +
-          '      return caller.call(grantAcquire({ ...fields, attempt: attempt.id }), options);\n' +
+          '      return caller.call(acquireRequest(deps, attempt, lease.id), options);\n' +
           '    }),\n',
       },
       { file: ACQUIRE, find: '{ attempt: id, name,', replace: '{ attempt: attempt.id, name,' },

@@ -1,0 +1,56 @@
+/**
+ * An acquire request that is sent right behind the request for its lease, which saves a round trip. The session applies
+ * both in order. The response is used only after the lease has arrived, and otherwise the request is withdrawn.
+ */
+import type { CallOptions } from '../../calls/caller.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import { onAbort } from '../../lib/on-abort.js';
+import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.js';
+import type { Request } from '../../wire/request.js';
+import { ATTEMPT_MS, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
+import type { ReleaseDeps } from './release.js';
+
+export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadlineAt: number }> {
+  readonly #deps: ReleaseDeps;
+  readonly #canceling = new AbortController();
+  readonly #response: Promise<AcquireResponse>;
+  #isReceived = false;
+
+  constructor(
+    deps: ReleaseDeps,
+    readonly attempt: Attempt,
+    request: Request<AcquireResponse>,
+  ) {
+    this.#deps = deps;
+    const timeout = Math.min(attempt.deadlineAt - deps.clock.now(), ATTEMPT_MS);
+    this.#response = deps.caller.call(request, { signal: this.#canceling.signal, timeout });
+    this.#response.catch(() => undefined);
+  }
+
+  get isWithdrawn(): boolean {
+    return this.#canceling.signal.aborted;
+  }
+
+  /** Returns the response on the first call, and undefined for a retry, which must send the request again. */
+  receive({ signal }: CallOptions): Promise<AcquireResponse> | undefined {
+    if (this.#isReceived) return undefined;
+    this.#isReceived = true;
+    return this.#response.finally(onAbort(signal, () => this.#canceling.abort(signal?.reason)));
+  }
+
+  /** Removes the request from the cluster, through an outage of any length. Resolves with false if that fails. */
+  async withdraw(): Promise<boolean> {
+    this.#canceling.abort();
+    try {
+      await this.#response;
+    } catch (error) {
+      if (isQuorateError(error) && error.outcome === 'notApplied') return true;
+    }
+    return withRetries(this.#deps, { retryIf: isUnavailableOrBusy }, (options) =>
+      this.#deps.caller.call(grantRelease(this.attempt.id, ''), options),
+    ).then(
+      () => true,
+      () => false,
+    );
+  }
+}

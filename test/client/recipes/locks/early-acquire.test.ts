@@ -1,0 +1,70 @@
+import { describe, expect, it } from 'vitest';
+import type { Client } from '../../../../client/index.js';
+import { errorOf, startWithClients } from '../../fixture.js';
+import { ROUND_TRIP_MS, type SlowNetwork, startSlowNetwork } from '../../slow-network.js';
+
+/** Longer than each test, so that no lock is freed by the expiry of its lease. */
+const ttl = 600_000;
+
+/** Starts a client's first lock, and returns when the cluster has granted it but the responses are still in flight. */
+async function startInFlight(
+  acquire: (client: Client) => Promise<unknown>,
+): Promise<SlowNetwork & { client: Client; result: Promise<unknown> }> {
+  const network = await startSlowNetwork(false);
+  const { cluster } = network;
+  const client = await cluster.advanceUntil(network.connect([cluster.leader.address]));
+  const result = acquire(client).catch((error: unknown) => error);
+  await cluster.advanceUntil(cluster.processOf(network.admin).sleep(ROUND_TRIP_MS / 8));
+  return { ...network, client, result };
+}
+
+const heldCount = ({ cluster }: Pick<SlowNetwork, 'cluster'>): number | undefined =>
+  cluster.leader.serving?.node.machine.grants.size;
+
+describe('an acquire request that is sent with its lease request', () => {
+  it('is withdrawn after a cancellation, while another lock keeps the lease alive', async () => {
+    const canceling = new AbortController();
+    const { cluster, admin, client, result } = await startInFlight((own) =>
+      own.mutex('m').acquire({ ttl, signal: canceling.signal }),
+    );
+    expect(heldCount({ cluster })).toBe(1);
+    const second = client.mutex('second').acquire({ ttl });
+    canceling.abort();
+    expect(await result).toMatchObject({ code: 'CANCELED' });
+    await cluster.advanceUntil(admin.mutex('m').acquire());
+    expect((await cluster.advanceUntil(second)).state).toBe('held');
+  });
+
+  it('leaves no lock and no lease when the client closes', async () => {
+    const { cluster, client, result } = await startInFlight((own) => own.mutex('m').acquire({ ttl, lockDelay: ttl }));
+    expect(heldCount({ cluster })).toBe(1);
+    await cluster.advanceUntil(client.close());
+    expect(await result).toMatchObject({ code: 'CLOSED' });
+    expect([heldCount({ cluster }), cluster.leader.serving?.node.machine.leases.size]).toEqual([0, 0]);
+  });
+
+  it('is not used with releaseOnDisconnect, whose lease must be bound first', async () => {
+    expect(heldCount(await startInFlight((own) => own.mutex('m').acquire({ releaseOnDisconnect: true })))).toBe(0);
+  });
+
+  it.each([0, 7_000, 70_000])(
+    'does not block its own call after a lost reply and %i ms of outage',
+    async (isolateFor) => {
+      const { cluster, client, other } = await startWithClients();
+      cluster.dropNextReply(client, { isolateFor });
+      const lock = await cluster.advanceUntil(client.mutex('m').tryAcquire({ ttl }), { timeLimit: 90_000 });
+      expect(await other.mutex('m').tryAcquire()).toBeNull();
+      expect(await lock?.release()).toBe(true);
+      expect(await other.mutex('m').tryAcquire()).not.toBeNull();
+    },
+  );
+
+  it('is withdrawn after the outage in which its call timed out', async () => {
+    const { cluster, client, other } = await startWithClients();
+    cluster.dropNextReply(client, { isolateFor: 20_000 });
+    const error = await errorOf(cluster, client.mutex('m').acquire({ ttl, timeout: 1_000 }));
+    expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    expect(await other.mutex('m').tryAcquire()).toBeNull();
+    expect((await cluster.advanceUntil(other.mutex('m').acquire())).state).toBe('held');
+  });
+});
