@@ -1,4 +1,5 @@
 /** The composition root: creates the parts of a client and wires them together. */
+import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { decodeSavedSecret } from '#common/saved-text.js';
@@ -51,7 +52,7 @@ import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-er
 import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
-import { randomId, systemRandom } from './lib/random.js';
+import { type Random, randomId, systemRandom } from './lib/random.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import type { MemberConnection, Transport } from './transport/transport.js';
@@ -219,6 +220,7 @@ export interface SharedDeps
   /** Undefined if the transport can reach only one cluster. */
   readonly guard: ClusterGuard | undefined;
   readonly tokenMonitor: TokenMonitor;
+  readonly leaseIdRandom: Random;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
@@ -291,6 +293,15 @@ function createRouting({ addresses, transport, auth, clock, random, logger }: Ro
   };
 }
 
+/**
+ * A lock or key is sent before the cluster has confirmed that its lease ID is new, so two clients must never draw the
+ * same ID. Tests pass a constant `random`. It therefore applies only in a simulation, which replaces the network too.
+ */
+function leaseIdRandomOf({ random, clock, transport }: ConnectOptions): Random {
+  const isSimulated = clock !== undefined && transport !== undefined && !(transport instanceof MemoryTransport);
+  return (isSimulated ? random : undefined) ?? { below: (bound) => randomInt(bound) };
+}
+
 function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS } = options;
   const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
@@ -336,6 +347,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     timeoutMs,
     clock,
     random,
+    leaseIdRandom: leaseIdRandomOf(options),
     ...policy,
     ...{ instance, identity },
     stats,

@@ -69,12 +69,10 @@ export async function runOnce<Result>(
   const firstRead = deps.tasks.untilClosing(signal, (until) => read({ ...left(), signal: until }));
   let stored = (await firstRead.catch(throwWithTimeoutReason))?.value;
   let returned: Result | undefined;
-  let lock: Grant | undefined;
   const body = async (grant: Grant): Promise<void> => {
     stored = grant.entry(key)?.value;
     if (stored !== undefined) return;
-    lock = grant;
-    const release = retryableReleaseOp(grant);
+    const release = retryableReleaseOp(grant, deps.timeoutMs);
     grant.releaseOp = (): never => {
       throw invalidArgument('releaseOp cannot be used inside client.once, which needs the lock to store the result');
     };
@@ -82,9 +80,15 @@ export async function runOnce<Result>(
     const result = bufferFrom(await values.encode(returned));
     const guarded = deps.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl }), release).else(get(key));
-    // This is retried for as long as the lock is held. A retry of an applied transaction is fenced.
-    const { ok, results } = await commitWithRetries(deps, { retryIf: isTransient }, store);
-    stored = ok ? result : results[0]?.value;
+    try {
+      // This is retried for as long as the lock is held.
+      const { ok, results } = await commitWithRetries(deps, { retryIf: isTransient }, store);
+      stored = ok ? result : results[0]?.value;
+    } catch (error) {
+      // The retry of an applied transaction finds the lock gone. This read outlasts the call's timeout and `close`.
+      if (grant.wasRemoved) stored = (await read({ timeout: deps.timeoutMs }).catch(() => null))?.value;
+      throw error;
+    }
   };
   try {
     const acquiring = {
@@ -98,11 +102,8 @@ export async function runOnce<Result>(
     const call = { keys: mutex.keys, body, options: acquiring };
     if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));
   } catch (error) {
-    // The result may have been stored by a transaction whose response was lost, or by the next runner. A cluster that
-    // has reported the lock as gone is reachable, so the read is worth sending even after the call's timeout.
-    const isOver = signal?.aborted === true || (left().timeout ?? Infinity) < deps.timeoutMs;
-    const limits = isOver && lock?.wasRemoved === true ? { timeout: deps.timeoutMs } : left();
-    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read(limits).catch(() => null))?.value;
+    // The result may have been stored just before the lock was lost, or by the next runner.
+    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read(left()).catch(() => null))?.value;
     if (stored === undefined) throw error;
   }
   assert(stored !== undefined, 'a run has stored its result');
@@ -115,7 +116,7 @@ export async function runOnce<Result>(
  * Like `grant.releaseOp`, but the client keeps the lock after an unknown outcome, so that it can still store the result.
  * That is safe because the function has returned, and only fenced transactions follow.
  */
-function retryableReleaseOp(grant: Grant): Op<undefined> {
+function retryableReleaseOp(grant: Grant, timeout: number): Op<undefined> {
   const op = grant.releaseOp();
   op.releases = {
     guards: grant.guards,
@@ -123,7 +124,7 @@ function retryableReleaseOp(grant: Grant): Op<undefined> {
     assertHeld: () => grant.assertHeld(),
     onFenced: (guards, sender) => grant.onFenced(guards, sender),
     beginTxn: () => grant.beginTxn(),
-    endTxn: (outcome, options) => grant.endTxn(outcome === 'unknown' ? 'notReleased' : outcome, options),
+    endTxn: (outcome) => grant.endTxn(outcome === 'unknown' ? 'notReleased' : outcome, { timeout }),
   };
   return op;
 }

@@ -8,16 +8,21 @@ import { onAbort } from '../../lib/on-abort.js';
 import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.js';
 import type { Request } from '../../wire/request.js';
 import { ATTEMPT_MS, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
+import type { RunningTasks } from '../runtime/running-tasks.js';
 import type { ReleaseDeps } from './release.js';
 
+interface EarlyDeps extends ReleaseDeps {
+  readonly tasks: RunningTasks;
+}
+
 export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadlineAt: number }> {
-  readonly #deps: ReleaseDeps;
+  readonly #deps: EarlyDeps;
   readonly #canceling = new AbortController();
   readonly #response: Promise<AcquireResponse>;
   #isReceived = false;
 
   constructor(
-    deps: ReleaseDeps,
+    deps: EarlyDeps,
     readonly attempt: Attempt,
     request: Request<AcquireResponse>,
   ) {
@@ -46,7 +51,10 @@ export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadli
     } catch (error) {
       if (isQuorateError(error) && error.outcome === 'notApplied') return true;
     }
-    return withRetries(this.#deps, { retryIf: isUnavailableOrBusy }, (options) =>
+    // A withdrawal that an outage has held up must not delay a later `close`, after which the lease ends anyway.
+    const { stopSignal } = this.#deps.tasks;
+    const signal = stopSignal.aborted ? undefined : stopSignal;
+    return withRetries(this.#deps, { signal, retryIf: isUnavailableOrBusy }, (options) =>
       this.#deps.caller.call(grantRelease(this.attempt.id, ''), options),
     ).then(
       () => true,

@@ -18,4 +18,16 @@ describe('the transaction with which once stores its result and releases its loc
     await other.kv.delete('once/k');
     expect(await cluster.advanceUntil(other.once('k', () => 'third'))).toBe('third');
   });
+
+  it('is completed after a lost reply while the client closes', async () => {
+    const { cluster, client } = await startWithClients();
+    const run = (): string => {
+      cluster.dropNextReply(client, { isolateFor: OUTAGE_MS });
+      return 'first';
+    };
+    const result = client.once('k', run, { lockTtl: 600_000 });
+    await cluster.advance(100);
+    void client.close({ timeout: 2 * OUTAGE_MS });
+    expect(await cluster.advanceUntil(result, { timeLimit: 2 * OUTAGE_MS })).toBe('first');
+  });
 });

@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest';
-import type { Client } from '../../../../client/index.js';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type Client, connect } from '../../../../client/index.js';
+import { startServer } from '../../../../server/index.js';
 import { errorOf, startWithClients } from '../../fixture.js';
 import { ROUND_TRIP_MS, type SlowNetwork, startSlowNetwork } from '../../slow-network.js';
 
@@ -66,5 +67,26 @@ describe('an acquire request that is sent with its lease request', () => {
     expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect(await other.mutex('m').tryAcquire()).toBeNull();
     expect((await cluster.advanceUntil(other.mutex('m').acquire())).state).toBe('held');
+  });
+
+  it('does not delay close in the outage in which its call timed out', async () => {
+    const { cluster, client } = await startWithClients();
+    cluster.dropNextReply(client, { isolateFor: 60_000 });
+    await errorOf(cluster, client.mutex('m').acquire({ ttl, timeout: 1_000 }));
+    await cluster.advance(10_000);
+    await expect(cluster.advanceUntil(client.close(), { timeLimit: 1_000 })).resolves.toBeUndefined();
+  });
+
+  it('gets a lease of its own although the random option is constant', async () => {
+    const server = await startServer({ dataDir: ':memory:' });
+    const open = () => connect(server, { random: { below: () => 0 } });
+    const [holder, other] = [await open(), await open()];
+    onTestFinished(() => other.close().then(() => server.stop()));
+    const lock = await holder.mutex('m').acquire();
+    await other.kv.put('k', 'v', { ttl });
+    expect(await other.mutex('m').tryAcquire().catch(() => null)).toBeNull();
+    expect(await lock.release()).toBe(true);
+    await holder.close();
+    expect(await other.kv.get('k')).not.toBeNull();
   });
 });
