@@ -49,6 +49,15 @@ export interface TestMember {
 /** Real I/O: a promise, or a function that starts it. The function gets real timers, also with `virtualGlobals`. */
 export type Trackable<Result> = PromiseLike<Result> | (() => PromiseLike<Result>);
 
+/** Options of `trackCalls`. */
+export interface TrackCallsOptions<Dependency> {
+  /**
+   * Closes the dependency's connections. It is called when the instance that called `trackCalls` is killed, or else when
+   * the cluster closes. Default: the dependency stays open.
+   */
+  readonly close?: (dependency: Dependency) => unknown;
+}
+
 /**
  * The simulated process around one client. Application code that takes its timers from here, or from `virtualGlobals`,
  * stands still while the process is paused, and never continues after it is killed.
@@ -180,6 +189,18 @@ export interface Fault {
   readonly duration: number;
   /** When the fault starts: a value of `cluster.now`, or an event. */
   readonly at: number | FaultTrigger;
+  /**
+   * Postpones a pause or kill with `at: 0` to this step of its target, counting from 1 and across restarts. The steps are
+   * the application's timers, tracked calls and their results, and checks of locks.
+   */
+  readonly step?: number;
+}
+
+/** A fault point is one sort of step at one place in the application's code. */
+export interface FaultPointCounts {
+  readonly reached: number;
+  /** The points at which every applicable fault, a pause and a kill, was tried. */
+  readonly tried: number;
 }
 
 /** What a call of `explore` has tested. The counts are sums over all seeds. */
@@ -193,6 +214,8 @@ export interface ExploreReport {
   readonly lockHandovers: number;
   /** How often a holder lost its lock instead of releasing it. */
   readonly locksLost: number;
+  /** Absent with `replay` or `stepFaults: false`. */
+  readonly faultPoints?: FaultPointCounts;
   /** The reasons why the runs may have tested too little. Each is also emitted as a process warning. */
   readonly warnings: readonly string[];
 }
@@ -205,6 +228,11 @@ export interface ExploreOptions extends Pick<TestClusterOptions, 'members' | 'st
   readonly faults?: readonly FaultKind[];
   /** Whether faults also start at the requests, replies and grants of clients, besides every few seconds. Default: true. */
   readonly eventFaults?: boolean;
+  /**
+   * Whether processes are also paused and killed at their timers, tracked calls and checks of locks. These faults depend
+   * on the earlier seeds. Default: the value of `eventFaults`.
+   */
+  readonly stepFaults?: boolean;
   /** Injects exactly these faults instead of random ones. A `ScenarioError` prints the list. At most 10,000. */
   readonly replay?: readonly Fault[];
   /** Whether a failed seed runs again, up to 200 times, to find the faults that the failure needs. Default: true. */

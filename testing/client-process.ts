@@ -1,14 +1,15 @@
 /** One simulated process of an application: a real client with its own clock, random numbers and connections. */
 import { invalid } from '../client/core/numbers.js';
 import { messageOf, propertyOf } from '../client/core/quorate-error.js';
-import { type Client, type Clock, connect, type Logger, type Random } from '../client/index.js';
+import { type Client, type Clock, connect, type Logger, type Random, type Timer } from '../client/index.js';
 import { onAbort } from '../client/lib/on-abort.js';
 import type { TestClientOptions, TestProcess, Trackable } from './api.js';
 import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
 import { TestClusterError } from './errors.js';
-import { currentInstance, type Instance } from './globals/instance.js';
+import { currentInstance, type Instance, placeIn } from './globals/instance.js';
 import type { InstanceWarnings } from './instance-warnings.js';
 import type { Scheduler } from './scheduler.js';
+import { ProcessSteps, type Step } from './steps/process-steps.js';
 import type { Timeline } from './timeline.js';
 import { streamOf } from './virtual/draws.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
@@ -21,6 +22,8 @@ export interface ClientProcessDeps
   readonly isSpawned: boolean;
   readonly hasVirtualGlobals: boolean;
   readonly fail: (error: unknown) => void;
+  /** Receives the steps of the application, if `explore` needs them. */
+  readonly onStep: ((step: Step) => void) | undefined;
   readonly scheduler: Scheduler;
   readonly timeline: Timeline;
   readonly warnings: InstanceWarnings;
@@ -34,6 +37,7 @@ export class ClientProcess implements TestProcess, Instance {
   readonly startedAt: number;
   readonly isVirtual: boolean;
   readonly process: SimProcess;
+  readonly steps: ProcessSteps | undefined;
   readonly transport: ClientTransport;
   /** Undefined until the client has connected. */
   client: Client | undefined;
@@ -56,13 +60,13 @@ export class ClientProcess implements TestProcess, Instance {
     this.startedAt = process.now();
     this.isVirtual = deps.hasVirtualGlobals;
     this.transport = new ClientTransport({ ...deps, time: scheduler.time, random: streamOf(seed, 'network') });
-    const clock = clockOf(process);
+    this.steps = deps.onStep && new ProcessSteps(process, scheduler, deps.onStep);
     this.clock = {
-      ...clock,
+      ...clockOf(process),
       setTimer: (callback, ms) => {
         if (!(typeof ms === 'number' && ms >= 0)) throw invalid('a delay must be at least 0, in milliseconds', ms);
         // As with setTimeout, the shortest delay is 1 ms. Otherwise a polling loop would stop time.
-        return scheduler.asTimer(() => clock.setTimer(callback, Math.max(1, ms)));
+        return this.setTimer(callback, Math.max(1, ms), placeIn(this));
       },
     };
   }
@@ -86,7 +90,7 @@ export class ClientProcess implements TestProcess, Instance {
   readonly random = (): number => this.#random.below(2 ** 32) / 2 ** 32;
 
   readonly track = <Result>(work: Trackable<Result>): Promise<Result> =>
-    this.#deps.scheduler.track(startTracked(work), (callback) => this.process.run(callback));
+    trackIo(this.#deps.scheduler, this, work, (callback) => this.process.run(callback));
 
   readonly run = <Result>(work: () => Result | PromiseLike<Result>): Promise<Result> =>
     new Promise((resolve, reject) => {
@@ -103,7 +107,12 @@ export class ClientProcess implements TestProcess, Instance {
       });
     });
 
-  readonly setImmediate: Instance['setImmediate'] = (callback, ms) => clockOf(this.process).setTimer(callback, ms);
+  readonly setTimer: Instance['setTimer'] = (callback, ms, place, isImmediate = false) => {
+    const { steps } = this;
+    const fire = steps && place ? (): void => steps.take({ kind: 'timer', place }, callback) : callback;
+    const set = (): Timer => clockOf(this.process).setTimer(fire, ms);
+    return isImmediate ? set() : this.#deps.scheduler.asTimer(set);
+  };
 
   readonly crash = (error: unknown): void => {
     if (!this.process.isEnded) this.#deps.fail(error);
@@ -158,7 +167,23 @@ export function isFromInstance(error: unknown): boolean {
   return thrownInRun.has(Object(error) as object);
 }
 
-/** Returns the promise to track. A function runs outside of any instance, so that real I/O gets real timers. */
-export function startTracked<Result>(work: Trackable<Result>): PromiseLike<Result> {
-  return typeof work === 'function' ? currentInstance.run(undefined, work) : work;
+/**
+ * Tracks real I/O, as two steps of `instance`. A function runs outside of any instance, so that the I/O gets real timers.
+ * `deliver` runs the callback that passes the result on.
+ */
+export function trackIo<Result>(
+  scheduler: Scheduler,
+  instance: Instance | undefined,
+  work: Trackable<Result>,
+  deliver: (callback: () => void) => void,
+): Promise<Result> {
+  const start = (run: typeof deliver): Promise<Result> =>
+    scheduler.track(typeof work === 'function' ? currentInstance.run(undefined, work) : work, run);
+  if (instance?.steps === undefined) return start(deliver);
+  const { steps, process } = instance;
+  const call = steps.callStep();
+  const finish: typeof deliver = (settle) => deliver(() => steps.take({ kind: 'result', place: call.place }, settle));
+  steps.ioStarted();
+  if (typeof work !== 'function' || !steps.isInterruptedAt(call)) return start(finish);
+  return new Promise<void>((resume) => process.run(resume)).then(() => start(finish));
 }

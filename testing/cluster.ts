@@ -14,15 +14,20 @@ import type {
   TestClusterOptions,
   TestMember,
   Trackable,
+  TrackCallsOptions,
 } from './api.js';
-import { ClientProcess, startTracked } from './client-process.js';
+import { ClientProcess, trackIo } from './client-process.js';
 import { TestClusterError } from './errors.js';
+import { currentInstance } from './globals/instance.js';
 import { InstanceScope } from './globals/instance-scope.js';
 import { InstanceWarnings } from './instance-warnings.js';
+import { DependencyProxies } from './io/dependency-proxy.js';
+import { RealCalls } from './io/real-calls.js';
 import { MemberHost } from './member-host.js';
 import { PeerNetwork } from './peer-network.js';
 import { Scheduler } from './scheduler.js';
 import type { ClientEvent } from './session-events.js';
+import type { Step } from './steps/process-steps.js';
 import { Timeline } from './timeline.js';
 import { pick, streamOf } from './virtual/draws.js';
 import { drive } from './virtual/event-loop.js';
@@ -68,8 +73,12 @@ export class VirtualCluster implements TestCluster {
   isFaulty = false;
   /** Receives the events of the clients. Set by `explore`. */
   onEvent: ((event: ClientEvent) => void) | undefined;
+  /** Receives the steps of the applications. Set by `explore`. */
+  onStep: ((client: string, step: Step) => void) | undefined;
   readonly warnings = new InstanceWarnings();
-  /** Undefined if instances have real globals and nothing watches their timers. */
+  readonly #realCalls: RealCalls;
+  readonly #proxies: DependencyProxies;
+  /** Without virtual globals, the first instance creates the scope, because its async hook slows all promises. */
   #scope: InstanceScope | undefined;
   readonly #peers: PeerNetwork;
   readonly #random: Random;
@@ -79,7 +88,7 @@ export class VirtualCluster implements TestCluster {
   readonly #partitions = new Map<ReadonlySet<string>, () => void>();
 
   /** Creates a cluster, and resolves when it has a leader. */
-  static async start(options: TestClusterOptions, watchesTimers = false): Promise<VirtualCluster> {
+  static async start(options: TestClusterOptions): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(options);
     // An import is real I/O, which must not happen during a run. If node-cron is missing, `client.cron` reports that.
     await Promise.all([loadParser().catch(() => undefined), loadServices()]);
@@ -87,12 +96,7 @@ export class VirtualCluster implements TestCluster {
     pick(cluster.#random, cluster.members).serving?.node.campaign();
     await cluster.advanceUntil(Promise.all(cluster.members.map(async ({ serving }) => serving?.published)));
     await cluster.advance(0);
-    const { virtualGlobals = false } = options;
-    if (!virtualGlobals && !watchesTimers) return cluster;
-    cluster.#scope = new InstanceScope(virtualGlobals, ({ name }, wait, stack) => {
-      // Virtual time waits for tracked work.
-      if (!cluster.scheduler.isTracking) cluster.warnings.realWait(name, wait, stack);
-    });
+    if (options.virtualGlobals === true) cluster.#openScope(true);
     return cluster;
   }
 
@@ -112,6 +116,9 @@ export class VirtualCluster implements TestCluster {
       this.clients.forEach((one) => one.abandon(...failure)),
     );
     this.events = new Timeline(this.scheduler.time);
+    const isAnyPaused = (): boolean => [...this.clients.values()].some(({ process }) => process.isPaused);
+    this.#realCalls = new RealCalls(this.scheduler, isAnyPaused);
+    this.#proxies = new DependencyProxies(this.#realCalls, this.warnings);
     this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
     const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
     const deps = {
@@ -189,7 +196,25 @@ export class VirtualCluster implements TestCluster {
   }
 
   async track<Result>(work: Trackable<Result>): Promise<Result> {
-    return this.scheduler.track(checkedPromise(startTracked(work)), (callback) => callback());
+    const checked = typeof work === 'function' ? () => checkedPromise(work()) : checkedPromise(work);
+    return trackIo(this.scheduler, currentInstance.getStore(), checked, (callback) => callback());
+  }
+
+  /** See the function `trackCalls`. */
+  trackCalls<Dependency extends object>(dependency: Dependency, options: TrackCallsOptions<Dependency>): Dependency {
+    this.scheduler.assertOpen();
+    checkOptions(DEFAULT_POLICY, 'trackCalls', options, { close: true }, rejectAll);
+    if (Object(dependency) !== dependency) throw invalid('trackCalls needs an object or a function', dependency);
+    if (dependency instanceof Promise) throw invalidArgument('trackCalls got a promise: await it, or pass it to track');
+    if (Object.isFrozen(dependency)) throw invalidArgument('trackCalls cannot wrap a frozen object: pass a copy');
+    if (this.#processes.has(dependency)) throw invalidArgument('a client of the test cluster needs no trackCalls');
+    const { close } = options;
+    if (close !== undefined) {
+      if (typeof close !== 'function') throw invalid('close must be a function', close);
+      const owner = currentInstance.getStore()?.process;
+      this.#realCalls.connections.set(dependency, { owner, close: () => close(dependency) });
+    }
+    return this.#proxies.proxyOf(dependency);
   }
 
   pause(target: FaultTarget): void {
@@ -251,6 +276,7 @@ export class VirtualCluster implements TestCluster {
 
   kill(target: FaultTarget): void {
     this.#find(target).kill();
+    this.#realCalls.closeOrphans();
   }
 
   restart(target: TestMember | string): void {
@@ -306,12 +332,21 @@ export class VirtualCluster implements TestCluster {
       }
       // Instances that react to the end of their clients must not get real timers.
       if (this.#scope !== undefined) await drive(() => false);
+      await this.#realCalls.close();
       this.#scope?.close();
     }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #openScope(isVirtual: boolean): InstanceScope {
+    this.#scope ??= new InstanceScope(isVirtual, ({ name }, wait, stack) => {
+      // Virtual time waits for tracked work.
+      if (!this.scheduler.isTracking) this.warnings.realWait(name, wait, stack);
+    });
+    return this.#scope;
   }
 
   #newProcess(enter?: ProcessEvents['enter']): SimProcess {
@@ -334,14 +369,15 @@ export class VirtualCluster implements TestCluster {
   #startClient(name: string): ClientProcess {
     const memberAt = (address: string): MemberHost | undefined => this.members.find((one) => one.address === address);
     const isSpawned = this.instances.has(name);
-    const scope = isSpawned ? this.#scope : undefined;
-    const { onEvent } = this;
+    const scope = isSpawned ? this.#openScope(false) : undefined;
+    const { onEvent, onStep } = this;
     const process: ClientProcess = new ClientProcess(name, {
       ...{ scheduler: this.scheduler, timeline: this.events, warnings: this.warnings },
       seed: this.#random.below(2 ** 32),
       isSpawned,
       hasVirtualGlobals: scope?.isVirtual ?? false,
       fail: (error) => this.fail(error),
+      onStep: onStep && ((step) => onStep(name, step)),
       process: this.#newProcess(scope && ((callback) => scope.enter(process, callback))),
       listenerFor: (address) =>
         onEvent && ((event) => onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' })),

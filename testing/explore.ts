@@ -1,20 +1,24 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
 import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
-import type { ExploreOptions, ExploreReport, Fault, FaultKind, TestCluster } from './api.js';
+import type { ExploreOptions, ExploreReport, Fault, TestCluster } from './api.js';
 import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
+import { Coverage } from './exploration/coverage.js';
+import type { FaultPlan } from './exploration/injector.js';
 import { type EventScope, randomPlan } from './exploration/random-plan.js';
 import { checkReplay, FAULT_KINDS, formatFault, replayPlan } from './exploration/replay.js';
 import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
 import { type Run, runScenario, type Setup } from './exploration/run.js';
 import { shrink } from './exploration/shrink.js';
+import { stepPlan } from './exploration/step-plan.js';
 
 const OPTIONS: NamesOf<ExploreOptions> = {
   seeds: true,
   virtualGlobals: true,
   faults: true,
   eventFaults: true,
+  stepFaults: true,
   replay: true,
   shrink: true,
   timeLimit: true,
@@ -22,7 +26,7 @@ const OPTIONS: NamesOf<ExploreOptions> = {
   startsAt: true,
 };
 const SEEDS_MAX = 1_000_000;
-/** A failure message lists at most this many faults. */
+/** A failure message lists at most this many faults, if its seed alone repeats them. */
 const SHOWN_FAULTS_MAX = 10;
 
 export async function runSeeds(
@@ -31,27 +35,35 @@ export async function runSeeds(
 ): Promise<ExploreReport> {
   checkArguments(options, scenario);
   const { seeds, faults = FAULT_KINDS, eventFaults = true, replay, shrink: shrinks = true, ...rest } = options;
-  const { timeLimit = TIME_LIMIT_MS, ...cluster } = rest;
+  const { timeLimit = TIME_LIMIT_MS, stepFaults = eventFaults, ...cluster } = rest;
   const setup: Setup = { scenario, cluster, timeLimit };
   const builder = new ReportBuilder();
-  const runSeed = (seed: number): Promise<Run> =>
-    replay === undefined
-      ? runRandom(setup, seed, faults, eventFaults, builder)
-      : runScenario(setup, seed, replayPlan(replay));
+  const runSeed = (seed: number, coverage: Coverage): Promise<Run> => {
+    if (replay !== undefined) return runScenario(setup, seed, replayPlan(replay));
+    return runRandom(setup, seed, builder, (scope) => {
+      const eventScope = eventFaults ? scope : 'none';
+      if (!stepFaults || scope === 'none') return randomPlan(faults, eventScope);
+      return stepPlan({ kinds: faults, eventScope, stepScope: scope, coverage });
+    });
+  };
+  const covered = new Coverage();
   const list = seedsOf(seeds);
   let first: { readonly seed: number; readonly run: Run } | undefined;
   for (const seed of list) {
-    const run = await runSeed(seed);
+    const dependsOnEarlierSeeds = !covered.isEmpty;
+    const run = await runSeed(seed, covered);
     first ??= { seed, run };
-    if (run.failure !== undefined) throw await explain(setup, seed, run, shrinks && replay === undefined);
+    if (run.failure !== undefined)
+      throw await explain(setup, seed, run, shrinks && replay === undefined, dependsOnEarlierSeeds);
     builder.add(run);
-    const missed = replay?.find((fault) => !run.hits.includes(fault));
+    const hits = new Set(run.hits.map(formatFault));
+    const missed = replay?.find((fault) => !hits.has(formatFault(fault)));
     if (missed !== undefined) builder.addMissed(seed, missed);
   }
   // Without virtual globals, a scenario is not expected to be deterministic.
   if (first !== undefined && list.length > 1 && options.virtualGlobals === true)
-    builder.addRepetition(first.seed, first.run, await runSeed(first.seed));
-  const report = builder.finish(replay === undefined ? faults : []);
+    builder.addRepetition(first.seed, first.run, await runSeed(first.seed, new Coverage()));
+  const report = replay === undefined ? builder.finish(faults, stepFaults ? covered : undefined) : builder.finish([]);
   for (const warning of report.warnings) process.emitWarning(`explore: ${warning}`, 'QuorateWarning');
   return report;
 }
@@ -63,6 +75,7 @@ function checkArguments(options: ExploreOptions, scenario: unknown): void {
   const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);
   checkFlag('eventFaults', options.eventFaults);
+  checkFlag('stepFaults', options.stepFaults);
   checkFlag('shrink', options.shrink);
   if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
     throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);
@@ -81,20 +94,20 @@ function seedsOf(seeds: ExploreOptions['seeds']): readonly number[] {
 
 /**
  * Runs a seed with random faults. Scenarios prepare their data with calls that handle no errors, and a fault that times
- * out such a call has found no bug. The seed then runs again, with faults at the events of fewer clients.
+ * out such a call has found no bug. The seed then runs again, with faults at the events and steps of fewer clients.
  */
 async function runRandom(
   setup: Setup,
   seed: number,
-  kinds: readonly FaultKind[],
-  hasEventFaults: boolean,
   builder: ReportBuilder,
+  planFor: (scope: EventScope) => FaultPlan,
 ): Promise<Run> {
-  const runWith = (scope: EventScope): Promise<Run> => runScenario(setup, seed, randomPlan(kinds, scope));
-  let run = await runWith(hasEventFaults ? 'all' : 'none');
+  const runWith = (scope: EventScope): Promise<Run> => runScenario(setup, seed, planFor(scope));
+  let run = await runWith('all');
   for (const scope of ['instances', 'none'] as const) {
     const { unhandledCode, faults } = run;
-    if (unhandledCode === undefined || faults.every(({ at }) => typeof at === 'number')) break;
+    if (unhandledCode === undefined || faults.every(({ at, step }) => typeof at === 'number' && step === undefined))
+      break;
     run = await runWith(scope);
     // Unless instances still got faults at their events, the code under test has lost them.
     if (scope === 'none' || !run.hasInstances) builder.addUnhandled(seed, unhandledCode);
@@ -102,7 +115,13 @@ async function runRandom(
   return run;
 }
 
-async function explain(setup: Setup, seed: number, failed: Run, shrinks: boolean): Promise<ScenarioError> {
+async function explain(
+  setup: Setup,
+  seed: number,
+  failed: Run,
+  shrinks: boolean,
+  needsReplay: boolean,
+): Promise<ScenarioError> {
   const error = failed.failure?.error;
   // A stall takes real time in every run.
   const isShrunk =
@@ -112,20 +131,22 @@ async function explain(setup: Setup, seed: number, failed: Run, shrinks: boolean
   const advice = [
     ...[...run.warnings.values()].map((warning) => `Warning: ${warning}.`),
     ...(smallest === undefined ? [NOT_REPEATED] : []),
-    howToRepeat(seed, run.faults, failed.faults.length),
+    howToRepeat(seed, run.faults, failed.faults.length, needsReplay),
   ];
   return new ScenarioError({ seed, ...run, cause: run.failure?.error, advice: advice.join('\n\n') });
 }
 
 const NOT_REPEATED = `The failure did not occur again with the same faults, so it depends on ${UNCONTROLLED}.`;
 
-function howToRepeat(seed: number, faults: readonly Fault[], originalCount: number): string {
-  const original = `pass { seeds: [${seed}] } to explore.`;
-  if (originalCount === 0 || faults.length > SHOWN_FAULTS_MAX) return `To repeat this run, ${original}`;
+/** `needsReplay` is true if the faults of the seed depended on the earlier seeds. */
+function howToRepeat(seed: number, faults: readonly Fault[], originalCount: number, needsReplay: boolean): string {
+  const original = `pass { seeds: [${seed}]${needsReplay ? ', replay: []' : ''} } to explore.`;
+  if (originalCount === 0 || (faults.length > SHOWN_FAULTS_MAX && !needsReplay))
+    return `To repeat this run, ${original}`;
   if (faults.length === 0)
     return (
-      `The scenario also fails without any fault. To repeat the run with faults, ${original} If that passes, the ` +
-      `scenario depends on ${UNCONTROLLED}.`
+      `The scenario also fails without any fault. To repeat the run${needsReplay ? '' : ' with faults'}, ${original} ` +
+      `If that passes, the scenario depends on ${UNCONTROLLED}.`
     );
   const count = faults.length < originalCount ? `Shrunk from ${originalCount} faults to ${faults.length}. ` : '';
   const list = faults.map((fault) => `    ${formatFault(fault)},\n`).join('');

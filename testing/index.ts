@@ -1,5 +1,6 @@
 /** The public API of `quorate/testing`: a deterministic cluster with faults, for the tests of an application. */
-import type { ExploreOptions, ExploreReport, TestCluster, TestClusterOptions } from './api.js';
+import { invalid } from '../client/core/numbers.js';
+import type { ExploreOptions, ExploreReport, TestCluster, TestClusterOptions, TrackCallsOptions } from './api.js';
 import { VirtualCluster } from './cluster.js';
 import { runSeeds } from './explore.js';
 
@@ -21,6 +22,28 @@ export { ScenarioError, TestClusterError } from './errors.js';
  */
 export function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   return VirtualCluster.start(options);
+}
+
+/**
+ * Wraps a real dependency, such as a `pg` pool, an `ioredis` client or `fetch`. Each call that returns a promise takes one
+ * virtual millisecond, and is a fault point of `explore`. The objects that calls return are wrapped too. A killed instance
+ * loses the connections that it has taken from a pool.
+ *
+ * @throws INVALID_ARGUMENT if `dependency` is no object or function, or is frozen.
+ * @example
+ * ```ts
+ * const db = trackCalls(cluster, pool);
+ * await db.query('TRUNCATE payouts');
+ * for (const name of ['a', 'b']) cluster.spawn(name, (client) => runPayouts(client, db));
+ * ```
+ */
+export function trackCalls<Dependency extends object>(
+  cluster: TestCluster,
+  dependency: Dependency,
+  options: TrackCallsOptions<Dependency> = {},
+): Dependency {
+  if (cluster instanceof VirtualCluster) return cluster.trackCalls(dependency, options);
+  throw invalid('the first argument of trackCalls must be a test cluster', typeof cluster);
 }
 
 /**

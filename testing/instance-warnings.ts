@@ -5,7 +5,7 @@ import type { RealWait } from './globals/real-waits.js';
 
 const REMEDIES: Readonly<Record<RealWait, string>> = {
   'a real timer': 'Pass { virtualGlobals: true } to explore',
-  'real I/O': 'Replace the I/O with a fake, or wrap it in process.track',
+  'real I/O': 'Replace the I/O with a fake, or wrap it in trackCalls or process.track',
 };
 
 export class InstanceWarnings {
@@ -19,6 +19,14 @@ export class InstanceWarnings {
       wait,
       `the instance ${JSON.stringify(instance)} waited on ${wait}${place === undefined ? '' : ` ${place}`}. Virtual time ` +
         `does not wait for it, so the code after it may never run. ${REMEDIES[wait]}`,
+    );
+  }
+
+  untrackedCallback(method: string, place: string): void {
+    const remedy = 'Virtual time does not wait for a callback. Use the form that returns a promise';
+    this.#add(
+      'callback',
+      `${JSON.stringify(method)} of a dependency was called with a callback at ${place}. ${remedy}`,
     );
   }
 

@@ -74,6 +74,7 @@ export class Scheduler {
   #busyUntil = 0;
   #isSettingTimer = false;
   #isDriving = false;
+  #isFrozen = false;
   #watchdog: NodeJS.Timeout | undefined;
   /** Set once the cluster has failed or closed. No event runs afterward. */
   #end: { readonly error: unknown; isReported: boolean } | undefined;
@@ -94,13 +95,23 @@ export class Scheduler {
   }
 
   /** Calls `set`, and treats the event that it schedules as a timer, however short its delay. */
-  asTimer(set: () => Timer): Timer {
+  asTimer<Result>(set: () => Result): Result {
     this.#isSettingTimer = true;
     try {
       return set();
     } finally {
       this.#isSettingTimer = false;
     }
+  }
+
+  /** Runs no event, not even of requests in flight, until the returned function is called. */
+  freeze(): () => void {
+    this.#isFrozen = true;
+    this.#wake();
+    return () => {
+      this.#isFrozen = false;
+      this.#wake();
+    };
   }
 
   advance(ms: number): Promise<void> {
@@ -196,6 +207,10 @@ export class Scheduler {
   /** Runs the next event. Returns false if there is none that may run now. */
   #step(): boolean {
     if (this.#end !== undefined) return false;
+    if (this.#isFrozen) {
+      this.#isDriving = false;
+      return false;
+    }
     const { time } = this;
     const event =
       this.#finished(time.now - SETTLE_UNITS_MAX) ??

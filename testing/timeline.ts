@@ -22,6 +22,8 @@ export class Timeline {
   readonly #time: VirtualTime;
   readonly #entries: Entry[] = [];
   readonly #holders = new Map<ByteString, readonly GrantEntry[]>();
+  /** The locks that are in a lock-delay. */
+  readonly #delayed = new Set<ByteString>();
   #lockChanges = 0;
   #term = 0;
 
@@ -40,9 +42,23 @@ export class Timeline {
     this.#entries.push({ line: `${(this.#time.nowMs / 1000).toFixed(3).padStart(8)} s  ${plain}`, isRoutine });
   }
 
-  /** Returns whether the client of this name holds a lock. A run of a schedule appends its time to the name. */
+  /** Returns the locks that the client of this name holds. A run of a schedule appends its time to the name. */
+  locksOf(client: string): readonly ByteString[] {
+    const prefix = Buffer.from(`${client} `).toString('latin1');
+    const isOwn = ({ metadata }: GrantEntry): boolean => `${metadata} `.startsWith(prefix);
+    return [...this.#holders].filter(([, holders]) => holders.some(isOwn)).map(([lock]) => lock);
+  }
+
   isHolder(client: string): boolean {
-    return [...this.#holders.values()].flat().some(({ metadata }) => `${textOf(metadata)} `.startsWith(`${client} `));
+    return this.locksOf(client).length > 0;
+  }
+
+  isHeld(lock: ByteString): boolean {
+    return this.#holders.has(lock);
+  }
+
+  isDelayed(lock: ByteString): boolean {
+    return this.#delayed.has(lock);
   }
 
   leaderElected(member: string, term: number): void {
@@ -57,7 +73,10 @@ export class Timeline {
     this.#lockChanges = grants.clock.changes;
     for (const name of names) {
       const before = this.#holders.get(name) ?? [];
-      const after = grants.queue(name)?.granted.filter(({ barsUntilMs }) => barsUntilMs === 0) ?? [];
+      const granted = grants.queue(name)?.granted ?? [];
+      const after = granted.filter(({ barsUntilMs }) => barsUntilMs === 0);
+      if (after.length < granted.length) this.#delayed.add(name);
+      else this.#delayed.delete(name);
       const former = without(before, after);
       if (!isRelease) this.locksLost += former.length;
       for (const { metadata } of former)

@@ -411,6 +411,10 @@ it.each([
   ['pauseClient must have one target', { replay: [{ ...pause, targets: ['a', 'b'] }] }],
   ["a fault's duration must be from 0", { replay: [{ ...pause, duration: -1 }] }],
   ["a fault's time must be from 0", { replay: [{ ...pause, at: 'now' }] }],
+  ['stepFaults must be true or false', { stepFaults: 1 }],
+  ["a fault's step must be a whole number from 1", { replay: [{ ...pause, step: 0 }] }],
+  ['must have at: 0, not 5', { replay: [{ ...pause, at: 5, step: 1 }] }],
+  ['must be pauseClient or killClient', { replay: [{ ...pause, kind: 'dropReply', step: 1 }] }],
   ['not "commit"', { replay: [{ ...pause, at: { client: 'a', event: 'commit', count: 1 } }] }],
 ])('explore rejects bad input: %s', async (message, options) => {
   const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };

@@ -18,7 +18,9 @@ const JEST = 'jest@30.2.0';
 
 beforeAll(async () => {
   await unpackPackage(await pack(project), project);
-  const entryPoints = ['shop-service', 'shop-failover'].map((name) => join(root, `examples/${name}.ts`));
+  const entryPoints = ['shop-service', 'shop-failover', 'stock-database'].map((name) =>
+    join(root, `examples/${name}.ts`),
+  );
   await build({ entryPoints, outdir: project, format: 'esm' });
   await copyFile(join(import.meta.dirname, 'failover-services.cjs'), join(project, 'services.cjs'));
 });
@@ -35,6 +37,15 @@ async function node(args: readonly string[], program = process.execPath) {
   return { code, output: stdout + stderr };
 }
 
+it('the first example of the testing guide prints its timeline, and passes with its fix', async () => {
+  const guide = await readFile(join(root, 'docs/guides/testing.md'), 'utf8');
+  const [program = '', printed = '', fix = ''] = [...guide.matchAll(/```\w+\n([^]*?)```/g)].map(([, text]) => text);
+  await writeFile(join(project, 'stock.js'), program);
+  expect(await node(['stock.js'])).toEqual({ code: 1, output: expect.stringContaining(printed.trimEnd()) });
+  await writeFile(join(project, 'stock.js'), program.replace(/ {2}const stock = [^]*?\n(?=\})/, fix));
+  expect(await node(['stock.js'])).toEqual({ code: 0, output: '' });
+});
+
 describe('the fault injection test of the example application', () => {
   it.each([
     ['unfenced-write', 'lost update'],
@@ -44,8 +55,6 @@ describe('the fault injection test of the example application', () => {
     const { code, output } = await node(['shop-failover.js', '50', bug]);
     expect(output).toMatch(new RegExp(`^Seed \\d+ failed: .*${message}`));
     expect(code).toBe(1);
-    if (bug === 'unfenced-write')
-      expect(await readFile(join(root, 'docs/guides/testing.md'), 'utf8')).toContain(output);
   });
 
   it('passes if no deliberate bug is enabled', async () => {

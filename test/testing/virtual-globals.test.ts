@@ -8,7 +8,7 @@ import { never, startCluster } from '../client/fixture.js';
 
 /** Saved before any cluster exists, as a module of an application would. */
 const saved = {
-  ...{ setTimeout, setInterval, clearTimeout },
+  ...{ setTimeout, setInterval, clearTimeout, clearInterval, clearImmediate },
   promisified: promisify(setTimeout),
   promised: timerPromises.setTimeout,
 };
@@ -122,6 +122,19 @@ describe('virtual timers', () => {
     });
     await cluster.advance(450);
     expect(times).toEqual(expected);
+  });
+
+  it('are cleared by saved functions', async () => {
+    const cluster = await start();
+    const fired: string[] = [];
+    await inInstance(cluster, () => {
+      saved.clearTimeout(setTimeout(() => fired.push('timeout'), 10));
+      saved.clearInterval(setInterval(() => fired.push('interval'), 10));
+      saved.clearImmediate(setImmediate(() => fired.push('immediate')));
+      setImmediate(() => fired.push('kept'));
+    });
+    await cluster.advance(100);
+    expect(fired).toEqual(['kept']);
   });
 
   it('leave an unreferenced timer of a saved function in real time', async () => {

@@ -2,11 +2,31 @@
 import type { Fault, FaultKind, FaultTrigger } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import type { ClientEvent } from '../session-events.js';
+import type { Step, StepKind } from '../steps/process-steps.js';
 import { UNITS_PER_MS } from '../virtual/time.js';
+import { pointOf } from './coverage.js';
 
 /** Decides which faults a run has. It sets its own timed faults with `Injector.at`. */
-export type FaultPlan = (injector: Injector) => (trigger: FaultTrigger, event: ClientEvent) => readonly Fault[];
+export type FaultPlan = (injector: Injector) => {
+  readonly atEvent: (trigger: FaultTrigger, event: ClientEvent) => readonly Fault[];
+  readonly atStep?: ((step: ClientStep) => void) | undefined;
+};
 
+export interface ClientStep extends Step {
+  readonly client: string;
+  readonly point: string;
+  /** The number of the step among all steps of its client. */
+  readonly count: number;
+}
+
+const STEP_TEXTS: Readonly<Record<StepKind, string>> = {
+  timer: 'waits for the timer',
+  call: 'is about to make the call',
+  result: 'waits for the result of the call',
+  check: 'has checked its lock',
+};
+/** A long fault outlasts the default TTL, and the TTL of the leases in use up to the maximum. */
+const LEASE_TTL_MS = { min: 10_000, max: 120_000 } as const;
 /** The handovers of further locks are not counted. */
 const LOCKS_MAX = 100_000;
 
@@ -22,7 +42,13 @@ export class Injector {
   /** True if a client sent a request, received a reply or got a lock at or after the first fault. */
   isTested = false;
   eventCount = 0;
-  readonly #faultsAt: ReturnType<FaultPlan>;
+  /** The longest TTL that a fault should outlast. */
+  leaseTtlMs: number = LEASE_TTL_MS.min;
+  /** The point of each started fault at a step. */
+  readonly points = new Map<Fault, string>();
+  /** Records the duration of a pause that is still open, and returns it. */
+  #endPause: (() => number) | undefined;
+  readonly #plan: ReturnType<FaultPlan>;
   readonly #eventCounts = new Map<string, number>();
   readonly #lastHolders = new Map<string, string>();
 
@@ -32,7 +58,8 @@ export class Injector {
   ) {
     cluster.isFaulty = true;
     cluster.onEvent = (event) => this.#onEvent(event);
-    this.#faultsAt = plan(this);
+    this.#plan = plan(this);
+    if (this.#plan.atStep !== undefined) cluster.onStep = (client, step) => this.#onStep(client, step);
   }
 
   /** Calls `action` at the virtual time `ms`, unless the scenario has called `recover` by then. */
@@ -55,20 +82,61 @@ export class Injector {
     const [name = ''] = targets;
     if (kind === 'dropReply') return cluster.loseNextReply(name, duration, () => this.hits.push(fault));
     this.hits.push(fault);
-    this.at(cluster.now + duration, start(cluster, kind, name, targets));
+    const end = start(cluster, kind, name, targets);
+    if (duration < Infinity) this.at(cluster.now + duration, end);
+  }
+
+  injectAtStep(kind: FaultKind, step: ClientStep, duration: number): Fault {
+    const fault = { kind, targets: [step.client], duration, at: 0, step: step.count };
+    this.points.set(fault, step.point);
+    this.inject(fault, `${step.client} ${describeStep(step)}`);
+    this.isTested = true;
+    return fault;
+  }
+
+  /** Starts a pause without a duration. Returns a function that ends it within a millisecond, and returns its duration. */
+  pauseAtStep(step: ClientStep): () => number {
+    const { cluster } = this;
+    const startedAt = cluster.now;
+    const fault = this.injectAtStep('pauseClient', step, Infinity);
+    this.#endPause = () => {
+      const duration = Math.floor(cluster.now - startedAt) + 1;
+      this.#endPause = undefined;
+      Object.assign(fault, { duration });
+      this.at(startedAt + duration, () => cluster.resume(step.client));
+      return duration;
+    };
+    return this.#endPause;
+  }
+
+  /** Call it when the run has ended. */
+  finish(): void {
+    this.#endPause?.();
+  }
+
+  #onStep(client: string, step: Step): void {
+    const { isFaulty, scheduler } = this.cluster;
+    const count = this.#count(`step ${client}`);
+    if (!isFaulty || scheduler.isEnded || scheduler.isTracking) return;
+    this.#plan.atStep?.({ ...step, client, count, point: pointOf(step) });
+  }
+
+  #count(key: string): number {
+    const count = (this.#eventCounts.get(key) ?? 0) + 1;
+    this.#eventCounts.set(key, count);
+    return count;
   }
 
   #onEvent(details: ClientEvent): void {
-    const { client, event, subject } = details;
+    const { client, event, subject, leaseTtlMs = 0 } = details;
     const { cluster } = this;
     this.eventCount += 1;
     if (event === 'grant') this.#countHandover(subject, client);
     if (!cluster.isFaulty) return;
-    const key = `${event} ${client}`;
-    const count = (this.#eventCounts.get(key) ?? 0) + 1;
-    this.#eventCounts.set(key, count);
+    if (leaseTtlMs <= LEASE_TTL_MS.max) this.leaseTtlMs = Math.max(this.leaseTtlMs, leaseTtlMs);
+    const count = this.#count(`${event} ${client}`);
     // No time passes during tracked I/O, so a fault would never end.
-    const faults = cluster.scheduler.isTracking ? [] : this.#faultsAt({ client, event, count }, details);
+    const faults = cluster.scheduler.isTracking ? [] : this.#plan.atEvent({ client, event, count }, details);
     this.isTested ||= faults.length > 0 || this.hits.length > 0;
     for (const fault of faults) {
       const inject = (): void => this.inject(fault, describeEvent(details));
@@ -118,6 +186,10 @@ function start(
     case 'partition':
       return cluster.partition(targets);
   }
+}
+
+export function describeStep({ kind, place }: Step): string {
+  return `${STEP_TEXTS[kind]} at ${place.text}`;
 }
 
 function describeEvent({ client, event, subject }: ClientEvent): string {

@@ -20,9 +20,6 @@ const TIMED_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS];
 /** The SDK hides most short faults, and a short scenario has few events to spend. */
 const EVENT_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS, LONG_MS, LONG_MS, LONG_MS];
 
-/** A long fault at a grant outlasts the TTL of the leases in use, up to this TTL. */
-const OUTLASTED_TTL_MS_MAX = 120_000;
-
 /** The kinds of faults at each event. A kind that is listed twice is drawn twice as often. */
 const EVENT_KINDS: Readonly<Record<FaultEvent, readonly FaultKind[]>> = {
   request: [
@@ -40,21 +37,21 @@ const LOCK_STEP_WEIGHT = 0.15;
 /**
  * Half of the seeds have many faults at events, one after another, and timed faults only in between: most bugs show only
  * if the rest of the system works meanwhile, for example to take over a lock. In the other seeds, the timed faults
- * overlap, and one fault of a client starts at an event.
+ * overlap, and one fault of a client starts at an event. No fault starts unless `isAllowed`.
  */
-export function randomPlan(kinds: readonly FaultKind[], scope: EventScope): FaultPlan {
+export function randomPlan(kinds: readonly FaultKind[], scope: EventScope, isAllowed = (): boolean => true): FaultPlan {
   return (injector) => {
     const { cluster } = injector;
     const random = streamOf(cluster.seed, 'event faults');
     const weights = { ...EVENT_WEIGHTS, [pick(random, ['request', 'reply', 'grant'])]: 1 };
     const isSequential = chance(random, 0.5);
     let busyUntil = 0;
-    let outlastedMs = LONG_MS[0];
-    if (kinds.length > 0) injectTimedFaults(injector, kinds, () => !isSequential || cluster.now >= busyUntil);
-    return (at, { member, isLockStep, leaseTtlMs = 0 }) => {
-      if (leaseTtlMs <= OUTLASTED_TTL_MS_MAX) outlastedMs = Math.max(outlastedMs, leaseTtlMs);
+    const hasRoom = (): boolean => isAllowed() && (!isSequential || cluster.now >= busyUntil);
+    if (kinds.length > 0) injectTimedFaults(injector, kinds, hasRoom);
+    const atEvent: ReturnType<FaultPlan>['atEvent'] = (at, { member, isLockStep }) => {
       const isInstance = cluster.instances.has(at.client);
-      if (scope === 'none' || (scope === 'instances' && !isInstance) || cluster.now < busyUntil) return [];
+      if (scope === 'none' || (scope === 'instances' && !isInstance) || cluster.now < busyUntil || !isAllowed())
+        return [];
       // The length of the scenario is unknown. With this probability, a client's first few events usually get a fault,
       // and the number of faults grows only with the logarithm of the number of events.
       const probability = (weights[at.event] * (isLockStep ? LOCK_STEP_WEIGHT : 1) * 2) / (at.count + 2);
@@ -64,11 +61,13 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope): Faul
       if (!chance(random, probability) || possible.length === 0) return [];
       const kind = pick(random, possible);
       const range = pick(random, EVENT_DURATIONS);
-      const duration = drawMs(random, range) + (range === LONG_MS && at.event === 'grant' ? outlastedMs - range[0] : 0);
+      const outlasts = range === LONG_MS && at.event === 'grant';
+      const duration = drawMs(random, range) + (outlasts ? injector.leaseTtlMs - range[0] : 0);
       const fault = { kind, targets: eventTargets(cluster, random, kind, at.client, member), duration, at };
       if (fault.targets.includes(at.client)) busyUntil = isSequential ? cluster.now + fault.duration : Infinity;
       return [fault];
     };
+    return { atEvent };
   };
 }
 

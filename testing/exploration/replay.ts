@@ -3,7 +3,7 @@ import { checkInteger, invalid } from '../../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
 import { checkedSpan } from '../cluster.js';
-import type { FaultPlan } from './injector.js';
+import type { ClientStep, FaultPlan } from './injector.js';
 
 export const FAULT_KINDS: readonly FaultKind[] = [
   'pauseClient',
@@ -15,17 +15,36 @@ export const FAULT_KINDS: readonly FaultKind[] = [
   'partition',
 ];
 const EVENTS: readonly FaultEvent[] = ['request', 'reply', 'grant'];
-const FAULT_FIELDS: NamesOf<Fault> = { kind: true, targets: true, duration: true, at: true };
+const FAULT_FIELDS: NamesOf<Fault> = { kind: true, targets: true, duration: true, at: true, step: true };
 const TRIGGER_FIELDS: NamesOf<FaultTrigger> = { client: true, event: true, count: true };
 const FAULTS_MAX = 10_000;
 
-export function replayPlan(faults: readonly Fault[]): FaultPlan {
+/** A fault with `point` hits the process that makes the `step`-th visit of that point. Only shrinking creates these. */
+export type ReplayedFault = Fault & { readonly point?: string };
+
+export function replayPlan(faults: readonly ReplayedFault[]): FaultPlan {
   return (injector) => {
-    for (const fault of faults) if (typeof fault.at === 'number') injector.at(fault.at, () => injector.inject(fault));
-    return ({ client, event, count }) =>
-      faults.filter(
-        ({ at }) => typeof at !== 'number' && at.client === client && at.event === event && at.count === count,
-      );
+    const atSteps = faults.filter(({ step }) => step !== undefined);
+    for (const fault of faults)
+      if (typeof fault.at === 'number' && fault.step === undefined) injector.at(fault.at, () => injector.inject(fault));
+    let visits = 0;
+    const atStep = (reached: ClientStep): void => {
+      for (const { kind, targets, duration, step, point } of atSteps) {
+        if (point === reached.point) visits += 1;
+        const isDue =
+          point === undefined
+            ? targets[0] === reached.client && step === reached.count
+            : point === reached.point && step === visits;
+        if (isDue) injector.injectAtStep(kind, reached, duration);
+      }
+    };
+    return {
+      atStep: atSteps.length > 0 ? atStep : undefined,
+      atEvent: ({ client, event, count }) =>
+        faults.filter(
+          ({ at }) => typeof at !== 'number' && at.client === client && at.event === event && at.count === count,
+        ),
+    };
   };
 }
 
@@ -38,12 +57,18 @@ export function checkReplay(faults: readonly Fault[]): void {
 function checkFault(fault: Fault): void {
   if (typeof fault !== 'object' || fault === null) throw invalid('a fault must be an object', fault);
   checkOptions(DEFAULT_POLICY, 'a fault', fault, FAULT_FIELDS, rejectAll);
-  const { kind, targets, duration, at } = fault;
+  const { kind, targets, duration, at, step } = fault;
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
     throw invalid("a fault's targets must be a list of names", targets);
   if (kind !== 'partition' && targets.length > 1) throw invalid(`${kind} must have one target`, targets);
   checkedSpan("a fault's duration", duration);
+  if (step !== undefined) {
+    checkInteger("a fault's step", step, 1);
+    if (at !== 0) throw invalid('a fault at a step must have at: 0', at);
+    if (kind !== 'pauseClient' && kind !== 'killClient')
+      throw invalid('a fault at a step must be pauseClient or killClient', kind);
+  }
   if (typeof at !== 'object' || at === null) return void checkedSpan("a fault's time", at);
   checkOptions(DEFAULT_POLICY, "a fault's event", at, TRIGGER_FIELDS, rejectAll);
   if (typeof at.client !== 'string') throw invalid("the client of a fault's event must be a name", at.client);
@@ -52,9 +77,10 @@ function checkFault(fault: Fault): void {
 }
 
 /** Returns the fault as source code. */
-export function formatFault({ kind, targets, duration, at }: Fault): string {
+export function formatFault({ kind, targets, duration, at, step }: Fault): string {
   const quote = (name: string): string => (/^[\w .:/-]*$/.test(name) ? `'${name}'` : JSON.stringify(name));
   const when =
     typeof at === 'number' ? at : `{ client: ${quote(at.client)}, event: '${at.event}', count: ${at.count} }`;
-  return `{ kind: '${kind}', targets: [${targets.map(quote).join(', ')}], duration: ${duration}, at: ${when} }`;
+  const rest = step === undefined ? '' : `, step: ${step}`;
+  return `{ kind: '${kind}', targets: [${targets.map(quote).join(', ')}], duration: ${duration}, at: ${when}${rest} }`;
 }

@@ -1,5 +1,7 @@
 /** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
 import type { ExploreReport, Fault, FaultKind } from '../api.js';
+import type { Coverage } from './coverage.js';
+import { describeStep } from './injector.js';
 import { FAULT_KINDS, formatFault } from './replay.js';
 import type { Run } from './run.js';
 
@@ -54,7 +56,16 @@ export class ReportBuilder {
   }
 
   /** `kinds` are the kinds of random faults that the runs had. */
-  finish(kinds: readonly FaultKind[]): ExploreReport {
+  finish(kinds: readonly FaultKind[], coverage?: Coverage): ExploreReport {
+    const [untried] = coverage?.untried ?? [];
+    if (coverage !== undefined && untried !== undefined) {
+      const { tried, reached } = coverage.counts;
+      this.#warn(
+        'points',
+        `the seeds tried only ${tried} of ${reached} fault points. For example, no ${untried.kind} hit a process that ` +
+          `${describeStep(untried.step)}. Run more seeds`,
+      );
+    }
     if (kinds.includes('pauseClient') && this.#lockSeeds >= LOCK_SEEDS_MIN && this.#locksLost === 0) {
       this.#warn(
         'locks',
@@ -75,6 +86,7 @@ export class ReportBuilder {
       faults: this.#faults,
       lockHandovers: this.#lockHandovers,
       locksLost: this.#locksLost,
+      ...(coverage !== undefined && { faultPoints: coverage.counts }),
       warnings: [...this.#warnings.values()],
     };
   }

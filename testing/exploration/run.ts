@@ -20,6 +20,8 @@ export interface Run {
   readonly unhandledCode: string | undefined;
   readonly faults: readonly Fault[];
   readonly hits: readonly Fault[];
+  /** The point of each fault at a step. */
+  readonly points: ReadonlyMap<Fault, string>;
   readonly lockHandovers: number;
   readonly isTested: boolean;
   readonly hasGrants: boolean;
@@ -33,7 +35,7 @@ export interface Run {
 }
 
 export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): Promise<Run> {
-  const cluster = await VirtualCluster.start({ ...setup.cluster, seed }, true);
+  const cluster = await VirtualCluster.start({ ...setup.cluster, seed });
   const injector = new Injector(cluster, plan);
   let failure: Run['failure'];
   let unhandledCode: string | undefined;
@@ -54,7 +56,8 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     failure = { error };
     await cluster.close().catch(() => undefined);
   }
-  const { started: faults, hits, lockHandovers, isTested, hasGrants } = injector;
+  injector.finish();
+  const { started: faults, hits, points, lockHandovers, isTested, hasGrants } = injector;
   const { instances, warnings, events: timeline, now: virtualMs } = cluster;
   const hasInstances = instances.size > 0;
   return {
@@ -62,6 +65,7 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     unhandledCode,
     faults,
     hits,
+    points,
     lockHandovers,
     isTested,
     hasGrants,

@@ -2,6 +2,7 @@
 import { propertyOf } from '../../client/core/quorate-error.js';
 import type { Fault, FaultEvent, FaultKind } from '../api.js';
 import { applicationFrame } from '../application-frame.js';
+import type { ReplayedFault } from './replay.js';
 import type { Run } from './run.js';
 
 /** Shrinking stops after this many runs, or once they add up to this much virtual time. */
@@ -12,12 +13,14 @@ const SINGLES_MAX = 16;
 /** How many faults are also tried alone at their client's first events, and at how many of those. */
 const MOVED_MAX = 6;
 const EARLY_EVENTS = 6;
+/** At how many of the first visits of its point a fault at a step is tried alone. */
+const EARLY_VISITS = 3;
 const CLIENT_KINDS: ReadonlySet<FaultKind> = new Set(['pauseClient', 'isolateClient', 'dropReply', 'killClient']);
 
 /** Returns the failed run with the fewest faults that it finds, or undefined if the failure does not repeat. */
 export async function shrink(
   failed: Run,
-  replay: (faults: readonly Fault[]) => Promise<Run>,
+  replay: (faults: readonly ReplayedFault[]) => Promise<Run>,
 ): Promise<Run | undefined> {
   const signature = signatureOf(failed);
   const tried = new Set<string>();
@@ -30,8 +33,8 @@ export async function shrink(
     virtualMs += run.virtualMs;
     return run.failure !== undefined && signatureOf(run) === signature ? run : undefined;
   };
-  const dropAny = async ({ faults }: Run): Promise<Run | undefined> => {
-    for (const fewer of reductions(faults)) {
+  const dropAny = async (larger: Run): Promise<Run | undefined> => {
+    for (const fewer of reductions(larger)) {
       const run = await attempt(fewer);
       if (run !== undefined) return run;
     }
@@ -43,11 +46,14 @@ export async function shrink(
 }
 
 /** Yields lists with fewer faults. Most bugs need a single fault, and a late one. */
-function* reductions(faults: readonly Fault[]): Generator<readonly Fault[]> {
+function* reductions({ faults, points }: Run): Generator<readonly ReplayedFault[]> {
   if (faults.length > 0) yield [];
   if (faults.length <= 1) return;
   const latest = faults.slice(-SINGLES_MAX).toReversed();
   for (const fault of latest) yield [fault];
+  // Without the other faults, the steps have other numbers, but the same points.
+  for (let step = 1; step <= EARLY_VISITS; step += 1)
+    for (const [fault, point] of points) yield [{ ...fault, point, step }];
   yield* withoutGroups(faults, faults.length >> 1);
   yield* withoutGroups(faults, faults.length >> 2);
   // The other faults may only have delayed the application until the decisive fault came. That one then works earlier.
@@ -63,7 +69,7 @@ function* withoutGroups(faults: readonly Fault[], size: number): Generator<reado
     yield [...faults.slice(0, Math.max(0, end - size)), ...faults.slice(end)];
 }
 
-function* atEarlyEvents(fault: Fault): Generator<Fault> {
+function* atEarlyEvents({ step: _step, ...fault }: Fault): Generator<Fault> {
   const { kind } = fault;
   const [client = ''] = fault.targets;
   const events: readonly FaultEvent[] = kind === 'dropReply' ? ['reply'] : ['grant', 'request'];

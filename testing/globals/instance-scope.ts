@@ -1,4 +1,5 @@
 /** Gives the instances of one cluster their globals. The replacements are shared by all clusters that are open. */
+import { watchLockChecks } from '../steps/lock-checks.js';
 import { endIteration } from '../virtual/event-loop.js';
 import { currentInstance, type Instance } from './instance.js';
 import { type RealWaitDeps, watchRealWaits } from './real-waits.js';
@@ -6,6 +7,7 @@ import { replaceGlobals } from './replacements.js';
 
 const openScopes = new Set<InstanceScope>();
 let restoreGlobals: (() => void) | undefined;
+let restoreLockChecks: (() => void) | undefined;
 
 export class InstanceScope {
   readonly #instances = new WeakSet<Instance>();
@@ -23,6 +25,7 @@ export class InstanceScope {
   /** Runs `callback`, and all async work that it starts, as code of `instance`. */
   enter(instance: Instance, callback: () => void): void {
     this.#instances.add(instance);
+    if (instance.steps !== undefined && openScopes.has(this)) restoreLockChecks ??= watchLockChecks();
     if (this.isVirtual) endIteration();
     currentInstance.run(instance, callback);
   }
@@ -30,7 +33,11 @@ export class InstanceScope {
   close(): void {
     if (!openScopes.delete(this)) return;
     this.#stopWatching();
-    if (openScopes.size === 0) currentInstance.disable();
+    if (openScopes.size === 0) {
+      currentInstance.disable();
+      restoreLockChecks?.();
+      restoreLockChecks = undefined;
+    }
     if ([...openScopes].some(({ isVirtual }) => isVirtual)) return;
     restoreGlobals?.();
     restoreGlobals = undefined;

@@ -1,6 +1,9 @@
 /** Tracks which simulated process the running code belongs to, across callbacks and promises. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Clock } from '../../client/index.js';
+import type { Clock, Timer } from '../../client/index.js';
+import { currentPlace, type Place } from '../steps/place.js';
+import type { ProcessSteps } from '../steps/process-steps.js';
+import type { SimProcess } from '../virtual/process.js';
 
 /** A process from `spawn`, as its timers, clocks and random numbers need it. */
 export interface Instance {
@@ -11,8 +14,11 @@ export interface Instance {
   /** The reading of `clock.now()` at the start of the process. */
   readonly startedAt: number;
   readonly random: () => number;
-  /** Like a timer with the shortest delay, but it also fires while the test does not advance time. */
-  readonly setImmediate: Clock['setTimer'];
+  readonly process: SimProcess;
+  /** Undefined unless `explore` places faults at steps. */
+  readonly steps: ProcessSteps | undefined;
+  /** Sets a timer that the application created at `place`. An immediate also fires while the test does not advance time. */
+  readonly setTimer: (callback: () => void, ms: number, place: Place | undefined, isImmediate?: boolean) => Timer;
   /** Reports an error that would end a real process: an uncaught exception or an unhandled rejection. */
   readonly crash: (error: unknown) => void;
 }
@@ -24,4 +30,9 @@ export const currentInstance: AsyncLocalStorage<Instance | undefined> = new Asyn
 export function virtualInstance(): Instance | undefined {
   const instance = currentInstance.getStore();
   return instance?.isVirtual ? instance : undefined;
+}
+
+/** Returns the current place in the application's code, if the instance needs places. */
+export function placeIn({ steps }: Instance): Place | undefined {
+  return steps && currentPlace();
 }

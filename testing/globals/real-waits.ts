@@ -4,7 +4,8 @@
  */
 import { createHook } from 'node:async_hooks';
 import * as timers from 'node:timers';
-import { currentInstance, type Instance } from './instance.js';
+import type { Place } from '../steps/place.js';
+import { currentInstance, type Instance, placeIn } from './instance.js';
 import { DELAY_MS_MAX, VirtualTimer } from './virtual-timer.js';
 
 /** Captured at import, because a test may install fake timers. */
@@ -39,13 +40,14 @@ export function watchRealWaits({ isOwn, onRealWait }: RealWaitDeps): () => void 
     const timer = resource as RealTimer;
     const trace = { stack: '' };
     Error.captureStackTrace(trace, init);
+    const place = placeIn(instance);
     void Promise.resolve().then(() => {
       // The synchronous functions of `node:crypto` create the same resources, but without a callback.
       if (type.endsWith('REQUEST') && !('ondone' in resource)) return;
       if (type !== 'Timeout') return onRealWait(instance, 'real I/O', trace.stack);
       // Node.js and test runners unreference their own timers, such as socket timeouts, and these must stay real.
       if (!timer.hasRef() || !timer._onTimeout) return;
-      if (instance.isVirtual && timer._idleTimeout !== undefined) moveToVirtualTime(instance, timer, parked);
+      if (instance.isVirtual && timer._idleTimeout !== undefined) moveToVirtualTime(instance, timer, parked, place);
       else onRealWait(instance, 'a real timer', trace.stack);
     });
   };
@@ -57,7 +59,12 @@ export function watchRealWaits({ isOwn, onRealWait }: RealWaitDeps): () => void 
 }
 
 /** Postpones the real timer beyond any test, and calls its callback from a virtual timer unless it is cleared by then. */
-function moveToVirtualTime(instance: Instance, real: RealTimer, parked: Set<RealTimer>): void {
+function moveToVirtualTime(
+  instance: Instance,
+  real: RealTimer,
+  parked: Set<RealTimer>,
+  place: Place | undefined,
+): void {
   const isInterval = typeof real._repeat === 'number';
   // Node.js 24 drops the arguments when a timer is cleared.
   const args = real._timerArgs ?? [];
@@ -76,6 +83,7 @@ function moveToVirtualTime(instance: Instance, real: RealTimer, parked: Set<Real
       }
       if (typeof callback === 'function') Reflect.apply(callback, real, args);
     },
+    place,
   );
   real._idleTimeout = DELAY_MS_MAX;
   parked.add(real.refresh().unref());

@@ -1,7 +1,8 @@
 /** The handle of a virtual `setTimeout`, `setInterval` or `setImmediate`, with the methods of Node.js's handles. */
 import { AsyncResource } from 'node:async_hooks';
 import type { Timer } from '../../client/index.js';
-import type { Instance } from './instance.js';
+import type { Place } from '../steps/place.js';
+import { type Instance, placeIn } from './instance.js';
 
 export type TimerKind = 'timeout' | 'interval' | 'immediate';
 
@@ -20,6 +21,7 @@ export class VirtualTimer {
   readonly #instance: Instance;
   readonly #kind: TimerKind;
   readonly #ms: number;
+  readonly #place: Place | undefined;
   readonly #callback: () => unknown;
   /** Undefined once the timer is cleared. */
   #timer: Timer | undefined;
@@ -32,10 +34,11 @@ export class VirtualTimer {
     return timersById.get(instance)?.get(Number(handle));
   }
 
-  constructor(instance: Instance, kind: TimerKind, delay: unknown, callback: () => unknown) {
+  constructor(instance: Instance, kind: TimerKind, delay: unknown, callback: () => unknown, place = placeIn(instance)) {
     const ms = Number(delay);
     this.#instance = instance;
     this.#kind = kind;
+    this.#place = place;
     this.#ms = ms >= 1 && ms <= DELAY_MS_MAX ? Math.trunc(ms) : 1;
     // The callback sees the stores of the application's AsyncLocalStorage, as with a real timer.
     this.#callback = AsyncResource.bind(callback);
@@ -70,6 +73,24 @@ export class VirtualTimer {
     return this.#hasRef;
   }
 
+  /**
+   * A module may have saved Node.js's own `clearTimeout` or `clearImmediate`. The first sets `_onTimeout` to null, and the
+   * second only reads `_onImmediate` and `_destroyed`. Both leave a handle alone once it is `_destroyed`.
+   */
+  get _onTimeout(): unknown {
+    return this.#kind === 'immediate' ? undefined : this.#callback;
+  }
+  set _onTimeout(_callback: unknown) {
+    this.close();
+  }
+  get _onImmediate(): unknown {
+    return this.#kind === 'immediate' ? this.#callback : undefined;
+  }
+  get _destroyed(): boolean {
+    if (this.#kind === 'immediate') this.close();
+    return this.#timer === undefined;
+  }
+
   [Symbol.dispose](): void {
     this.close();
   }
@@ -81,9 +102,8 @@ export class VirtualTimer {
   }
 
   #start(): Timer {
-    const fire = (): void => this.#fire();
-    if (this.#kind === 'immediate') return this.#instance.setImmediate(fire, IMMEDIATE_MS);
-    return this.#instance.clock.setTimer(fire, this.#ms);
+    const isImmediate = this.#kind === 'immediate';
+    return this.#instance.setTimer(() => this.#fire(), isImmediate ? IMMEDIATE_MS : this.#ms, this.#place, isImmediate);
   }
 
   #fire(): void {

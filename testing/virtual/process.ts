@@ -74,6 +74,9 @@ export class SimProcess implements Clock {
   get isPaused(): boolean {
     return this.#held !== undefined;
   }
+  get isRunning(): boolean {
+    return !this.#isEnded && !this.isPaused;
+  }
 
   /** Runs `callback` inside the process: now, after the current pause, or never if the process has ended. */
   run(callback: () => void): void {

@@ -24,6 +24,7 @@
  * npm run bench -- scan [--rounds 3] [--keys 1000000]
  * npm run bench -- wan [--rounds 1]
  * npm run bench -- testing [--rounds 9]
+ * npm run bench -- explore [--baseline CHECKOUT]
  * npm run bench -- console [--minutes 10] [--rounds 15] [--keys 500000] [--part heap,puts,cost]
  * npm run bench -- counting
  *
@@ -49,6 +50,7 @@ import { ENGINES, startCluster, startersOf, type System, withContenders } from '
 import { countingReport } from './counting.js';
 import { DelayedNetwork } from './delayed-network.js';
 import { runExpiry } from './expiry.js';
+import { runExploreCost } from './explore-cost.js';
 import { holderReport, leaderReport } from './failover.js';
 import { runDisconnect } from './failures/disconnect.js';
 import { FAULT_NAMES } from './failures/faults.js';
@@ -206,6 +208,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     console.log(await runWan(rounds(1)));
   },
   testing: async () => console.log(await runTestCluster(rounds(9))),
+  explore: async () => console.log(await runExploreCost(baseline)),
   async console() {
     const parts = chosen('part', values.part, ['heap', 'puts', 'cost']);
     if (parts.some((part) => part !== 'cost'))

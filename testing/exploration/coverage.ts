@@ -1,0 +1,91 @@
+/** The fault points that the seeds of one `explore` call have reached, and which faults they have tried at each. */
+import type { FaultKind, FaultPointCounts } from '../api.js';
+import type { Step } from '../steps/process-steps.js';
+
+/** One kind of fault at one point. */
+export interface Pair {
+  readonly point: string;
+  readonly kind: FaultKind;
+  readonly step: Step;
+  /** Orders the pairs that were tried equally often: 0 for the most likely bugs, and always below 1. */
+  rank: number;
+  tries: number;
+  /** The number of runs that reached the point, and the last of them. */
+  runs: number;
+  lastRun: number;
+}
+
+/** Further pairs get no faults. */
+const PAIRS_MAX = 10_000;
+/** A point that a smaller share of the runs reaches, such as a retry, is rare: no run waits for it. */
+const COMMON_SHARE = 0.5;
+
+export function pointOf({ kind, place }: Step): string {
+  return `${kind} ${place.id}`;
+}
+
+export class Coverage {
+  readonly #pairs = new Map<string, Pair>();
+  #run = 0;
+
+  get isEmpty(): boolean {
+    return this.#pairs.size === 0;
+  }
+
+  /** The pairs that most runs reach, and that no run has tried. */
+  get untried(): readonly Pair[] {
+    return [...this.#pairs.values()].filter((pair) => pair.tries === 0 && !this.isRare(pair));
+  }
+
+  get counts(): FaultPointCounts {
+    const pairs = [...this.#pairs.values()];
+    const reached = new Set(pairs.map(({ point }) => point)).size;
+    const open = new Set(pairs.filter(({ tries }) => tries === 0).map(({ point }) => point)).size;
+    return { reached, tried: reached - open };
+  }
+
+  startRun(): void {
+    this.#run += 1;
+  }
+
+  isRare({ runs, lastRun }: Pair): boolean {
+    return runs < (lastRun === this.#run ? this.#run : this.#run - 1) * COMMON_SHARE;
+  }
+
+  /** Returns the lowest cost of the pairs that this run will probably reach. */
+  lowestCost(): number {
+    return [...this.#pairs.values()].reduce(
+      (min, pair) => (this.isRare(pair) ? min : Math.min(min, costOf(pair))),
+      Infinity,
+    );
+  }
+
+  /** Records that the run has reached a step, and returns the pairs of its point with each of `kinds`. */
+  reach(step: Step, kinds: readonly FaultKind[], isHolder: boolean): readonly Pair[] {
+    if (step.call !== undefined) this.reach({ ...step.call, mayBeSynchronous: false }, kinds, isHolder);
+    const point = pointOf(step);
+    const isAddable = step.mayBeSynchronous !== true && this.#pairs.size < PAIRS_MAX;
+    return kinds.flatMap((kind) => {
+      const key = `${kind} ${point}`;
+      // A check changes nothing, so a kill after it equals a kill at the previous step.
+      if ((kind === 'killClient' && step.kind === 'check') || (!isAddable && !this.#pairs.has(key))) return [];
+      const pair = this.#pairs.get(key) ?? { point, kind, step, rank: 1, tries: 0, runs: 0, lastRun: 0 };
+      this.#pairs.set(key, pair);
+      pair.rank = Math.min(pair.rank, rankOf(step, kind, isHolder));
+      if (pair.lastRun < this.#run) pair.runs += 1;
+      pair.lastRun = this.#run;
+      return [pair];
+    });
+  }
+}
+
+/** The pair with the lowest cost is tried first. */
+export function costOf({ tries, rank }: Pair): number {
+  return tries + rank;
+}
+
+function rankOf(step: Step, kind: FaultKind, isHolder: boolean): number {
+  if (kind === 'pauseClient' && (step.kind === 'check' || step.isAfterCheck === true)) return 0;
+  // A fault at a result usually has the same effect as one at the next call.
+  return (step.kind === 'result' ? 0.5 : 0.125) + (isHolder ? 0 : 0.125);
+}

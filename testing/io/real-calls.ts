@@ -1,0 +1,140 @@
+/**
+ * The pending calls of wrapped dependencies. The whole cluster stands still during a call, so a database receives the
+ * instances' calls in the same order in every run. But a call can also wait for the cluster, as for the row lock of a
+ * paused instance. So a call that takes long counts as blocked, and virtual time continues beside it.
+ */
+import * as timers from 'node:timers';
+import type { Timer } from '../../client/index.js';
+import { TestClusterError } from '../errors.js';
+import { currentInstance } from '../globals/instance.js';
+import type { Scheduler } from '../scheduler.js';
+import type { SimProcess } from '../virtual/process.js';
+
+/** Captured at import, because a test may install fake timers. */
+const { setTimeout, clearTimeout } = timers;
+
+/** The virtual time of a call. Without it, instances would not interleave, and a polling loop would stop time. */
+const CALL_MS = 1;
+/** The real time after which a call counts as blocked: in general, and while another process holds a connection. */
+const BLOCKED_MS = { usually: 1_000, besideConnection: 200 } as const;
+/** The real time that blocked calls get after each other call, and after each stride of virtual time. */
+const GRACE_MS = 25;
+/** The stride while a process is paused. Otherwise it is GRACE_MS, so that a slow call takes its real time. */
+const PAUSE_STRIDE_MS = 1_000;
+const BLOCKED_MS_MAX = 30_000;
+
+/** The process that made a call or holds a connection. Undefined stands for the scenario. */
+export type Owner = SimProcess | undefined;
+
+interface Call {
+  readonly owner: Owner;
+  /** Set when the call has finished. */
+  deliver?: () => void;
+  /** Set once the call counts as blocked: the real time for which it has been. */
+  blockedMs?: number;
+}
+
+export class RealCalls {
+  /** The connections that end with their owner, as a real process's sockets do. */
+  readonly connections = new Map<object, { readonly owner: Owner; readonly close: () => unknown }>();
+  readonly #scheduler: Scheduler;
+  readonly #isAnyPaused: () => boolean;
+  #calls: Call[] = [];
+  #waiting: Promise<void> | undefined;
+  #onFinished: (() => void) | undefined;
+  #stride: Timer | undefined;
+
+  constructor(scheduler: Scheduler, isAnyPaused: () => boolean) {
+    this.#scheduler = scheduler;
+    this.#isAnyPaused = isAnyPaused;
+  }
+
+  /** Calls `deliver` in virtual time after `work` has settled. Concurrent calls finish in the order of their starts. */
+  add(work: Promise<unknown>, owner: Owner, deliver: () => void): void {
+    const call: Call = { owner };
+    const finish = (): void => {
+      call.deliver = deliver;
+      this.closeOrphans();
+      this.#onFinished?.();
+      this.#hold();
+    };
+    this.#calls.push(call);
+    work.then(finish, finish);
+    this.#hold();
+  }
+
+  /** Closes the connections of ended processes, or all connections. */
+  closeOrphans(isAll = false): void {
+    for (const [connection, { owner, close }] of this.connections) {
+      if (!isAll && owner?.isEnded !== true) continue;
+      this.connections.delete(connection);
+      const closing = currentInstance.run(undefined, async () => close());
+      this.add(closing, owner, () => undefined);
+    }
+  }
+
+  /** Closes all connections, and lets the pending calls finish, so that they do not reach into the next run. */
+  async close(): Promise<void> {
+    for (const call of this.#calls) delete call.blockedMs;
+    this.closeOrphans(true);
+    if (this.#calls.length > 0) this.#hold();
+    await this.#waiting;
+  }
+
+  #hold(): void {
+    this.#waiting ??= currentInstance.run(undefined, () => this.#waitForCalls());
+  }
+
+  async #waitForCalls(): Promise<void> {
+    const thaw = this.#scheduler.freeze();
+    const isPending = ({ deliver }: Call): boolean => deliver === undefined;
+    const isNew = (call: Call): boolean => isPending(call) && call.blockedMs === undefined;
+    this.#stride?.cancel();
+    do {
+      await this.#untilNone(isNew, this.#blockedAfterMs());
+      for (const call of this.#calls) call.blockedMs = (call.blockedMs ?? 0) + GRACE_MS;
+      await this.#untilNone(isPending, GRACE_MS);
+    } while (this.#calls.some(isNew));
+    const finished = this.#calls.flatMap(({ deliver }) => deliver ?? []);
+    this.#calls = this.#calls.filter(isPending);
+    this.#waiting = undefined;
+    for (const deliver of finished) {
+      if (this.#scheduler.isEnded) deliver();
+      else this.#scheduler.time.after(CALL_MS, deliver);
+    }
+    this.#strideOn();
+    thaw();
+  }
+
+  #blockedAfterMs(): number {
+    const holders = [...this.connections.values()].flatMap(({ owner }) => owner ?? []);
+    const caller = this.#calls.at(-1)?.owner;
+    return holders.some((holder) => holder !== caller) ? BLOCKED_MS.besideConnection : BLOCKED_MS.usually;
+  }
+
+  /** Lets some virtual time pass before the blocked calls get real time again. */
+  #strideOn(): void {
+    const scheduler = this.#scheduler;
+    const blocked = this.#calls.filter(({ owner }) => owner?.isEnded !== true);
+    if (blocked.length === 0) return;
+    if (blocked.some(({ blockedMs = 0 }) => blockedMs > BLOCKED_MS_MAX)) {
+      const message = `a call of a dependency from trackCalls is still pending after ${BLOCKED_MS_MAX} ms of real time`;
+      return scheduler.fail(new TestClusterError('STALLED', message));
+    }
+    const ms = this.#isAnyPaused() ? PAUSE_STRIDE_MS : GRACE_MS;
+    this.#stride = scheduler.asTimer(() => scheduler.time.after(ms, () => this.#hold()));
+  }
+
+  /** Waits until no call matches, for at most `ms` of real time. */
+  #untilNone(matches: (call: Call) => boolean, ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, ms);
+      this.#onFinished = () => {
+        if (this.#calls.some(matches)) return;
+        clearTimeout(timer);
+        resolve();
+      };
+      this.#onFinished();
+    });
+  }
+}

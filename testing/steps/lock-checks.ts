@@ -1,0 +1,36 @@
+/** Notices when an instance checks a lock, by wrapping methods of the SDK. Production code thus pays nothing for it. */
+import { Lease } from '../../client/api/lease.js';
+import { CronRun } from '../../client/recipes/cron/run.js';
+import { Term } from '../../client/recipes/locks/election.js';
+import { Grant } from '../../client/recipes/locks/grant.js';
+import { Assignment } from '../../client/recipes/partitions/assignment.js';
+import { currentInstance } from '../globals/instance.js';
+import { isCalledByQuorate } from './place.js';
+
+const CHECKS = ['assertHeld', 'state', 'remainingMs', 'signal', 'stopSignal'];
+
+/** Installs the wrappers. Returns a function that removes them. */
+export function watchLockChecks(): () => void {
+  const restores = [
+    ...[Grant, Term, CronRun, Assignment].flatMap(({ prototype }) => CHECKS.map((name) => watch(prototype, name))),
+    watch(Lease.prototype, 'assertAlive'),
+  ];
+  return () => {
+    for (const restore of restores) restore?.();
+  };
+}
+
+function watch(prototype: object, name: string): (() => void) | undefined {
+  const descriptor = Object.getOwnPropertyDescriptor(prototype, name);
+  if (descriptor === undefined) return undefined;
+  const part = 'value' in descriptor ? 'value' : 'get';
+  const original = descriptor[part] as () => unknown;
+  function check(this: unknown): unknown {
+    const result = original.call(this);
+    const steps = currentInstance.getStore()?.steps;
+    if (steps !== undefined && !isCalledByQuorate(check)) steps.checked();
+    return result;
+  }
+  Object.defineProperty(prototype, name, { [part]: check });
+  return () => void Object.defineProperty(prototype, name, descriptor);
+}

@@ -1,0 +1,82 @@
+/** Identifies a place in the application's code by its call stack, so that a shared helper is one place per caller. */
+import { relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export interface Place {
+  /** Equal for equal call stacks. */
+  readonly id: string;
+  /** The files and lines, innermost first, such as `db.js:7 < shop.js:31`. */
+  readonly text: string;
+}
+
+type AnyFunction = (...args: never[]) => unknown;
+
+/** How many frames are searched, and how many frames of the application identify a place. */
+const DEPTH_MAX = 16;
+const FRAMES_MAX = 3;
+const CACHED_PLACES_MAX = 10_000;
+
+/** Formatting a stack trace applies source maps, which is slow, so it happens once per place. */
+const places = new Map<string, Place>();
+const root = callSites(callSites, 1)[0]
+  ?.getFileName()
+  ?.replace(/testing[/\\]steps[/\\][^/\\]*$/, '');
+
+/** Returns the place from which the application has called. Without a frame of the application, a library's counts. */
+export function currentPlace(): Place {
+  const sites = callSites(currentPlace, DEPTH_MAX);
+  const chosen = chooseFrames(sites);
+  const id = chosen.map((site) => `${site.getFileName()}:${site.getPosition()}`).join();
+  const known = places.get(id);
+  if (known !== undefined) return known;
+  const lines = String(captureStack(currentPlace, DEPTH_MAX)).split('\n');
+  const texts = chosen.map((site) => fileAndLine(lines[sites.indexOf(site) + 1] ?? ''));
+  const place = { id, text: [...new Set(texts)].join(' < ') || 'an unknown place' };
+  if (places.size >= CACHED_PLACES_MAX) places.clear();
+  places.set(id, place);
+  return place;
+}
+
+/** Returns whether Quorate's own code has called the running function `callee`. */
+export function isCalledByQuorate(callee: AnyFunction): boolean {
+  return isOwnFile(callSites(callee, 1)[0]?.getFileName() ?? '');
+}
+
+function chooseFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSite[] {
+  const application: NodeJS.CallSite[] = [];
+  const libraries: NodeJS.CallSite[] = [];
+  for (const site of sites) {
+    const file = site.getFileName() ?? 'node:';
+    // The frames below a callback depend on the path that the SDK took, such as a retry.
+    if (isOwnFile(file) && application.length > 0) break;
+    if (isOwnFile(file) || file.startsWith('node:')) continue;
+    (file.includes('node_modules') ? libraries : application).push(site);
+  }
+  return application.length > 0 ? application.slice(0, FRAMES_MAX) : libraries.slice(0, 1);
+}
+
+function isOwnFile(file: string): boolean {
+  return root !== undefined && file.startsWith(root) && /^(testing|client)[/\\]/.test(file.slice(root.length));
+}
+
+function fileAndLine(frame: string): string {
+  const [, file = '', line = '?'] = /^\s*at (?:async )?(?:.*? \()?(.*):(\d+):\d+\)?$/.exec(frame) ?? [];
+  return `${relative(process.cwd(), file.startsWith('file:') ? fileURLToPath(file) : file)}:${line}`;
+}
+
+function callSites(callee: AnyFunction, depth: number): readonly NodeJS.CallSite[] {
+  const format: unknown = Reflect.get(Error, 'prepareStackTrace');
+  Reflect.set(Error, 'prepareStackTrace', (_error: Error, sites: unknown) => sites);
+  const sites = captureStack(callee, depth);
+  Reflect.set(Error, 'prepareStackTrace', format);
+  return Array.isArray(sites) ? (sites as NodeJS.CallSite[]) : [];
+}
+
+function captureStack(callee: AnyFunction, depth: number): unknown {
+  const { stackTraceLimit } = Error;
+  const trace: { stack?: unknown } = {};
+  Reflect.set(Error, 'stackTraceLimit', depth);
+  Error.captureStackTrace(trace, callee);
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return trace.stack;
+}

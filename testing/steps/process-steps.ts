@@ -1,0 +1,78 @@
+/** Reports the steps of one process to `explore`, which can pause or kill the process at each of them. */
+import type { Scheduler } from '../scheduler.js';
+import type { SimProcess } from '../virtual/process.js';
+import { currentPlace, type Place } from './place.js';
+
+/**
+ * - `timer`: a timer is about to fire.
+ * - `call`, `result`: tracked I/O is about to start, or to deliver its result.
+ * - `check`: the process has checked a lock, and is now suspended for the first time since then.
+ */
+export type StepKind = 'timer' | 'call' | 'result' | 'check';
+
+export interface Step {
+  readonly kind: StepKind;
+  readonly place: Place;
+  /** True for a call that is the first suspension after the check of a lock. */
+  readonly isAfterCheck?: boolean;
+  /** True for a call of a wrapped method, which can be postponed only if it returns a promise. */
+  readonly mayBeSynchronous?: boolean;
+  /** For the result of a wrapped method: its call, if that could have been postponed. */
+  readonly call?: Step | undefined;
+}
+
+export class ProcessSteps {
+  readonly #process: SimProcess;
+  readonly #scheduler: Scheduler;
+  readonly #listener: (step: Step) => void;
+  /** True from a fault at a step until the process resumes. */
+  #isInterrupted = false;
+  #check: Place | undefined;
+
+  constructor(process: SimProcess, scheduler: Scheduler, listener: (step: Step) => void) {
+    this.#process = process;
+    this.#scheduler = scheduler;
+    this.#listener = listener;
+  }
+
+  /** Reports a step. Returns true if it must wait, because a fault at this or an earlier step has stopped the process. */
+  isInterruptedAt(step: Step): boolean {
+    const process = this.#process;
+    if (!process.isRunning) return this.#isInterrupted;
+    this.#listener(step);
+    if (process.isRunning) return false;
+    this.#isInterrupted = true;
+    process.run(() => {
+      this.#isInterrupted = false;
+    });
+    return true;
+  }
+
+  /** Reports a step, and calls `proceed` now, after the pause that starts at this step, or never after a kill. */
+  take(step: Step, proceed: () => void): void {
+    if (this.isInterruptedAt(step)) this.#process.run(proceed);
+    else proceed();
+  }
+
+  /** Returns the step of a call that the application is making. */
+  callStep(mayBeSynchronous = false): Step {
+    return { kind: 'call', place: currentPlace(), isAfterCheck: this.#check !== undefined, mayBeSynchronous };
+  }
+
+  /** Records that I/O has started. Its call was the first suspension after any earlier check. */
+  ioStarted(): void {
+    this.#check = undefined;
+  }
+
+  /** Records the check of a lock. Its step follows the running code, and precedes the requests that this code makes. */
+  checked(): void {
+    if (this.#check !== undefined) return;
+    this.#check = currentPlace();
+    const suspended = (): void => {
+      const place = this.#check;
+      this.#check = undefined;
+      if (place !== undefined) this.isInterruptedAt({ kind: 'check', place });
+    };
+    this.#scheduler.asTimer(() => this.#scheduler.time.soon(suspended));
+  }
+}
