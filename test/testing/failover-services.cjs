@@ -5,20 +5,9 @@
 const assert = require('node:assert/strict');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { promisify } = require('node:util');
+const { numberAt, pause, retry } = require('./service-helpers.cjs');
 
 const delay = promisify(setTimeout);
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-
-async function retry(work) {
-  for (let attempt = 0; ; attempt += 1) {
-    try {
-      return await work();
-    } catch (error) {
-      if (error.name !== 'QuorateError') throw error;
-      await pause(Math.min(1_000, 10 * 2 ** attempt) * Math.random());
-    }
-  }
-}
 
 /** Spawns the instances, waits until each has finished once, ends the faults, and returns a client for the checks. */
 async function runToEnd(cluster, names, main) {
@@ -29,8 +18,6 @@ async function runToEnd(cluster, names, main) {
   await cluster.recover();
   return cluster.connect('checker');
 }
-
-const numberAt = async (client, key) => Number((await client.kv.get(key))?.text() ?? 0);
 
 module.exports = ({ add, cmp, put }) => [
   {

@@ -1,7 +1,11 @@
 import { createRequire } from 'node:module';
-import { describe, expect, it } from 'vitest';
+import { Redis } from 'ioredis';
+import type { Pool } from 'pg';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import * as sdk from '../../client/index.js';
-import { explore, type TestCluster } from '../../testing/index.js';
+import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
+import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
+import { openPool } from '../client/integrations/fence/postgres-register.js';
 
 interface Service {
   readonly name: string;
@@ -10,18 +14,23 @@ interface Service {
   readonly scenario: (cluster: TestCluster, isFixed: boolean) => Promise<void>;
 }
 
-const services: Service[] = createRequire(import.meta.url)('./failover-services.cjs')(sdk);
+const require = createRequire(import.meta.url);
+const services: Service[] = [...require('./failover-services.cjs')(sdk), ...require('./reported-services.cjs')(sdk)];
+const databaseServices: (drivers: object) => [postgres: Service, redis: Service] = require('./database-services.cjs');
 
-describe.each(services)('explore with $name', ({ isShort = false, failure, scenario }) => {
-  it(`passes without faults, in ${isShort ? 'less' : 'more'} than a virtual second`, async () => {
+/** Takes a getter, because a service with a database exists only once that database has started. */
+function testService(getService: () => Service): void {
+  it('passes without faults, within a virtual second only if it is marked as short', async () => {
+    const { isShort = false, scenario } = getService();
     await explore({ seeds: 1, virtualGlobals: true, faults: [] }, async (cluster) => {
       await scenario(cluster, false);
       expect(cluster.now < 1_000).toBe(isShort);
     });
   });
 
-  it('finds the bug within 50 seeds, and shrinks it to at most three faults', async () => {
-    const error = await explore({ seeds: 50, virtualGlobals: true }, (cluster) => scenario(cluster, false)).catch(
+  it('finds the bug within 20 seeds, and shrinks it to at most three faults', async () => {
+    const { failure, scenario } = getService();
+    const error = await explore({ seeds: 20, virtualGlobals: true }, (cluster) => scenario(cluster, false)).catch(
       (reason) => reason,
     );
     expect(String(error.cause)).toContain(failure);
@@ -29,7 +38,32 @@ describe.each(services)('explore with $name', ({ isShort = false, failure, scena
   });
 
   it('passes 200 seeds once it is corrected', async () => {
+    const { scenario } = getService();
     const report = await explore({ seeds: 200, virtualGlobals: true }, (cluster) => scenario(cluster, true));
     expect(report.warnings).toEqual([]);
   });
+}
+
+describe.each(services)('explore with $name', (service) => testService(() => service));
+
+describe.skipIf(!requireDatabase('postgres'))('explore with an outbox in PostgreSQL', () => {
+  const port = useDatabase('postgres');
+  let pool: Pool;
+  beforeAll(() => {
+    pool = openPool(port());
+  });
+  afterAll(() => pool.end());
+
+  testService(() => databaseServices({ trackCalls, pool })[0]);
+});
+
+describe.skipIf(!requireDatabase('redis'))('explore with a job queue in Redis', () => {
+  const port = useDatabase('redis');
+  let redis: Redis;
+  beforeAll(() => {
+    redis = new Redis({ host: '127.0.0.1', port: port() });
+  });
+  afterAll(() => redis.quit());
+
+  testService(() => databaseServices({ trackCalls, redis })[1]);
 });

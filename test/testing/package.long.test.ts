@@ -23,6 +23,7 @@ beforeAll(async () => {
   );
   await build({ entryPoints, outdir: project, format: 'esm' });
   await copyFile(join(import.meta.dirname, 'failover-services.cjs'), join(project, 'services.cjs'));
+  await copyFile(join(import.meta.dirname, 'service-helpers.cjs'), join(project, 'service-helpers.cjs'));
 });
 afterAll(() => rm(project, { recursive: true, force: true }));
 
