@@ -46,7 +46,10 @@ export interface TestMember {
   restart(): Promise<void>;
 }
 
-/** Real I/O: a promise, or a function that starts it. The function gets real timers, also with `virtualGlobals`. */
+/**
+ * Real I/O: a promise, or a function that starts it. The function gets real timers, also with `virtualGlobals`. If
+ * `explore` pauses the process before the call, the function runs after the pause.
+ */
 export type Trackable<Result> = PromiseLike<Result> | (() => PromiseLike<Result>);
 
 /** Options of `trackCalls`. */

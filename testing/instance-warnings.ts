@@ -23,7 +23,8 @@ export class InstanceWarnings {
   }
 
   untrackedCallback(method: string, place: string): void {
-    const remedy = 'Virtual time does not wait for a callback. Use the form that returns a promise';
+    const remedy =
+      'A callback runs outside of virtual time and faults. Use a form without one, or wrap the pool below it';
     this.#add(
       'callback',
       `${JSON.stringify(method)} of a dependency was called with a callback at ${place}. ${remedy}`,

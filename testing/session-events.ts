@@ -11,6 +11,8 @@ export interface ClientEvent {
   readonly subject: string;
   /** True for the requests that precede a lock, and for their replies. */
   readonly isLockStep: boolean;
+  /** True for the reply to a put, a delete, or a transaction whose conditions held. */
+  readonly isWritten?: boolean;
   /** The longest TTL of the leases that a request creates. */
   readonly leaseTtlMs?: number;
 }
@@ -63,7 +65,7 @@ export class SessionEvents {
     this.#report(
       'request',
       frame.value.requests.map(({ request }) => request?.$case),
-      leaseTtlMs,
+      { leaseTtlMs },
     );
   }
 
@@ -78,6 +80,7 @@ export class SessionEvents {
     this.#report(
       'reply',
       frame.value.replies.map(({ reply }) => (reply?.$case === 'range' ? 'read' : reply?.$case)),
+      { isWritten: frame.value.replies.some(isWritten) },
     );
   }
 
@@ -101,15 +104,19 @@ export class SessionEvents {
     return reply.value.token > 0n ? lock.name : undefined;
   }
 
-  #report(event: FaultEvent, cases: readonly (string | undefined)[], leaseTtlMs = 0): void {
+  #report(event: FaultEvent, cases: readonly (string | undefined)[], details: Partial<ClientEvent>): void {
     const first = cases.find((one = '') => Object.hasOwn(REQUEST_NAMES, one));
     const subject = REQUEST_NAMES[first as RequestCase];
     const isLockStep = first === 'leaseGrant' || first === 'grantAcquire';
-    if (subject !== undefined) this.#listener({ event, subject, isLockStep, leaseTtlMs });
+    if (subject !== undefined) this.#listener({ event, subject, isLockStep, ...details });
     // A lock request that travels with its lease grant is an event of its own, as in the replays of earlier releases.
     if (cases.includes('leaseGrant') && cases.lastIndexOf('grantAcquire') > cases.indexOf('leaseGrant'))
-      this.#report(event, ['grantAcquire']);
+      this.#report(event, ['grantAcquire'], {});
   }
+}
+
+function isWritten({ reply }: Reply): boolean {
+  return reply?.$case === 'txn' ? reply.value.succeeded : reply?.$case === 'put' || reply?.$case === 'deleteRange';
 }
 
 function awaitedLock(request: Request['request']): AwaitedLock | undefined {

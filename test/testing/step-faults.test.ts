@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import { type AcquireOptions, type Client, Grant } from '../../client/index.js';
+import type { AcquireOptions, Client } from '../../client/index.js';
+import { Grant } from '../../client/recipes/locks/grant.js';
 import { explore, type Fault, type ScenarioError, type TestCluster, type TestProcess } from '../../testing/index.js';
 
 type Body = (lock: Grant, process: TestProcess, client: Client) => Promise<unknown>;

@@ -1,5 +1,5 @@
 /** Tests `trackCalls` with real dependencies. */
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createFences, fenced } from '../../client/integrations/fence/index.js';
 import { explore, type InstanceMain, type TestCluster, trackCalls } from '../../testing/index.js';
-import { never, startCluster } from '../client/fixture.js';
+import { startCluster } from '../client/fixture.js';
 import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
 import { openPool } from '../client/integrations/fence/postgres-register.js';
 
@@ -32,6 +32,9 @@ class Store {
   /** Returns a query builder, which starts when it is awaited. */
   lazyAdd(item: unknown): PromiseLike<number> {
     return { then: (...args) => this.add(item).then(...args) };
+  }
+  batch() {
+    return { add: (item: unknown) => this.add(item) };
   }
   fail() {
     return Promise.reject(new Error('refused'));
@@ -76,6 +79,52 @@ describe('a dependency from trackCalls', () => {
     expect(closed).toEqual([store]);
   });
 
+  it('keeps the arguments, the order and the chains of postponed calls', async () => {
+    const replay = [{ kind: 'pauseClient', targets: ['a'], duration: 5_000, at: 0, step: 1 }] as const;
+    await explore({ ...OPTIONS, seeds: 1, replay }, async (cluster) => {
+      const [store, send] = [
+        trackCalls(cluster, new Store()),
+        trackCalls(cluster, async (ids: number[]) => ids.join()),
+      ];
+      const results = await finish(cluster, 'a', () => {
+        const ids = [1, 2];
+        const calls = [send(ids), store.batch().add('x'), store.add('y')];
+        ids.length = 0;
+        return Promise.all(calls);
+      });
+      expect([results, cluster.now > 5_000]).toEqual([['1,2', 1, 2], true]);
+    });
+  });
+
+  it('has a fault point before each of two concurrent calls', async () => {
+    const { faultPoints } = await explore({ ...OPTIONS, seeds: 1, faults: ['pauseClient'] }, (cluster) => {
+      const store = trackCalls(cluster, new Store());
+      return finish(cluster, 'a', () => Promise.all([store.add('x'), store.add('y')]));
+    });
+    expect(faultPoints?.reached).toBe(4);
+  });
+
+  it('calls no listener of a killed instance, and discards only the connections that it still held', async () => {
+    const cluster = await startCluster();
+    const seen: string[] = [];
+    const real = Object.assign(new EventEmitter(), {
+      connect: async (name: string) => ({ release() {}, destroy: () => seen.push(name) }),
+      releaseConnection(_connection: unknown) {},
+    });
+    const pool = trackCalls(cluster, real);
+    await finish(cluster, 'a', async () => {
+      const listener = (text: string) => seen.push(text);
+      pool.on('message', listener).on('message', listener).off('message', listener);
+      (await pool.connect('released')).release();
+      pool.releaseConnection(await pool.connect('returned'));
+      await pool.connect('held');
+    });
+    real.emit('message', 'before');
+    cluster.kill('a');
+    real.emit('message', 'after');
+    expect(seen).toEqual(['before', 'held']);
+  });
+
   it('has fault points at fetch and at the body of its response', async () => {
     const server = createServer((request, response) => response.end(JSON.stringify(request.url))).listen(
       0,
@@ -103,7 +152,7 @@ describe('a dependency from trackCalls', () => {
     ['got a promise', Promise.resolve({}), {}],
     ['frozen object', Object.freeze({}), {}],
     ['close must be a function', {}, { close: true }],
-    ['onKill', {}, { onKill: never }],
+    ['onKill', {}, { onKill: true }],
   ])('is refused for bad input: %s', async (message, dependency, options) => {
     const cluster = await startCluster();
     expect(() => trackCalls(cluster, dependency as object, options as object)).toThrow(message);

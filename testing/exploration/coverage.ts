@@ -13,6 +13,8 @@ export interface Pair {
   /** The number of runs that reached the point, and the last of them. */
   runs: number;
   lastRun: number;
+  /** How often all runs have reached the point. */
+  visits: number;
 }
 
 /** Further pairs get no faults. */
@@ -34,14 +36,19 @@ export class Coverage {
 
   /** The pairs that most runs reach, and that no run has tried. */
   get untried(): readonly Pair[] {
-    return [...this.#pairs.values()].filter((pair) => pair.tries === 0 && !this.isRare(pair));
+    return this.#inCode.filter((pair) => pair.tries === 0 && !this.isRare(pair));
   }
 
   get counts(): FaultPointCounts {
-    const pairs = [...this.#pairs.values()];
+    const pairs = this.#inCode;
     const reached = new Set(pairs.map(({ point }) => point)).size;
     const open = new Set(pairs.filter(({ tries }) => tries === 0).map(({ point }) => point)).size;
     return { reached, tried: reached - open };
+  }
+
+  /** The pairs whose point is a place in the application's code. */
+  get #inCode(): readonly Pair[] {
+    return [...this.#pairs.values()].filter(({ step }) => step.kind !== 'reply');
   }
 
   startRun(): void {
@@ -69,11 +76,12 @@ export class Coverage {
       const key = `${kind} ${point}`;
       // A check changes nothing, so a kill after it equals a kill at the previous step.
       if ((kind === 'killClient' && step.kind === 'check') || (!isAddable && !this.#pairs.has(key))) return [];
-      const pair = this.#pairs.get(key) ?? { point, kind, step, rank: 1, tries: 0, runs: 0, lastRun: 0 };
+      const pair = this.#pairs.get(key) ?? { point, kind, step, rank: 1, tries: 0, runs: 0, lastRun: 0, visits: 0 };
       this.#pairs.set(key, pair);
       pair.rank = Math.min(pair.rank, rankOf(step, kind, isHolder));
       if (pair.lastRun < this.#run) pair.runs += 1;
       pair.lastRun = this.#run;
+      pair.visits += 1;
       return [pair];
     });
   }
@@ -86,6 +94,7 @@ export function costOf({ tries, rank }: Pair): number {
 
 function rankOf(step: Step, kind: FaultKind, isHolder: boolean): number {
   if (kind === 'pauseClient' && (step.kind === 'check' || step.isAfterCheck === true)) return 0;
+  if (kind === 'dropReply') return 0.125;
   // A fault at a result usually has the same effect as one at the next call.
   return (step.kind === 'result' ? 0.5 : 0.125) + (isHolder ? 0 : 0.125);
 }

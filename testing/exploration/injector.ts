@@ -24,6 +24,7 @@ const STEP_TEXTS: Readonly<Record<StepKind, string>> = {
   call: 'is about to make the call',
   result: 'waits for the result of the call',
   check: 'has checked its lock',
+  reply: 'waits for a reply',
 };
 /** A long fault outlasts the default TTL, and the TTL of the leases in use up to the maximum. */
 const LEASE_TTL_MS = { min: 10_000, max: 120_000 } as const;

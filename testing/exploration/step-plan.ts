@@ -4,7 +4,9 @@
  * system works meanwhile. The other seeds have random faults, and try the rare points to which those faults lead.
  */
 import type { Random } from '../../server/lib/random.js';
-import type { FaultKind } from '../api.js';
+import type { Fault, FaultKind, FaultTrigger } from '../api.js';
+import type { ClientEvent } from '../session-events.js';
+import type { Step } from '../steps/process-steps.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
 import { type Coverage, costOf, type Pair } from './coverage.js';
 import type { ClientStep, FaultPlan, Injector } from './injector.js';
@@ -19,11 +21,13 @@ export interface StepPlanOptions {
 }
 
 /** The most faults at steps in one run: of any pairs, and if they are all new. */
-const FAULTS_MAX = { any: 2, untried: 6 } as const;
+const FAULTS_MAX = { any: 3, untried: 6 } as const;
 /** No fault at a step starts after this much time of such faults, so that a scenario keeps within its time limit. */
 const FAULTY_MS_MAX = 60_000;
 /** The time in which a process finishes its interrupted work before the next fault. */
 const SETTLE_MS = 500;
+/** The same after a lost reply, which includes a reconnect. An earlier kill would hide how the process handles it. */
+const RECONNECT_MS = 3_000;
 /** A guided seed continues with random faults after this long without a fault. */
 const GUIDED_MS = 5_000;
 const POLL_MS = 100;
@@ -31,12 +35,17 @@ const POLL_MS = 100;
 const RESTART_MS = [100, 1_000] as const;
 /** Each repetition of a point suggests that the preferred points are not ahead, and admits pairs that cost this much more. */
 const COST_PER_REPETITION = 0.125;
+/** A fault waits for at most this many visits of its point. */
+const VISITS_MAX = 12;
 
 export function stepPlan(options: StepPlanOptions): FaultPlan {
   return (injector) => {
     const planner = new StepPlanner(injector, options);
     const { atEvent } = randomPlan(options.kinds, options.eventScope, () => planner.allowsRandomFaults)(injector);
-    return { atEvent, atStep: (step) => planner.atStep(step) };
+    return {
+      atEvent: (at, event) => planner.atEvent(at, event) ?? atEvent(at, event),
+      atStep: (step) => planner.atStep(step),
+    };
   };
 }
 
@@ -48,6 +57,8 @@ class StepPlanner {
   readonly #mode: 'first' | 'guided' | 'random';
   /** How often each process has reached each point since the last fault. */
   readonly #repetitions = new Map<string, number>();
+  /** How many more visits each pair lets pass in this run. */
+  readonly #skips = new Map<Pair, number>();
   #lowestCost: number;
   #faults = 0;
   #faultyMs = 0;
@@ -61,7 +72,7 @@ class StepPlanner {
     this.#injector = injector;
     this.#options = options;
     this.#random = streamOf(seed, 'step faults');
-    const isGuided = coverage.untried.length > 0 ? seed % 4 !== 1 : seed % 3 === 0;
+    const isGuided = coverage.untried.length > 0 ? seed % 4 !== 1 : seed % 2 === 0;
     this.#mode = coverage.isEmpty ? 'first' : isGuided ? 'guided' : 'random';
     coverage.startRun();
     this.#lowestCost = coverage.lowestCost();
@@ -72,44 +83,76 @@ class StepPlanner {
   }
 
   atStep(step: ClientStep): void {
-    const { cluster } = this.#injector;
-    const { kinds, stepScope, coverage } = this.#options;
-    const isInstance = cluster.instances.has(step.client);
+    const injector = this.#injector;
+    const isInstance = injector.cluster.instances.has(step.client);
     this.#duringPause?.(step.point);
-    if (stepScope === 'instances' && !isInstance) return;
-    const possible = kinds.filter((kind) => kind === 'pauseClient' || (kind === 'killClient' && isInstance));
-    const pairs = coverage.reach(step, possible, cluster.events.isHolder(step.client));
-    if (this.#mode === 'first' || cluster.now < this.#busyUntil || this.#faultyMs >= FAULTY_MS_MAX) return;
-    const key = `${step.client} ${step.point}`;
+    if (this.#options.stepScope === 'instances' && !isInstance) return;
+    const pair = this.#choose(step.client, step, isInstance ? ['pauseClient', 'killClient'] : ['pauseClient']);
+    if (pair?.kind === 'pauseClient') this.#pause(step, this.#isVaried(pair));
+    else if (pair !== undefined) injector.injectAtStep(pair.kind, step, this.#drawDuration(pair, step.client));
+  }
+
+  /** Guided seeds have few random faults, so they also cover the replies to each sort of write. */
+  atEvent(at: FaultTrigger, { client, event, subject, isWritten }: ClientEvent): readonly Fault[] | undefined {
+    const isCovered = this.#options.eventScope !== 'none' && this.#injector.cluster.instances.has(client);
+    if (!isCovered || event !== 'reply' || isWritten !== true) return undefined;
+    const step = { kind: event, place: { id: subject, text: subject } };
+    const pair = this.#choose(client, step, ['dropReply', 'killClient']);
+    return pair && [{ kind: pair.kind, targets: [client], duration: this.#drawDuration(pair, client), at }];
+  }
+
+  /** Records a step, and returns the pair to try at it, if any. */
+  #choose(client: string, step: Step, possible: readonly FaultKind[]): Pair | undefined {
+    const { cluster } = this.#injector;
+    const { coverage } = this.#options;
+    const kinds = possible.filter((kind) => this.#options.kinds.includes(kind));
+    const pairs = coverage.reach(step, kinds, cluster.events.isHolder(client));
+    if (this.#mode === 'first' || cluster.now < this.#busyUntil || this.#faultyMs >= FAULTY_MS_MAX) return undefined;
+    const key = `${client} ${pairs[0]?.point}`;
     const repetitions = this.#repetitions.get(key) ?? 0;
-    if (pairs.length > 0) this.#repetitions.set(key, repetitions + 1);
+    this.#repetitions.set(key, repetitions + 1);
     const due = pairs.filter((pair) => this.#isDue(pair, repetitions));
-    if (due.length > 0) this.#inject(pick(this.#random, due), step);
+    if (due.length === 0) return undefined;
+    const pair = pick(this.#random, due);
+    // A later fault counts less, because the other instances may have finished, so that none takes over. A reply counts
+    // less because it stands for several places.
+    pair.tries += this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5;
+    // No process can take over from the only instance, so its kills are repeated more often than its pauses.
+    if (pair.kind === 'pauseClient' && cluster.instances.size === 1) pair.tries *= 3;
+    this.#faults += 1;
+    this.#lowestCost = coverage.lowestCost();
+    this.#repetitions.clear();
+    return pair;
   }
 
   #isDue(pair: Pair, repetitions: number): boolean {
     const isUntried = pair.tries === 0;
     if (this.#faults >= (isUntried ? FAULTS_MAX.untried : FAULTS_MAX.any)) return false;
     if (this.#mode === 'random') return isUntried && this.#options.coverage.isRare(pair);
-    if (costOf(pair) > this.#lowestCost + repetitions * COST_PER_REPETITION) return false;
-    // A further try may wait for a later visit of the point, when the application is in another state.
-    return pair.tries < 1 || chance(this.#random, 0.6);
+    const skips = this.#skips.get(pair) ?? this.#drawSkips(pair);
+    this.#skips.set(pair, skips - 1);
+    return skips <= 0 && costOf(pair) <= this.#lowestCost + repetitions * COST_PER_REPETITION;
   }
 
-  #inject(pair: Pair, step: ClientStep): void {
-    const injector = this.#injector;
-    const isRepeated = pair.tries >= 1;
-    // A later fault counts less, because the other instances may have finished, so that none takes over.
-    pair.tries += this.#faults === 0 ? 1 : 0.5;
-    this.#faults += 1;
-    this.#lowestCost = this.#options.coverage.lowestCost();
-    this.#repetitions.clear();
-    if (pair.kind === 'pauseClient') return this.#pause(step, isRepeated && chance(this.#random, 0.5));
-    const downMs = isRepeated && chance(this.#random, 0.5) ? injector.leaseTtlMs : 0;
-    const duration = Math.round(between(this.#random, ...RESTART_MS)) + downMs;
-    injector.injectAtStep('killClient', step, duration);
-    this.#faultyMs += injector.leaseTtlMs;
-    this.#busyUntil = injector.cluster.now + duration;
+  /** A first pause takes the first visit, when the others still have work. Other faults try later states too. */
+  #drawSkips({ kind, tries, visits, runs }: Pair): number {
+    if (kind === 'pauseClient' && tries < 1) return 0;
+    return this.#random.below(Math.min(VISITS_MAX, Math.floor(visits / runs)));
+  }
+
+  /** Half of the further tries of a pair have another duration than the first. */
+  #isVaried({ tries }: Pair): boolean {
+    return tries > 1 && chance(this.#random, 0.5);
+  }
+
+  /** Draws the duration of a kill or a lost reply, and keeps further faults out of that time. */
+  #drawDuration(pair: Pair, client: string): number {
+    const { cluster, leaseTtlMs } = this.#injector;
+    const isLong = pair.kind === 'dropReply' || this.#isVaried(pair);
+    const duration = Math.round(between(this.#random, ...RESTART_MS)) + (isLong ? leaseTtlMs : 0);
+    this.#faultyMs += isLong || cluster.events.isHolder(client) ? leaseTtlMs : duration;
+    this.#busyUntil = cluster.now + duration + (pair.kind === 'dropReply' ? RECONNECT_MS : 0);
+    return duration;
   }
 
   /** If `overlaps`, the pause ends in the middle of the takeover, so that both processes work at the same time. */

@@ -10,6 +10,9 @@ type Method = (...args: unknown[]) => unknown;
 
 /** The methods with which an application gives up a connection from a pool. */
 const RETURNING: readonly PropertyKey[] = ['release', 'destroy', 'close', Symbol.dispose, Symbol.asyncDispose];
+const LISTENING = /^(on|once|off)$|Listener$/;
+/** How deep the arguments of a postponed call are copied. */
+const COPY_DEPTH_MAX = 8;
 /** Objects with methods that are plain values. */
 const VALUE_TESTS = [
   Array.isArray,
@@ -32,8 +35,10 @@ export class DependencyProxies {
   readonly #proxies = new WeakMap<object, object>();
   /** The name of the property under which each method was last read. */
   readonly #names = new WeakMap<object, PropertyKey>();
-  /** Counts the calls of each process, including synchronous ones. */
-  readonly #callCounts = new WeakMap<object, number>();
+  /** Counts the synchronous calls of each process. */
+  readonly #synchronousCalls = new WeakMap<object, number>();
+  /** The listeners that each process has registered, with the functions that run them in that process. */
+  readonly #listeners = new WeakMap<object, WeakMap<object, Method>>();
   readonly #handler: ProxyHandler<object> = {
     get: (target, name) => this.#get(target, name),
     set: (target, name, value) => Reflect.set(target, name, unwrap(value)),
@@ -66,38 +71,64 @@ export class DependencyProxies {
     // `call`, `apply` and `bind` must get the proxy of their function.
     if (typeof target === 'function' && ['call', 'apply', 'bind'].includes(String(name))) return value;
     // A query builder starts its I/O when it is awaited.
-    if (name === 'then') return (...args: []) => (this.#call(async () => target) as Promise<unknown>).then(...args);
+    if (name === 'then') return (...args: []) => (this.#call(async () => target, []) as Promise<unknown>).then(...args);
     this.#names.set(value, name);
     return this.proxyOf(value);
   }
 
-  #apply(method: Method, self: unknown, args: unknown[]): unknown {
+  #apply(method: Method, self: unknown, given: unknown[]): unknown {
     const name = this.#names.get(method) ?? method.name;
-    const result = this.#call(() => {
+    const text = String(name);
+    if (LISTENING.test(text)) return this.#wrap(Reflect.apply(method, self, given.map(this.#bindListener)));
+    const result = this.#call((...args) => {
       if (RETURNING.includes(name)) this.#calls.connections.delete(self as object);
+      if (text.startsWith('release')) this.#calls.connections.delete(args[0] as object);
       return Reflect.apply(method, self, args);
-    });
-    if (result === undefined && typeof args.at(-1) === 'function' && !/^(forEach|on|off)$|Listener$/.test(String(name)))
-      this.#warnings.untrackedCallback(String(name), currentPlace().text);
+    }, given);
+    if (typeof given.at(-1) === 'function' && name !== 'forEach' && (result === undefined || types.isPromise(result)))
+      this.#warnings.untrackedCallback(text, currentPlace().text);
     return result;
   }
 
-  #call(invoke: () => unknown): unknown {
-    const instance = currentInstance.getStore();
-    if (instance === undefined) return this.#start(invoke, undefined);
-    const { process, steps } = instance;
+  /** Makes an event listener of an instance wait during a pause, and end with a kill. */
+  readonly #bindListener = (listener: unknown): unknown => {
+    const process = currentInstance.getStore()?.process;
+    if (process === undefined || typeof listener !== 'function') return listener;
+    const known = this.#listeners.get(process) ?? new WeakMap<object, Method>();
+    const bound =
+      known.get(listener) ??
+      function (this: unknown, ...args: unknown[]): void {
+        process.run(() => void Reflect.apply(listener, this, args));
+      };
+    this.#listeners.set(process, known.set(listener, bound));
+    return bound;
+  };
+
+  #call(invoke: Method, args: unknown[]): unknown {
+    const { process, steps } = currentInstance.getStore() ?? {};
     const step = steps?.callStep(true);
     if (step !== undefined) steps?.isInterruptedAt(step);
-    if (process.isRunning) return this.#start(invoke, step);
-    return new Promise<void>((resume) => process.run(resume)).then(() => this.#start(invoke, step));
+    if (process === undefined || process.isRunning) return this.#start(() => invoke(...args), step);
+    // The application runs on until its next `await`. Meanwhile it can change the arguments, or continue a chain of
+    // calls such as `multi().incr(key)`.
+    const copies = copyOf(args, COPY_DEPTH_MAX) as unknown[];
+    let result: Record<PropertyKey, Method> | undefined;
+    const start = (): unknown => this.#start(() => (result = invoke(...copies) as typeof result), step);
+    return new Proxy(new Promise<void>((resume) => process.run(resume)).then(start), {
+      get: (promise, name) => {
+        const own: unknown = Reflect.get(promise, name);
+        if (own !== undefined || typeof name === 'symbol') return typeof own === 'function' ? own.bind(promise) : own;
+        return (...chained: unknown[]) => this.#call((...later) => result?.[name]?.(...later), chained.map(unwrap));
+      },
+    });
   }
 
   #start(invoke: () => unknown, step: Step | undefined): unknown {
     const { process, steps } = currentInstance.getStore() ?? {};
-    const count = (this.#callCounts.get(process ?? this) ?? 0) + 1;
-    this.#callCounts.set(process ?? this, count);
+    const count = this.#synchronousCalls.get(process ?? this) ?? 0;
     // Outside of the instance, the dependency gets real timers.
     const returned = currentInstance.run(undefined, invoke);
+    this.#synchronousCalls.set(process ?? this, count + Number(!types.isPromise(returned)));
     if (!types.isPromise(returned)) return this.#wrap(returned);
     steps?.ioStarted();
     const work = currentInstance.run(undefined, async () => {
@@ -109,8 +140,8 @@ export class DependencyProxies {
     return new Promise((resolve) => {
       const settle = (): void => {
         if (steps === undefined || step === undefined) return resolve(work);
-        // Postponing a call postpones the later calls of the same tick too, and those may be synchronous.
-        const call = this.#callCounts.get(process ?? this) === count ? step : undefined;
+        // Postponing a call postpones the later calls of the same tick too, and a synchronous one must return its result.
+        const call = this.#synchronousCalls.get(process ?? this) === count ? step : undefined;
         steps.take({ kind: 'result', place: step.place, call }, () => resolve(work));
       };
       this.#calls.add(work, process, () => (process === undefined ? settle() : process.run(settle)));
@@ -120,6 +151,16 @@ export class DependencyProxies {
 
 function unwrap(value: unknown): unknown {
   return originals.get(value as object) ?? value;
+}
+
+/** Copies the arrays, Buffers and plain objects in `value`. A frozen array may be a template, which needs its `raw`. */
+function copyOf(value: unknown, depth: number): unknown {
+  if (Buffer.isBuffer(value)) return Buffer.from(value);
+  if (depth === 0 || typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;
+  if (Array.isArray(value)) return value.map((item) => copyOf(item, depth - 1));
+  if (hasMethods(value) || VALUE_TESTS.some((isValue) => isValue(value))) return value;
+  const fields = Object.entries(value).map(([name, field]) => [name, copyOf(field, depth - 1)] as const);
+  return { ...(value as object), ...Object.fromEntries(fields) };
 }
 
 /** Returns whether `value` is a function, a class instance other than a plain value, or an object with a function. */

@@ -30,7 +30,7 @@ interface Call {
   readonly owner: Owner;
   /** Set when the call has finished. */
   deliver?: () => void;
-  /** Set once the call counts as blocked: the real time for which it has been. */
+  /** Set once the call counts as blocked: the real time that it has got while no process was paused. */
   blockedMs?: number;
 }
 
@@ -92,7 +92,7 @@ export class RealCalls {
     this.#stride?.cancel();
     do {
       await this.#untilNone(isNew, this.#blockedAfterMs());
-      for (const call of this.#calls) call.blockedMs = (call.blockedMs ?? 0) + GRACE_MS;
+      for (const call of this.#calls) call.blockedMs = (call.blockedMs ?? 0) + (this.#isAnyPaused() ? 0 : GRACE_MS);
       await this.#untilNone(isPending, GRACE_MS);
     } while (this.#calls.some(isNew));
     const finished = this.#calls.flatMap(({ deliver }) => deliver ?? []);

@@ -5,15 +5,16 @@ import { fileURLToPath } from 'node:url';
 export interface Place {
   /** Equal for equal call stacks. */
   readonly id: string;
-  /** The files and lines, innermost first, such as `db.js:7 < shop.js:31`. */
+  /** The files and lines, innermost first, such as `db.js:7 < shop.js:31 < 12`. */
   readonly text: string;
 }
 
 type AnyFunction = (...args: never[]) => unknown;
 
 /** How many frames are searched, and how many frames of the application identify a place. */
-const DEPTH_MAX = 16;
-const FRAMES_MAX = 3;
+const DEPTH_MAX = 20;
+const FRAMES_MAX = 8;
+const SHOWN_FRAMES_MAX = 5;
 const CACHED_PLACES_MAX = 10_000;
 
 /** Formatting a stack trace applies source maps, which is slow, so it happens once per place. */
@@ -31,7 +32,7 @@ export function currentPlace(): Place {
   if (known !== undefined) return known;
   const lines = String(captureStack(currentPlace, DEPTH_MAX)).split('\n');
   const texts = chosen.map((site) => fileAndLine(lines[sites.indexOf(site) + 1] ?? ''));
-  const place = { id, text: [...new Set(texts)].join(' < ') || 'an unknown place' };
+  const place = { id, text: chainOf([...new Set(texts)].slice(0, SHOWN_FRAMES_MAX)) };
   if (places.size >= CACHED_PLACES_MAX) places.clear();
   places.set(id, place);
   return place;
@@ -57,6 +58,15 @@ function chooseFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSi
 
 function isOwnFile(file: string): boolean {
   return root !== undefined && file.startsWith(root) && /^(testing|client)[/\\]/.test(file.slice(root.length));
+}
+
+/** Joins the frames, and omits a file that repeats the previous one. */
+function chainOf(frames: readonly string[]): string {
+  const fileOf = (frame = ''): string => frame.replace(/:[^:]*$/, '');
+  const short = frames.map((frame, at) =>
+    fileOf(frame) === fileOf(frames[at - 1]) ? frame.slice(fileOf(frame).length + 1) : frame,
+  );
+  return short.join(' < ') || 'an unknown place';
 }
 
 function fileAndLine(frame: string): string {

@@ -7,8 +7,9 @@ import { currentPlace, type Place } from './place.js';
  * - `timer`: a timer is about to fire.
  * - `call`, `result`: tracked I/O is about to start, or to deliver its result.
  * - `check`: the process has checked a lock, and is now suspended for the first time since then.
+ * - `reply`: the reply to a write is on its way. The plan derives this step from an event, and it has no number.
  */
-export type StepKind = 'timer' | 'call' | 'result' | 'check';
+export type StepKind = 'timer' | 'call' | 'result' | 'check' | 'reply';
 
 export interface Step {
   readonly kind: StepKind;
