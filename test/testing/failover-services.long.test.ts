@@ -44,7 +44,9 @@ function testService(getService: () => Service): void {
   });
 }
 
-describe.each(services)('explore with $name', (service) => testService(() => service));
+describe.each(services)('explore with $name', (service) => {
+  testService(() => service);
+});
 
 describe.skipIf(!requireDatabase('postgres'))('explore with an outbox in PostgreSQL', () => {
   const port = useDatabase('postgres');

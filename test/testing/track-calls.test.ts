@@ -31,6 +31,7 @@ class Store {
   }
   /** Returns a query builder, which starts when it is awaited. */
   lazyAdd(item: unknown): PromiseLike<number> {
+    // oxlint-disable-next-line unicorn/no-thenable -- Query builders are thenables.
     return { then: (...args) => this.add(item).then(...args) };
   }
   batch() {

@@ -27,6 +27,8 @@ export function pointOf({ kind, place }: Step): string {
 }
 
 export class Coverage {
+  /** True once a client has sent a request. Until then, random faults have no events at which to start. */
+  hasEvents = false;
   readonly #pairs = new Map<string, Pair>();
   #run = 0;
 

@@ -40,7 +40,7 @@ export class Injector {
   lockHandovers = 0;
   /** True once a client has got a lock. */
   hasGrants = false;
-  /** True if a client sent a request, received a reply or got a lock at or after the first fault. */
+  /** True if a client had an event or took a step at or after the first fault. */
   isTested = false;
   eventCount = 0;
   /** The longest TTL that a fault should outlast. */
@@ -119,6 +119,7 @@ export class Injector {
     const { isFaulty, scheduler } = this.cluster;
     const count = this.#count(`step ${client}`);
     if (!isFaulty || scheduler.isEnded || scheduler.isTracking) return;
+    this.isTested ||= this.hits.length > 0;
     this.#plan.atStep?.({ ...step, client, count, point: pointOf(step) });
   }
 

@@ -73,7 +73,7 @@ class StepPlanner {
     this.#options = options;
     this.#random = streamOf(seed, 'step faults');
     const isGuided = coverage.untried.length > 0 ? seed % 4 !== 1 : seed % 2 === 0;
-    this.#mode = coverage.isEmpty ? 'first' : isGuided ? 'guided' : 'random';
+    this.#mode = coverage.isEmpty ? 'first' : isGuided || !coverage.hasEvents ? 'guided' : 'random';
     coverage.startRun();
     this.#lowestCost = coverage.lowestCost();
   }
@@ -94,6 +94,7 @@ class StepPlanner {
 
   /** Guided seeds have few random faults, so they also cover the replies to each sort of write. */
   atEvent(at: FaultTrigger, { client, event, subject, isWritten }: ClientEvent): readonly Fault[] | undefined {
+    this.#options.coverage.hasEvents = true;
     const isCovered = this.#options.eventScope !== 'none' && this.#injector.cluster.instances.has(client);
     if (!isCovered || event !== 'reply' || isWritten !== true) return undefined;
     const step = { kind: event, place: { id: subject, text: subject } };
