@@ -78,8 +78,8 @@ export interface ClientDeps extends OptionPolicy {
   /** Like `memberTime`, but it follows the members' wall clocks at once when they are set back. */
   readonly memberWallTime: () => number | undefined;
   readonly random: Random;
-  /** The source of the lease IDs that the client chooses. */
-  readonly leaseIdRandom: Random;
+  /** The source of the IDs of leases and lock requests. */
+  readonly idRandom: Random;
   readonly timeoutMs: number;
   /** Connection settings for the streams of `election.observe`. */
   readonly observe: ObserveOptions;
@@ -143,12 +143,12 @@ export class Client implements AsyncDisposable {
   constructor(deps: ClientDeps) {
     this.#deps = deps;
     this.admin = deps.admin;
-    const expiring = new ExpiringWrites({ ...deps, random: deps.leaseIdRandom });
+    const expiring = new ExpiringWrites({ ...deps, random: deps.idRandom });
     const kvDeps = { ...deps, expiring, releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;
     this.kv = new Kv(kvDeps);
     this.lease = new Leases(deps);
-    this.#pool = new LeasePool(this.lease, deps, deps.timeoutMs, deps.leaseIdRandom);
+    this.#pool = new LeasePool(this.lease, deps, deps.timeoutMs, deps.idRandom);
     this.#grants = {
       ...deps,
       pool: this.#pool,

@@ -220,7 +220,7 @@ export interface SharedDeps
   /** Undefined if the transport can reach only one cluster. */
   readonly guard: ClusterGuard | undefined;
   readonly tokenMonitor: TokenMonitor;
-  readonly leaseIdRandom: Random;
+  readonly idRandom: Random;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
@@ -294,10 +294,10 @@ function createRouting({ addresses, transport, auth, clock, random, logger }: Ro
 }
 
 /**
- * A lock or key is sent before the cluster has confirmed that its lease ID is new, so two clients must never draw the
+ * The client chooses the IDs of leases and lock requests, and uses them at once, so two clients must never draw the
  * same ID. Tests pass a constant `random`. It therefore applies only in a simulation, which replaces the network too.
  */
-function leaseIdRandomOf({ random, clock, transport }: ConnectOptions): Random {
+function idRandomOf({ random, clock, transport }: ConnectOptions): Random {
   const isSimulated = clock !== undefined && transport !== undefined && !(transport instanceof MemoryTransport);
   return (isSimulated ? random : undefined) ?? { below: (bound) => randomInt(bound) };
 }
@@ -347,7 +347,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     timeoutMs,
     clock,
     random,
-    leaseIdRandom: leaseIdRandomOf(options),
+    idRandom: idRandomOf(options),
     ...policy,
     ...{ instance, identity },
     stats,

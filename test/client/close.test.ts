@@ -88,7 +88,13 @@ const lease: Rows<Leases> & Rows<Pick<Lease, 'revoke'>> = {
   },
   revokeAll: nothing,
 };
-const ofLease: Rows<Lease> = { revoke: lease.revoke, assertAlive: nothing, end: nothing, giveUp: nothing };
+const ofLease: Rows<Lease> = {
+  revoke: lease.revoke,
+  assertAlive: nothing,
+  end: nothing,
+  giveUp: nothing,
+  discard: nothing,
+};
 
 const txn: Rows<Txn> = {
   require: nothing,

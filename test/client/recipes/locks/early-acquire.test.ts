@@ -84,7 +84,12 @@ describe('an acquire request that is sent with its lease request', () => {
     onTestFinished(() => other.close().then(() => server.stop()));
     const lock = await holder.mutex('m').acquire();
     await other.kv.put('k', 'v', { ttl });
-    expect(await other.mutex('m').tryAcquire().catch(() => null)).toBeNull();
+    expect(
+      await other
+        .mutex('m')
+        .tryAcquire()
+        .catch(() => null),
+    ).toBeNull();
     expect(await lock.release()).toBe(true);
     await holder.close();
     expect(await other.kv.get('k')).not.toBeNull();
