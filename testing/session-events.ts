@@ -1,4 +1,5 @@
 /** Reads the frames of one session stream, and reports the events at which `explore` can place a fault. */
+import type { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { ClientFrame, type Reply, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { FaultEvent } from './api.js';
 
@@ -13,6 +14,11 @@ export interface ClientEvent {
   readonly isLockStep: boolean;
   /** True for the reply to a put, a delete, or a transaction whose conditions held. */
   readonly isWritten?: boolean;
+  /**
+   * True if `once` has a request less here than in 0.3.0: the read after a grant, or the release after a transaction. Its
+   * number stays unused, so that the later faults of a recorded replay hit the same events.
+   */
+  readonly savesRequest?: boolean;
   /** The longest TTL of the leases that a request creates. */
   readonly leaseTtlMs?: number;
 }
@@ -25,6 +31,9 @@ interface AwaitedLock {
 }
 
 type RequestCase = NonNullable<Request['request']>['$case'];
+
+/** Matches the lock of `once`, in any namespace that does not contain the name of another kind of lock. */
+const ONCE_LOCK = /^(?:(?!(?:mutex|rwLock|semaphore|election)\/).)*once\//s;
 
 /** The requests that an application causes. The others are the SDK's keepalives, cancellations and lock waits. */
 const REQUEST_NAMES: Readonly<Partial<Record<RequestCase, string>>> = {
@@ -45,6 +54,8 @@ export class SessionEvents {
   readonly #awaitedLocks = new Map<bigint, AwaitedLock>();
   /** The name of the lock of each subscription to a grant, by the ID of the acquire request. */
   readonly #subscribedLocks = new Map<string, string>();
+  /** The numbers of the pending transactions that release the lock of `once`. */
+  readonly #onceStores = new Set<bigint>();
   /** The locks that a frame in flight grants. */
   readonly #grants = new WeakMap<Uint8Array, readonly string[]>();
 
@@ -59,13 +70,14 @@ export class SessionEvents {
     let leaseTtlMs = 0;
     for (const { number, request } of frame.value.requests) {
       if (request?.$case === 'leaseGrant') leaseTtlMs = Math.max(leaseTtlMs, Number(request.value.TTL) * 1_000);
+      if (request?.$case === 'txn' && releasesOnce(request.value)) this.#onceStores.add(number);
       const lock = awaitedLock(request);
       if (lock !== undefined) this.#awaitedLocks.set(number, lock);
     }
     this.#report(
       'request',
       frame.value.requests.map(({ request }) => request?.$case),
-      { leaseTtlMs },
+      { leaseTtlMs, savesRequest: frame.value.requests.some(({ number }) => this.#onceStores.has(number)) },
     );
   }
 
@@ -77,17 +89,18 @@ export class SessionEvents {
       bytes,
       frame.value.replies.flatMap((reply) => this.#grantedLock(reply) ?? []),
     );
+    const stores = frame.value.replies.filter(({ number }) => this.#onceStores.delete(number));
     this.#report(
       'reply',
       frame.value.replies.map(({ reply }) => (reply?.$case === 'range' ? 'read' : reply?.$case)),
-      { isWritten: frame.value.replies.some(isWritten) },
+      { isWritten: frame.value.replies.some(isWritten), savesRequest: stores.length > 0 },
     );
   }
 
   /** The client has received `bytes`. */
   received(bytes: Uint8Array): void {
     for (const lock of this.#grants.get(bytes) ?? [])
-      this.#listener({ event: 'grant', subject: lock, isLockStep: false });
+      this.#listener({ event: 'grant', subject: lock, isLockStep: false, savesRequest: ONCE_LOCK.test(lock) });
   }
 
   /** Returns the name of the lock that a reply or notice grants, if any. */
@@ -113,6 +126,14 @@ export class SessionEvents {
     if (cases.includes('leaseGrant') && cases.lastIndexOf('grantAcquire') > cases.indexOf('leaseGrant'))
       this.#report(event, ['grantAcquire'], {});
   }
+}
+
+function releasesOnce({ success }: TxnRequest): boolean {
+  return success.some(({ request }) =>
+    request?.$case === 'requestTxn'
+      ? releasesOnce(request.value)
+      : request?.$case === 'requestRelease' && ONCE_LOCK.test(Buffer.from(request.value.name).toString()),
+  );
 }
 
 function isWritten({ reply }: Reply): boolean {

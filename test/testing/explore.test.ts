@@ -142,6 +142,22 @@ describe('a fault at an event', () => {
     expect(report).toMatchObject({ lockHandovers: 2, locksLost: 1, faults: { pauseClient: 1, killClient: 0 } });
   });
 
+  it.each([
+    ['request', 5, 'a is about to send a transaction'],
+    ['request', 7, 'a is about to send a put'],
+    ['reply', 5, 'the cluster has executed a transaction of a'],
+    ['reply', 7, 'the cluster has executed a put of a'],
+  ] as const)(
+    'hits the same event as in release 0.3.0, which sent more requests: %s %i',
+    async (event, count, line) => {
+      const { lines } = await replayed([fault('killClient', event, count)], (cluster) => {
+        cluster.spawn('a', (client) => client.once('k', () => 1).then(() => client.kv.put('x', '')));
+        return cluster.advance(1_000);
+      });
+      expect(lines).toContain(line);
+    },
+  );
+
   it('comes before the reply to a read', async () => {
     const { lines } = await replayed([fault('killClient', 'reply', 1)], (cluster) => {
       cluster.spawn('a', (client) => client.kv.get('x'));
@@ -247,7 +263,7 @@ describe('the warnings of explore', () => {
   });
 
   it('report that no lock was ever lost', async () => {
-    const { warnings } = await explore({ seeds: 40, members: 1, faults: ['pauseClient'] }, async (cluster) => {
+    const { warnings } = await explore({ seeds: 80, members: 1, faults: ['pauseClient'] }, async (cluster) => {
       cluster.spawn('a', (client) => client.mutex('m').acquire());
       await cluster.advance(100);
     });

@@ -137,6 +137,8 @@ export class Injector {
     if (!cluster.isFaulty) return;
     if (leaseTtlMs <= LEASE_TTL_MS.max) this.leaseTtlMs = Math.max(this.leaseTtlMs, leaseTtlMs);
     const count = this.#count(`${event} ${client}`);
+    if (details.savesRequest === true)
+      for (const unused of event === 'grant' ? ['request', 'reply'] : [event]) this.#count(`${unused} ${client}`);
     // No time passes during tracked I/O, so a fault would never end.
     const faults = cluster.scheduler.isTracking ? [] : this.#plan.atEvent({ client, event, count }, details);
     this.isTested ||= faults.length > 0 || this.hits.length > 0;

@@ -15,6 +15,8 @@ const MOVED_MAX = 6;
 const EARLY_EVENTS = 6;
 /** At how many of the first visits of its point a fault at a step is tried alone. */
 const EARLY_VISITS = 3;
+/** A takeover can take longer without the other faults, so a pause is also tried with this much more time. */
+const LONGER_MS = 20_000;
 const CLIENT_KINDS: ReadonlySet<FaultKind> = new Set(['pauseClient', 'isolateClient', 'dropReply', 'killClient']);
 
 /** Returns the failed run with the fewest faults that it finds, or undefined if the failure does not repeat. */
@@ -53,7 +55,10 @@ function* reductions({ faults, points }: Run): Generator<readonly ReplayedFault[
   for (const fault of latest) yield [fault];
   // Without the other faults, the steps have other numbers, but the same points.
   for (let step = 1; step <= EARLY_VISITS; step += 1)
-    for (const [fault, point] of points) yield [{ ...fault, point, step }];
+    for (const [fault, point] of points) {
+      yield [{ ...fault, point, step }];
+      if (fault.kind === 'pauseClient') yield [{ ...fault, point, step, duration: fault.duration + LONGER_MS }];
+    }
   yield* withoutGroups(faults, faults.length >> 1);
   yield* withoutGroups(faults, faults.length >> 2);
   // The other faults may only have delayed the application until the decisive fault came. That one then works earlier.
