@@ -36,8 +36,6 @@ function printProgress({ seconds, counts, historyMultiple }: Sample): void {
 const result = await soak({
   heapMib: 128,
   items: 48,
-  // An application that saturates the CPUs rightly fires QuorateProcessBusy.
-  orderMs: 100,
   restarts: 18,
   progress: ({ seconds }) => seconds / 60 / minutes,
   onSample: printProgress,

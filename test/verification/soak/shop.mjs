@@ -9,7 +9,6 @@ import { append, connect, del, put } from 'quorate';
 import { z } from 'zod';
 
 const ITEMS = Number(process.env.SHOP_ITEMS);
-const ORDER_MS = Number(process.env.SHOP_ORDER_MS);
 const CHECKOUTS = 16;
 const TTL_MS = 3_000;
 const ORDERS_PER_VISIT = 50;
@@ -45,10 +44,6 @@ function fail(name, error) {
   const kind = `${name}: ${error.code ?? error.name}`;
   failures[kind] = (failures[kind] ?? 0) + 1;
   if (failures[kind] === 1) console.error(kind, error);
-}
-
-function pacedCheckout() {
-  return Promise.all([checkout(), delay(ORDER_MS * CHECKOUTS * (0.5 + Math.random()))]);
 }
 
 async function checkout() {
@@ -161,7 +156,7 @@ const standby = await connect(undefined, options);
 await Promise.all([
   standBy(client),
   standBy(standby),
-  ...Array.from({ length: CHECKOUTS }, () => repeat('checkout', pacedCheckout)),
+  ...Array.from({ length: CHECKOUTS }, () => repeat('checkout', checkout)),
   repeat('backlog', checkBacklog),
   repeat('queue', () => shipments.process(ship, { concurrency: 2 * CHECKOUTS, signal })),
   repeat('outbox', () => client.feed('relay', { prefix: 'outbox/' }).consume(relay, { signal })),

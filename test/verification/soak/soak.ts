@@ -19,8 +19,6 @@ export interface SoakOptions {
   readonly heapMib: number;
   /** The expiring keys of each order. More of them fill the heap with history sooner. */
   readonly items: number;
-  /** The mean time between the orders of one worker. Default: 0, as fast as possible. */
-  readonly orderMs?: number;
   /** How often a member and a worker are restarted, at even steps of the progress. */
   readonly restarts: number;
   /** Returns how far the run is. It ends at 1. */
@@ -69,12 +67,7 @@ async function runShop(cluster: Cluster, script: string, options: SoakOptions): 
   const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
   await enableAuthentication(endpoints);
   const root = await connect(endpoints, { auth: { user: 'root', password: PASSWORD }, timeout: 60_000 });
-  const env = {
-    QUORATE_ENDPOINTS: endpoints.join(),
-    QUORATE_USER: `shop:${PASSWORD}`,
-    SHOP_ITEMS: `${options.items}`,
-    SHOP_ORDER_MS: `${options.orderMs ?? 0}`,
-  };
+  const env = { QUORATE_ENDPOINTS: endpoints.join(), QUORATE_USER: `shop:${PASSWORD}`, SHOP_ITEMS: `${options.items}` };
   const workers = [new Worker(script, env), new Worker(script, env)];
   try {
     await Promise.all(workers.map((worker) => worker.start()));
