@@ -5,6 +5,7 @@
  * 1 for findings and 2 for an invalid command line.
  */
 import { execFileSync } from 'node:child_process';
+import { cpus } from 'node:os';
 import { parseArgs } from 'node:util';
 import { aligned } from '../bench/report.js';
 import { type Sample, soak } from './soak.js';
@@ -13,6 +14,9 @@ import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
 const HISTORY_MULTIPLE_MIN = 10;
 /** The test kills a worker that holds locks, and this alert exists to report that. */
 const PROVOKED_ALERT = 'QuorateGrantsLost';
+/** This alert asks for more CPU, which is correct if the members and the application saturate the machine. */
+const CPU_ALERT = 'QuorateProcessBusy';
+const SATURATED_CPU_SHARE = 0.85;
 const GROWTH_MAX = 0.25;
 const PROGRESS_SECONDS = 60;
 
@@ -33,6 +37,8 @@ function printProgress({ seconds, counts, historyMultiple }: Sample): void {
   console.error(`${seconds.toFixed(0)} s: ${counts['orders']} orders, ${historyMultiple.toFixed(1)} heaps of history`);
 }
 
+const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length;
+const start = { idleMs: idleMs(), ms: performance.now() };
 const result = await soak({
   heapMib: 128,
   items: 48,
@@ -40,11 +46,13 @@ const result = await soak({
   progress: ({ seconds }) => seconds / 60 / minutes,
   onSample: printProgress,
 });
+const cpuShare = 1 - (idleMs() - start.idleMs) / (performance.now() - start.ms);
+const expectedAlerts = cpuShare >= SATURATED_CPU_SHARE ? [PROVOKED_ALERT, CPU_ALERT] : [PROVOKED_ALERT];
 const { counts = {}, historyMultiple = 0 } = result.samples.at(-1) ?? {};
 const alerts = await result.metrics.firedAlerts();
 const findings = [
   ...failuresOf(result),
-  ...alerts.filter((name) => name !== PROVOKED_ALERT).map((name) => `${name} fired`),
+  ...alerts.filter((name) => !expectedAlerts.includes(name)).map((name) => `${name} fired`),
 ];
 const rows = figuresOf(result).map(({ name, thirds }) => {
   const ratio = (thirds[2] ?? NaN) / (thirds[1] ?? NaN);
@@ -61,7 +69,7 @@ console.log(
     .map(([name, count]) => `${count} ${name}`)
     .join(', '),
 );
-console.log(`alerts: ${alerts.join(', ') || 'none'}`);
+console.log(`alerts: ${alerts.join(', ') || 'none'}; the machine was ${(cpuShare * 100).toFixed(0)}% busy`);
 for (const finding of findings) console.log(`  FAILED ${finding}`);
 console.log(
   `${historyMultiple.toFixed(1)} heaps of history, ${result.restarts.length} restarts, ${findings.length} findings`,
