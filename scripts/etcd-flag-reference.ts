@@ -2,7 +2,6 @@
 import { type OptionName, optionNames } from '../server/config/config-options.js';
 import { discoveryOptions, listFlags, renamedOptions } from '../server/config/etcd-options.js';
 import { consequentialOptions, harmlessOptions, type IgnoredOptions } from '../server/config/ignored-options.js';
-import { markdownTable } from './markdown-table.js';
 
 const INTRODUCTION = `# etcd flags
 
@@ -11,11 +10,6 @@ const INTRODUCTION = `# etcd flags
 This page shows what \`quorate\` does with each server flag of etcd 3.4 to 3.7. The same applies to the flag's
 [\`ETCD_*\` variable](../operations/configuration.md#etcd-environment-variables), to its key in the config file, and to its
 former name with the prefix \`experimental-\`. An unknown flag or key is an error.
-
-- **Honored**: the flag works. [Server flags](server-flags.md) has its default, which can differ from etcd's.
-- **Harmless**: the flag has no effect, and the member logs a warning. Safety, security and reachability do not depend on it.
-- **Not applied**: the flag has no effect, which can matter. The member starts, and its warning states the consequence.
-- **Refused**: the member does not start, unless the value is empty or \`off\`.
 `;
 
 const QUORATE_ONLY: readonly OptionName[] = [
@@ -24,6 +18,8 @@ const QUORATE_ONLY: readonly OptionName[] = [
   'bootstrap-start',
   'check-invariants',
   'client-cert-allowed-cn',
+  'confirm-cluster',
+  'console',
   'enable-reflection',
   'founding-size',
   'founding-start',
@@ -54,19 +50,43 @@ const DIFFERENCES: Readonly<Record<string, string>> = {
 export function etcdFlagReference(): string {
   const honored = [...optionNames.filter((name) => !QUORATE_ONLY.includes(name)), 'config-file', 'version'];
   const renamed = Object.entries(renamedOptions).filter(([name]) => !/\.|^experimental-/.test(name));
-  const ignored = (groups: readonly IgnoredOptions[], verdict: string) =>
-    groups.flatMap((group) => listFlags(group).map(([name]) => row(name, verdict, group.behavior)));
-  const rows = [
-    ...honored.map((name) => row(name, 'Honored', DIFFERENCES[name])),
-    ...renamed.map(([name, option]) => row(name, 'Honored', `Same as --${option.name}`)),
-    ...ignored(harmlessOptions, 'Harmless'),
-    ...ignored(consequentialOptions, 'Not applied'),
-    ...discoveryOptions.map((name) => row(name, 'Refused', 'Use --initial-cluster or --discovery-srv')),
-  ].sort(([a], [b]) => (a < b ? -1 : 1));
-  return `${INTRODUCTION}\n${markdownTable(['Flag', 'Class', 'Notes'], rows)}`;
+  const ignored = (groups: readonly IgnoredOptions[]): readonly Flag[] =>
+    groups.flatMap((group) => listFlags(group).map(([name]): Flag => [name, group.behavior]));
+  return `${INTRODUCTION}
+## Honored
+
+These flags work. [Server flags](server-flags.md) has their defaults, which can differ from etcd's.
+
+${table([
+  ...honored.map((name): Flag => [name, DIFFERENCES[name] ?? 'Supported']),
+  ...renamed.map(([name, option]): Flag => [name, `Same as --${option.name}`]),
+])}
+## Refused
+
+The member does not start, unless the value is empty or \`off\`.
+
+${table(discoveryOptions.map((name) => [name, 'Use --initial-cluster or --discovery-srv']))}
+## Not applied
+
+These flags have no effect, which can matter. The member starts, and its warning states the consequence.
+
+${table(ignored(consequentialOptions))}
+## Harmless
+
+These flags have no effect, and the member logs a warning. Safety, security and reachability do not depend on them.
+
+${table(ignored(harmlessOptions))}`;
 }
 
-function row(name: string, verdict: string, note?: string): readonly [string, string, string] {
-  const text = note === undefined ? '' : `${note.replace(/--[a-z-]+|\S*[_/][^\s.]*/g, '`$&`')}.`;
-  return [`\`--${name}\``, verdict, text];
+type Flag = readonly [name: string, note: string];
+
+/** Flags with the same note share a row. The cells are not padded, because one row can be very long. */
+function table(flags: readonly Flag[]): string {
+  const names = new Map<string, readonly string[]>();
+  for (const [name, note] of flags.toSorted(([a], [b]) => (a < b ? -1 : 1)))
+    names.set(note, [...(names.get(note) ?? []), `\`--${name}\``]);
+  const rows = [...names].map(
+    ([note, group]) => `| ${group.join(', ')} | ${note.replace(/--[a-z-]+|\S*[_/][^\s.]*/g, '`$&`')}. |\n`,
+  );
+  return `| Flags | Notes |\n| --- | --- |\n${rows.join('')}`;
 }

@@ -23,6 +23,7 @@ it('docs/reference/server-flags.md is up to date (npm run docs:reference)', () =
 it('docs/reference/etcd-flags.md is up to date (npm run docs:reference), and lists each flag once', () => {
   const page = readFileSync(new URL('../../../docs/reference/etcd-flags.md', import.meta.url), 'utf8');
   expect(page).toBe(etcdFlagReference());
-  const listed = page.match(/(?<=^\| `--)[a-z0-9-]+/gm) ?? [];
+  const listed = page.match(/(?<=^\|[^|\n]*`--)[a-z0-9-]+/gm) ?? [];
+  expect(listed).toEqual(expect.arrayContaining(['name', 'cert-file', 'bcrypt-cost', 'discovery']));
   expect(listed).toEqual([...new Set(listed)]);
 });
