@@ -1,24 +1,27 @@
 /**
- * Runs the shell commands of the documentation in a copy of the checkout. A comment before each `sh` block says how:
+ * Runs the shell commands of the documentation. The pages under docs/ run in a project that has only the packed package,
+ * with its commands on the PATH. Other pages run in a copy of the checkout. A comment before each `sh` block specifies how:
  *
  *   docs: serves     Starts in the background and must elect a leader. Runs until the next such block.
+ *   docs: joins      Like `serves`, but the running members stay.
+ *   docs: polls      Like `runs`, but is repeated until it succeeds, because members may still be starting.
  *   docs: runs       Every line must succeed, in one shell. A block that uses etcdctl runs once for each etcdctl release.
  *   docs: kubernetes Runs in `npm run test:kubernetes`, under the name that follows.
  *   docs: mentions   Is not run, for example because it needs Docker or would start this test again.
  *
- * A page without a `serves` block runs against the local cluster of docs/operations/bootstrap.md.
+ * Before its first `serves` block, a page runs against the local cluster of docs/operations/bootstrap.md.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
-import { linkPackages } from '../harness/package.js';
+import { linkPackages, pack, unpackPackage } from '../harness/package.js';
 
 /** A background member of a failed block would hide the block's output, and dial the members of later pages. */
 const stopJobsOnExit = "trap 'jobs -pr | xargs -r kill || true' EXIT\n";
@@ -26,6 +29,7 @@ const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const localClusterPage = 'docs/operations/bootstrap.md';
 const blockTimeoutMs = 180_000;
+const executedKinds = ['serves', 'joins', 'polls', 'runs'];
 
 /** Skips `npm ci`. CI has run it in a fresh checkout just before the tests, and the copy uses that installation. */
 const shellPrelude = 'npm() { [ "$*" = ci ] || command npm "$@"; }\n';
@@ -78,9 +82,18 @@ async function copyCheckout(target: string): Promise<void> {
   await run('git', ['add', '--all'], { cwd: target });
 }
 
+/** Unpacks the package into `project`, and links its commands as npm does. */
+async function installCommands(project: string): Promise<void> {
+  await mkdir(join(project, 'node_modules/.bin'), { recursive: true });
+  await unpackPackage(await pack(project), project);
+  const { bin } = JSON.parse(await readFile(join(project, 'node_modules/quorate/package.json'), 'utf8'));
+  for (const [name, file] of Object.entries<string>(bin))
+    await symlink(join('../quorate', file), join(project, 'node_modules/.bin', name));
+}
+
 /** Stops a `serves` block and all its child processes, which share its process group. */
-async function stop(server: ChildProcess | undefined): Promise<void> {
-  if (server?.pid === undefined || server.exitCode !== null || server.signalCode !== null) return;
+async function stop(server: ChildProcess): Promise<void> {
+  if (server.pid === undefined || server.exitCode !== null || server.signalCode !== null) return;
   const closed = once(server, 'close');
   process.kill(-server.pid, 'SIGINT');
   await closed;
@@ -114,7 +127,7 @@ function etcdctlPaths(): readonly string[] {
 it('every shell code block in the documentation has a marker that specifies whether and how the tests run it', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
     blocks
-      .filter(({ kind }) => !['serves', 'runs', 'kubernetes', 'mentions'].includes(kind))
+      .filter(({ kind }) => ![...executedKinds, 'kubernetes', 'mentions'].includes(kind))
       .map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);
@@ -129,46 +142,71 @@ it('no command in the documentation uses a port in the ephemeral range of Linux'
 });
 
 describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', () => {
-  let cwd = '';
-  let server: ChildProcess | undefined;
+  let checkout = '';
+  let project = '';
+  const servers: ChildProcess[] = [];
+  let serving: Block | undefined;
+  const localCluster = pages[0]?.blocks.find(({ kind }) => kind === 'serves');
+  const stopServers = (): Promise<unknown> => Promise.all(servers.splice(0).map(stop));
+
+  function shellOptions(cwd: string, path = process.env['PATH']): { cwd: string; env: NodeJS.ProcessEnv } {
+    return { cwd, env: { ...process.env, PATH: `${join(cwd, 'node_modules/.bin')}${delimiter}${path}` } };
+  }
+
+  async function serve(block: Block, cwd: string): Promise<void> {
+    if (block === serving) return;
+    if (block.kind === 'serves') {
+      await stopServers();
+      serving = block;
+    }
+    const server = spawn('bash', ['-ec', shellPrelude + block.script], {
+      ...shellOptions(cwd),
+      detached: true,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    servers.push(server);
+    await untilLeader(server);
+  }
+
+  async function runScript(script: string, cwd: string): Promise<void> {
+    for (const path of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
+      // `timeout` also ends the block's background processes, so a block that hangs fails with its output.
+      const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', stopJobsOnExit + shellPrelude + script];
+      const { stderr, stdout } = await run('timeout', args, shellOptions(cwd, path));
+      expect(`${stdout}${stderr}`).not.toBe('');
+    }
+  }
 
   beforeAll(async () => {
-    cwd = await mkdtemp(join(tmpdir(), 'quorate-docs-'));
-    await copyCheckout(cwd);
+    checkout = await mkdtemp(join(tmpdir(), 'quorate-docs-'));
+    project = await mkdtemp(join(tmpdir(), 'quorate-manual-'));
+    await Promise.all([copyCheckout(checkout), installCommands(project)]);
   });
 
   afterAll(async () => {
-    await stop(server);
-    await rm(cwd, { recursive: true, force: true });
+    await stopServers();
+    for (const folder of [checkout, project]) await rm(folder, { recursive: true, force: true });
   });
 
-  it.each(pages.filter((page) => has(page, 'serves') || has(page, 'runs')))(
+  it.each(pages.filter((page) => executedKinds.some((kind) => has(page, kind))))(
     'run successfully for the page $path',
-    async ({ blocks }) => {
-      for (const { kind, script } of blocks) {
-        if (kind === 'serves') {
-          await stop(server);
-          server = spawn('bash', ['-c', shellPrelude + script], {
-            cwd,
-            detached: true,
-            stdio: ['ignore', 'pipe', 'pipe'],
-          });
-          await untilLeader(server);
-        } else if (kind === 'runs') {
-          for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
-            const env = { ...process.env, PATH };
-            // `timeout` also ends the block's background processes, so a block that hangs fails with its output.
-            const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', stopJobsOnExit + shellPrelude + script];
-            const { stderr, stdout } = await run('timeout', args, { cwd, env });
-            expect(`${stdout}${stderr}`).not.toBe('');
-          }
-        }
+    async ({ path, blocks }) => {
+      const cwd = path.startsWith('docs/') ? project : checkout;
+      const executed = blocks.filter(({ kind }) => executedKinds.includes(kind));
+      if (localCluster !== undefined && executed[0]?.kind !== 'serves') await serve(localCluster, project);
+      for (const block of executed) {
+        const attempt = (): Promise<void> => runScript(block.script, cwd);
+        if (block.kind === 'runs') await attempt();
+        else if (block.kind === 'polls') await vi.waitFor(attempt, { timeout: blockTimeoutMs, interval: 500 });
+        else await serve(block, cwd);
       }
     },
   );
 
-  it('leave no modified or untracked file', async () => {
-    const { stdout } = await run('git', ['ls-files', '--modified', '--others', '--exclude-standard'], { cwd });
+  it('leave no modified or untracked file in the checkout', async () => {
+    const { stdout } = await run('git', ['ls-files', '--modified', '--others', '--exclude-standard'], {
+      cwd: checkout,
+    });
     expect(stdout).toBe('');
   });
 });

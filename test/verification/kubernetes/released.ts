@@ -27,6 +27,8 @@ async function install(installation: Installation): Promise<void> {
 
 async function upgrade(installation: Installation): Promise<void> {
   await installation.guide('upgrade');
+  // The upgrade steps for 0.1.0 require this wait for DNS caches.
+  await installation.shell('sleep 30');
   await installation.expectMembers(3);
   await installation.shell('kubectl exec quorate-0 -- quoratectl doctor');
   assert.equal(await engineOf(installation, 'quorate-2'), 'classic-level');
