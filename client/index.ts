@@ -77,7 +77,7 @@ export { callError } from './calls/call-faults.js';
 export type { CallOptions, ClientState } from './calls/caller.js';
 export type { HistoryChange } from './calls/history.js';
 export type { CronJob, CronRun } from './recipes/cron/run.js';
-export type { RunState } from './recipes/cron/records.js';
+export type { RunState } from '#common/recipes/schedule-records.js';
 export type { Schedule } from './recipes/cron/schedule.js';
 export type { PastRun, ScheduleInfo, Schedules } from './recipes/cron/schedules.js';
 export type { CronOptions } from './recipes/cron/spec.js';
@@ -151,7 +151,7 @@ export { type GrpcModule, registerResolver } from './recipes/registry/grpc-resol
 export type { Partition, Partitions, PartitionsOptions } from './recipes/partitions/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './recipes/queue/queue.js';
 export type { Job } from './recipes/queue/queue-attempt.js';
-export type { InstanceState } from './recipes/registry/records.js';
+export type { InstanceState } from '#common/recipes/registry.js';
 export type { RegisterOptions, Registration } from './recipes/registry/registration.js';
 export type { Instance, InstanceList, Registry } from './recipes/registry/registry.js';
 export type { WorkerOptions } from './recipes/runtime/worker.js';

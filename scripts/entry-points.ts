@@ -26,8 +26,8 @@ export const entryPoints: readonly EntryPoint[] = [
   { subpath: './testing', module: 'testing/index' },
 ];
 
-/** Only `@quorate/client` exports these, for `@quorate/ctl`. */
-export const internalEntryPoints: readonly EntryPoint[] = [
+/** Only `@quorate/client` exports these, for earlier releases of `@quorate/ctl`. */
+const internalEntryPoints: readonly EntryPoint[] = [
   { subpath: './internal/saved-text', module: 'client/lib/saved-text' },
   { subpath: './internal/records', module: 'client/recipes/records' },
 ];

@@ -17,7 +17,7 @@ import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
 import { assembleClientPackage } from './client-package.js';
 import { buildConsole } from './console.js';
-import { entryPoints, internalEntryPoints } from './entry-points.js';
+import { entryPoints } from './entry-points.js';
 import { removeStaleOutputs } from './stale-outputs.js';
 import { makeStructural } from './structural-types.js';
 
@@ -90,8 +90,6 @@ async function addFile(source: string, place: string, target: string, isCommonJs
     .replaceAll("'#common/", `'${up}/common/`)
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
-  for (const { subpath, module } of internalEntryPoints)
-    code = code.replaceAll(`'${posix.join('@quorate/client', subpath)}'`, `'${up}/${module}.js'`);
   if (source.startsWith(join(root, 'client', sep)) && place.endsWith('.d.ts')) code = makeStructural(code);
   if (isCommonJs && place.endsWith('.js')) {
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);

@@ -1,22 +1,20 @@
-/** The stored formats of the recipes, for quoratectl and the console. This entry point is not a public API. */
-export { SCHEDULE_LAYOUT } from './cron/records.js';
-export { cursorKey, decodeCursor, FEED_LAYOUT } from './feed/records.js';
+/** The released entry point `@quorate/client/internal/records`, which quoratectl 0.3.0 imports. It is not a public API. */
+export { cursorKey, decodeCursor } from '#common/recipes/feed.js';
+export { isName } from '#common/recipes/fields.js';
 export {
-  decodeWorker,
-  ownerKey,
-  parseOwnerKey,
+  FEED_LAYOUT,
+  type KeyLayout,
   PARTITIONS_LAYOUT,
-  partitionsPrefix,
-  WORKERS,
-} from './partitions/records.js';
-export { decodeConsumer, QUEUE_LAYOUT, queueKeys, tryDecodeJob } from './queue/records.js';
+  QUEUE_LAYOUT,
+  REGISTRY_LAYOUT,
+  SCHEDULE_LAYOUT,
+} from '#common/recipes/layouts.js';
+export { decodeWorker, ownerKey, parseOwnerKey, partitionsPrefix, WORKERS } from '#common/recipes/partitions.js';
+export { decodeConsumer, queueKeys, tryDecodeJob } from '#common/recipes/queue.js';
 export {
   instanceKey,
   type InstanceRecord,
-  REGISTRY_LAYOUT,
   servicePrefix,
   toInstanceRecord,
   withDrainRequest,
-} from './registry/records.js';
-export { isName } from './runtime/records.js';
-export type { KeyLayout } from '#common/recipe-layouts.js';
+} from '#common/recipes/registry.js';

@@ -1,6 +1,7 @@
 /** Reads and resets change feeds. A feed has the key `feed/NAME/cursor`, and its active consumer holds the lock `feed/NAME`. */
 import { isQuorateError } from '@quorate/client';
-import { cursorKey, decodeCursor, FEED_LAYOUT } from '@quorate/client/internal/records';
+import { cursorKey, decodeCursor, feedLock } from '#common/recipes/feed.js';
+import { FEED_LAYOUT } from '#common/recipes/layouts.js';
 import { formatDuration } from '../core/duration.js';
 import { ignoreUnimplemented } from '../core/failure.js';
 import { describeClient, readGrants } from './grants.js';
@@ -36,8 +37,8 @@ export const feeds: Recipe<FeedInfo> = {
     const key = singleKey(Buffer.from(cursorKey(name)));
     const [{ entries, revision: now }, grants, stuck] = await Promise.all([
       readRange(admin, key, { namespace }),
-      readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
-      readStuckWork(admin, `${namespace}feed/${name}`),
+      readGrants(admin, singleKey(Buffer.from(namespace + feedLock(name)))).catch(ignoreUnimplemented),
+      readStuckWork(admin, namespace + feedLock(name)),
     ]);
     const [entry] = entries;
     const [lock] = grants?.queues ?? [];

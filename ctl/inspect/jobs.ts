@@ -1,13 +1,12 @@
 /** Reads the jobs of a work queue: what runs, what waits and why, and the errors of its dead letters. */
-import { decodeConsumer, isName, queueKeys, tryDecodeJob } from '@quorate/client/internal/records';
+import { isName } from '#common/recipes/fields.js';
+import { decodeConsumer, ERROR_LENGTH_MAX, type JobState, queueKeys, tryDecodeJob } from '#common/recipes/queue.js';
 import { usageError } from '../core/failure.js';
 import { formatBytes, formatSize, pluralize, tryDecodeUtf8 } from '../output/text.js';
 import { type Entry, readRange } from './keys.js';
 import { BOUNDLESS, keyAfter, singleKey } from './ranges.js';
 import { readUnder, type Scope } from './recipes.js';
 import { readRevisionAges } from './stuck.js';
-
-export type JobState = 'active' | 'ready' | 'delayed' | 'dead';
 
 export interface QueueConsumer {
   /** The name of the consumer's client. */
@@ -69,8 +68,6 @@ const GROUPED: Budget = { keys: 1_000, bytes: 4 * MIB };
 const RERUNS: Budget = { keys: 1_000, bytes: MIB };
 /** The limits of a search, for each of the states active, delayed and ready. */
 const SEARCHED: Budget = { keys: 20_000, bytes: 8 * MIB };
-/** The SDK cuts errors to this length, but another program may not. */
-export const ERROR_LENGTH_MAX = 500;
 
 export async function readJobSource(scope: Scope, name: string): Promise<JobSource & { readonly more: boolean }> {
   const { entries, more } = await readUnder(scope, queueKeys(name).consumers);
@@ -151,6 +148,7 @@ export async function findJob(
 export async function readErrorGroups({ scope, name }: JobSource): Promise<readonly ErrorGroup[]> {
   const counts = new Map<string, number>();
   await scan(scope, queueKeys(name).dead, GROUPED, ({ value }) => {
+    // The SDK cuts errors to this length, but another program may not.
     const error = tryDecodeJob(value)?.error?.slice(0, ERROR_LENGTH_MAX);
     if (error !== undefined) counts.set(error, (counts.get(error) ?? 0) + 1);
   });

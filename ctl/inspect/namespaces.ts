@@ -1,7 +1,7 @@
 /** Finds the client namespaces that use a recipe: in a member's index, or else with a bounded scan of the keys. */
 import type { Admin } from '@quorate/client';
 import { KeyspaceDefinition } from '@quorate/proto/quorate/v1/keyspace.js';
-import { type KeyLayout, layoutPattern } from '#common/recipe-layouts.js';
+import { type KeyLayout, layoutPattern } from '#common/recipes/layouts.js';
 import { ignoreUnimplemented } from '../core/failure.js';
 import { tryDecodeUtf8 } from '../output/text.js';
 import { readRange } from './keys.js';

@@ -1,12 +1,6 @@
 /** Reads and releases partitions, which are stored as `partitions/NAME/workers/LEASE` and `partitions/NAME/owners/INDEX`. */
-import {
-  decodeWorker,
-  ownerKey,
-  parseOwnerKey,
-  PARTITIONS_LAYOUT,
-  partitionsPrefix,
-  WORKERS,
-} from '@quorate/client/internal/records';
+import { PARTITIONS_LAYOUT } from '#common/recipes/layouts.js';
+import { decodeWorker, ownerKey, parseOwnerKey, partitionsPrefix, WORKERS } from '#common/recipes/partitions.js';
 import { readUnder, type Recipe, type Scope } from './recipes.js';
 
 export interface OwnedPartition {

@@ -1,6 +1,7 @@
 /** Finds services, partition sets, queues and feeds by name, in one client namespace or in all of them. */
 import type { Admin, Client } from '@quorate/client';
-import { isName, type KeyLayout } from '@quorate/client/internal/records';
+import { isName } from '#common/recipes/fields.js';
+import type { KeyLayout } from '#common/recipes/layouts.js';
 import { Failure, ignore, usageError } from '../core/failure.js';
 import { tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';

@@ -1,7 +1,7 @@
 /** Finds schedules across client namespaces. */
 import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
-import { SCHEDULE_LAYOUT } from '@quorate/client/internal/records';
 import { clientNameIn } from '#common/client-name.js';
+import { SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';

@@ -1,8 +1,8 @@
 /** quoratectl against programs that connect with a client namespace. */
 import { type Client, connect, createAdmin, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { SCHEDULE_LAYOUT } from '../../common/recipes/layouts.js';
 import { scanKeys } from '../../ctl/inspect/namespaces.js';
-import { SCHEDULE_LAYOUT } from '../../client/recipes/records.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';

@@ -84,6 +84,7 @@ const imports = (file: string, target: string, rule: string): Violation => ({
 
 const importViolations: readonly Violation[] = [
   imports('common/to-builtin.ts', 'node:fs', 'common-is-pure'),
+  imports('common/recipes/to-builtin.ts', 'node:fs', 'common-is-pure'),
   imports('common/to-platform.ts', './platform/x.js', 'common-is-pure'),
   imports('common/to-client.ts', '../client/lib/x.js', 'common-is-pure'),
   imports('common/platform/to-server.ts', '../../server/lib/x.js', 'common-platform-imports'),

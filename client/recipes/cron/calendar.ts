@@ -1,6 +1,6 @@
 /** Computes when the slots (scheduled times) of a schedule are due, and how late their runs may start. */
 import { createHash } from 'node:crypto';
-import { slotText } from './schedule-keys.js';
+import { slotText } from '#common/recipes/schedule-keys.js';
 import type { Slots } from './slots.js';
 import type { Spec } from './spec.js';
 

@@ -3,6 +3,8 @@
  * key to the newest of them, so later claims for the same or older slots fail. A resent transaction recognizes its
  * claim ID in `last`, so a lost response does not lose the slots.
  */
+import { type ScheduleKeys, slotOfKey, slotText } from '#common/recipes/schedule-keys.js';
+import { lastFrom, lastText, type RunRecord } from '#common/recipes/schedule-records.js';
 import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../../api/txn.js';
 import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.js';
 import { type Random, randomId } from '../../lib/random.js';
@@ -11,8 +13,6 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
 import type { CronDeps } from './cron-deps.js';
 import { selectRanges } from './ownership.js';
-import { lastFrom, lastText, type RunRecord } from './records.js';
-import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 
 export interface ClaimArgs {
   readonly deps: CronDeps;

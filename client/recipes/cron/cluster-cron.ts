@@ -4,6 +4,8 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { createDeferred } from '#common/deferred.js';
+import { ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js';
+import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
 import { cmp, get } from '../../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
 import { checkOptions } from '../../core/option-names.js';
@@ -14,9 +16,7 @@ import { LATE_MS } from './calendar.js';
 import type { CronDeps } from './cron-deps.js';
 import { checkUnoccupied } from './ownership.js';
 import { perform } from './perform.js';
-import { lastFrom, runFrom } from './records.js';
 import type { CronRun } from './run.js';
-import { ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
@@ -93,7 +93,7 @@ export class ClusterCron implements AsyncDisposable {
     this.#deps = deps;
     this.#policy = policy;
     this.#onClosed = onClosed;
-    this.#keys = new ScheduleKeys(name);
+    this.#keys = ScheduleKeys.of(name);
     this.#time = new TrustedTime(deps);
     const { logger } = deps;
     // Put all arguments into the message, because some loggers drop the extra ones.

@@ -1,9 +1,10 @@
 /** Distinguishes a cron schedule's own keys from application keys under the same `cron/NAME/` prefix. */
+import { exactSlot, type ScheduleKeys, slotOfKey } from '#common/recipes/schedule-keys.js';
+import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { lastFrom, runFrom, storedSpecFrom } from './records.js';
-import { exactSlot, type ScheduleKeys, slotOfKey } from './schedule-keys.js';
+import { storedSpecFrom } from './spec.js';
 
 /** Range deletes per transaction, well below the server's default limit of 128 operations. */
 export const DELETES_MAX = 32;

@@ -1,5 +1,6 @@
 /** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
 import { createDeferred } from '#common/deferred.js';
+import { slotText } from '#common/recipes/schedule-keys.js';
 import { canceled } from '../../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
@@ -13,7 +14,6 @@ import type { Attempt } from './schedule-state.js';
 import { Claim, type ClaimArgs, type RunEnd } from './claim.js';
 import { acquireRunLock } from './run-lock.js';
 import { type CronJob, CronRun } from './run.js';
-import { slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
 export interface RunArgs extends ClaimArgs {

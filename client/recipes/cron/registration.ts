@@ -1,4 +1,6 @@
 /** Stores the rule and options of a schedule in the cluster. All instances follow the stored version. */
+import { type ScheduleKeys, slotIn, slotText } from '#common/recipes/schedule-keys.js';
+import { lastFrom, lastText } from '#common/recipes/schedule-records.js';
 import { cmp, get, put } from '../../api/txn.js';
 import { revision } from '../../core/ids.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -6,12 +8,10 @@ import { commitWithRetries } from '../runtime/retry.js';
 import type { CronDeps } from './cron-deps.js';
 import { ruleSlots } from './crontab.js';
 import { checkUnoccupied } from './ownership.js';
-import { lastFrom, lastText, specText, type StoredSpec, storedSpecFrom } from './records.js';
 import { commonSlots, slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
-import { type ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
 import type { Slots } from './slots.js';
-import { type Spec, specFrom } from './spec.js';
+import { type Spec, specFrom, specText, type StoredSpec, storedSpecFrom } from './spec.js';
 
 /** The `modRevision` of a key that does not exist. */
 const NEVER = revision(0);

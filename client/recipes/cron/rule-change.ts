@@ -1,7 +1,6 @@
 /** Preserves, across a change of the cron rule, the pending runs whose times match both the old and the new rule. */
-import type { StoredSpec } from './records.js';
 import type { Slots } from './slots.js';
-import { MISSED_MAX } from './spec.js';
+import { MISSED_MAX, type StoredSpec } from './spec.js';
 
 /** Bounds the search for scheduled times that two cron rules share: during a long downtime there may be none. */
 const SEARCH_STEPS_MAX = 2_000;

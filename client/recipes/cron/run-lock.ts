@@ -1,4 +1,6 @@
 /** Acquires the lock that a cron run needs, waiting for the previous run as the `overlap` option requires. */
+import { keysAfter, type ScheduleKeys, slotOfKey, slotText } from '#common/recipes/schedule-keys.js';
+import { lastFrom, runFrom } from '#common/recipes/schedule-records.js';
 import { get } from '../../api/txn.js';
 import { withLinkedSignal } from '../../calls/waiting.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -8,8 +10,6 @@ import type { LeaseUse } from '../runtime/lease-pool.js';
 import { commitWithRetries, withRetries } from '../runtime/retry.js';
 import { untilRange } from '../runtime/range-mirror.js';
 import type { CronDeps } from './cron-deps.js';
-import { lastFrom, runFrom } from './records.js';
-import { keysAfter, type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
 export interface RunLockArgs {

@@ -1,8 +1,9 @@
 /** Derives the state of a schedule from its keys, without I/O. A slot is one scheduled time, in epoch milliseconds. */
+import { type ScheduleKeys, slotIn, slotOfKey } from '#common/recipes/schedule-keys.js';
+import { type Last, lastFrom, runFrom, type RunRecord } from '#common/recipes/schedule-records.js';
 import type { Revision } from '../../core/ids.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { type Last, lastFrom, type RunRecord, runFrom, type StoredSpec, storedSpecFrom } from './records.js';
-import { type ScheduleKeys, slotIn, slotOfKey } from './schedule-keys.js';
+import { type StoredSpec, storedSpecFrom } from './spec.js';
 
 /** One attempt to run a slot (a scheduled time). `attempt` counts from 1. */
 export interface Attempt {

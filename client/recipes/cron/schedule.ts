@@ -1,5 +1,6 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
 import { createDeferred } from '#common/deferred.js';
+import { ScheduleKeys } from '#common/recipes/schedule-keys.js';
 import { cmp, type Condition } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
@@ -20,7 +21,6 @@ import { isSame, register } from './registration.js';
 import { slotsInForce } from './rule-change.js';
 import type { ParseRule } from './rule-parser.js';
 import type { CronJob, CronRun } from './run.js';
-import { ScheduleKeys } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
@@ -81,7 +81,7 @@ export class Schedule implements AsyncDisposable {
   constructor(args: ScheduleArgs) {
     this.name = args.name;
     this.#args = args;
-    this.#keys = new ScheduleKeys(args.name);
+    this.#keys = ScheduleKeys.of(args.name);
     this.#time = new TrustedTime(args.deps);
     this.#changes = new ChangeSignal(args.deps.clock);
     this.#claim = randomId(args.deps.random, 2);

@@ -1,3 +1,5 @@
+import { END, keyAfterPrefix, NAME_BYTES_MAX, ROOT, ScheduleKeys, scheduleOf, slotText } from '#common/recipes/schedule-keys.js';
+import { lastFrom, type RunState } from '#common/recipes/schedule-records.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
@@ -9,11 +11,9 @@ import { ClusterCron } from './cluster-cron.js';
 import type { CronDeps } from './cron-deps.js';
 import { dayFieldsWarning, portableRule } from './crontab.js';
 import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
-import { lastFrom, type RunState } from './records.js';
 import { loadParser } from './rule-parser.js';
 import type { CronJob } from './run.js';
 import { Schedule } from './schedule.js';
-import { keyAfterPrefix, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
 import { CRON_OPTIONS, type CronOptions, specFrom } from './spec.js';
 import { timezoneWarning } from './zone.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
@@ -96,7 +96,7 @@ export class Schedules {
       if (first === undefined) return infos;
       const name = scheduleOf(first.key);
       start = keyAfterPrefix(first.keyBytes);
-      const isSchedulePrefix = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
+      const isSchedulePrefix = name !== undefined && first.key.startsWith(ScheduleKeys.of(name).prefix);
       const info = isSchedulePrefix ? await this.#info(name, left()) : undefined;
       if (info !== undefined) infos.push(info);
     }
@@ -105,7 +105,7 @@ export class Schedules {
   /** Returns the retained runs of a schedule, newest first. The list is empty if the schedule does not exist. */
   async history(name: string, options: CallOptions = {}): Promise<readonly PastRun[]> {
     checkName(name);
-    const keys = new ScheduleKeys(name);
+    const keys = ScheduleKeys.of(name);
     const { entries } = await this.#deps.kv.list({ prefix: keys.prefix }, options);
     return pastRuns(new Map(entries.map((kv) => [kv.key, kv])), keys);
   }
@@ -120,7 +120,7 @@ export class Schedules {
     const { txn, memberTime, clock, timeoutMs } = this.#deps;
     const { signal, timeout = timeoutMs } = options;
     const left = timeLeft(clock, { signal, timeout }, 1);
-    const keys = new ScheduleKeys(name);
+    const keys = ScheduleKeys.of(name);
     let own = this.#open.get(name)?.registered;
     for (;;) {
       const { results } = await txn().then(get(keys.spec), get(keys.last)).commit(left());
@@ -149,7 +149,7 @@ export class Schedules {
     checkName(name);
     const { kv, txn } = this.#deps;
     const left = this.#shareTimeout(options);
-    const keys = new ScheduleKeys(name);
+    const keys = ScheduleKeys.of(name);
     const { entries } = await kv.list({ prefix: keys.prefix }, left());
     const deletes = recordRanges(entries, keys).map((range) => del(range));
     for (let from = 0; from < deletes.length; from += DELETES_MAX) {
@@ -224,7 +224,7 @@ export class Schedules {
 
   /** Returns the summary of a schedule, or undefined if the keys under its prefix are not schedule records. */
   async #info(name: string, options: CallOptions): Promise<ScheduleInfo | undefined> {
-    const keys = new ScheduleKeys(name);
+    const keys = ScheduleKeys.of(name);
     const { entries } = await this.#deps.kv.list({ prefix: keys.prefix }, options);
     const byKey = new Map(entries.map((kv) => [kv.key, kv]));
     const { spec, last } = readScheduleState(byKey, keys);
@@ -253,4 +253,10 @@ function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): 
     token: run.token,
     error: run.error,
   }));
+}
+
+function checkName(name: unknown): asserts name is string {
+  if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;
+  const actual = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
+  throw invalidArgument(`a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${actual}`);
 }

@@ -1,4 +1,7 @@
 /** Validates the options of a schedule and fills in their defaults. */
+import { parseJsonObject } from '#common/recipes/fields.js';
+import { slotIn, slotText } from '#common/recipes/schedule-keys.js';
+import type { SpecTiming } from '#common/recipes/schedule-records.js';
 import { checkInteger } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
@@ -65,6 +68,19 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
 
 export type Spec = Required<Omit<CronOptions, 'replace' | 'stopTimeout'>>;
 
+export interface StoredSpec extends Spec, SpecTiming {
+  /**
+   * When the current cron rule was registered. A run that was due at or before this time is skipped, unless `carried`
+   * lists it as still pending from the previous rule.
+   */
+  readonly since: number;
+  /**
+   * The scheduled times that were still pending when the cron rule changed and that match both the old and the new
+   * rule, in ascending order. Older clients ignore this field.
+   */
+  readonly carried: readonly number[];
+}
+
 /** The minimum of `startWithin`. A lower value would lose runs to a normal leader election or a slow process start. */
 const START_WITHIN_MS_MIN = 10_000;
 export const MISSED_MAX = 50;
@@ -101,6 +117,25 @@ export function specFrom(options: Readonly<Record<string, unknown>> | CronOption
     keep: keep as number,
     version: version as number,
   };
+}
+
+export function specText({ since, carried, ...spec }: StoredSpec): string {
+  return JSON.stringify({ ...spec, since: slotText(since), carried: carried.map(slotText) });
+}
+
+export function storedSpecFrom(text: string): StoredSpec | undefined {
+  const stored = parseJsonObject(text);
+  const since = typeof stored['since'] === 'string' ? slotIn(stored['since']) : undefined;
+  if (since === undefined) return undefined;
+  try {
+    return { ...specFrom(stored), since, carried: slotsFrom(stored['carried']) };
+  } catch {
+    return undefined;
+  }
+}
+
+function slotsFrom(texts: unknown): readonly number[] {
+  return Array.isArray(texts) ? texts.slice(-MISSED_MAX).flatMap((text) => slotIn(String(text)) ?? []) : [];
 }
 
 function missedFrom(missed: unknown, keep: number): Spec['missed'] {

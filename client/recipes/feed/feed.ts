@@ -1,4 +1,5 @@
 /** A watch with a durable cursor. The key `feed/NAME/cursor` also holds back the members' automatic compaction. */
+import { cursorKey, decodeCursor, encodeCursor, isCursor } from '#common/recipes/feed.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, get, type Op, put } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
@@ -23,7 +24,6 @@ import {
   type WorkDeps,
 } from '../runtime/worker.js';
 import { canSplit, explainOversize, sizeOf, sliceBatch } from './batches.js';
-import { cursorKey, decodeCursor, encodeCursor, isCursor } from './records.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 
 /** Options of `client.feed`. */

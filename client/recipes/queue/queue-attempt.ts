@@ -1,4 +1,5 @@
 /** Runs the job in one slot of a consumer, and stores the outcome. */
+import { REMEMBERED_CONSUMERS_MAX, slotOf, type StoredJob, withConsumer } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
 import type { Op } from '../../api/txn.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
@@ -9,7 +10,6 @@ import { isAbortError } from '../runtime/stopping.js';
 import { ALARM_PAUSE_MS, type Worker } from '../runtime/worker.js';
 import { deferralMs, findCandidates, transfer } from './queue-routing.js';
 import { FRONT, type QueueStore } from './queue-store.js';
-import { REMEMBERED_CONSUMERS_MAX, slotOf, type StoredJob, withConsumer } from './records.js';
 
 /**
  * One attempt to run a job. Its `signal` aborts when another consumer may get the job. A callback that returns after

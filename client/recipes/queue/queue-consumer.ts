@@ -2,6 +2,7 @@
  * Runs the jobs of a queue. A consumer has one slot for each job that it can run at a time. The server puts jobs into
  * free slots, and the consumer watches only its own slots, so a job wakes one consumer.
  */
+import { decodeJob, encodeConsumer, formatSlot, slotOf, type StoredJob } from '#common/recipes/queue.js';
 import { del, get, type Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -14,7 +15,6 @@ import { Attempt, type AttemptDeps, type ConsumerSettings } from './queue-attemp
 import { QueueRotation } from './queue-rotation.js';
 import type { QueueStore } from './queue-store.js';
 import { QueueUpkeep } from './queue-upkeep.js';
-import { decodeJob, encodeConsumer, formatSlot, slotOf, type StoredJob } from './records.js';
 
 /** A job that is in a slot and has not started. */
 interface Arrival {

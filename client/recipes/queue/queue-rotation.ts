@@ -3,6 +3,7 @@
  * always be slot 0 of the same consumer. After a job, the consumer therefore renames that key so that it sorts last
  * among the keys of slot 0.
  */
+import { decodeConsumer, formatSlot, type QueueKeys } from '#common/recipes/queue.js';
 import { cmp, del, get, type Op, put } from '../../api/txn.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause } from '../../calls/waiting.js';
@@ -10,7 +11,6 @@ import type { KeyValue } from '../../wire/key-value.js';
 import type { RangeMirror } from '../runtime/range-mirror.js';
 import type { Worker } from '../runtime/worker.js';
 import { commitUnlessFull } from './queue-routing.js';
-import { decodeConsumer, formatSlot, type QueueKeys } from './records.js';
 
 /** The shortest time between two renames, which bounds their cost on a busy queue. */
 const TURN_MS = 1_000;

@@ -1,4 +1,5 @@
 /** Passes a job on from a consumer on which it has failed, or whose schema rejects it. */
+import { decodeConsumer, encodeJob, type StoredJob } from '#common/recipes/queue.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError } from '../../core/quorate-error.js';
@@ -6,7 +7,6 @@ import type { Random } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Worker } from '../runtime/worker.js';
 import type { QueueStore } from './queue-store.js';
-import { decodeConsumer, encodeJob, type StoredJob } from './records.js';
 
 /** The consumers that could take a job. */
 interface Candidates {

@@ -1,4 +1,5 @@
 /** Builds the transaction operations that add, move and claim the jobs of a queue. */
+import { encodeJob, formatDueTime, queueKeys, type QueueKeys, type StoredJob } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
 import { Op } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -8,7 +9,6 @@ import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
 import type { WorkDeps } from '../runtime/worker.js';
-import { encodeJob, type QueueKeys, queueKeys, type StoredJob } from './records.js';
 
 /** A consumer's slot, and the attempt in it that ends. */
 interface Claim {
@@ -18,7 +18,6 @@ interface Claim {
   readonly ending?: { readonly token: number; readonly id: string; readonly isDone: boolean };
 }
 
-const DUE_DIGITS = 16;
 export const BACK = 'ready/';
 /** Sorts before the positions in `ready/`, so an interrupted job runs before those that arrived after it. */
 export const FRONT = 'ready/+';
@@ -64,7 +63,7 @@ export class QueueStore {
 
   /** Returns the place of a job that may run after `delay` milliseconds. */
   placeAfter(delay: number): string {
-    return delay === 0 ? BACK : `delayed/${String(this.now() + delay).padStart(DUE_DIGITS, '0')}/`;
+    return delay === 0 ? BACK : `delayed/${formatDueTime(this.now() + delay)}/`;
   }
 
   /** Returns when the job with this key under `delayed/` may run. */

@@ -1,9 +1,9 @@
 /** The duties of a queue's oldest consumer: it requeues the jobs of dead consumers, and delayed jobs that are due. */
+import { decodeConsumer, decodeJob, type StoredJob } from '#common/recipes/queue.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, type Condition, del } from '../../api/txn.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { BACK, FRONT, type QueueStore } from './queue-store.js';
-import { decodeConsumer, decodeJob, type StoredJob } from './records.js';
 import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../runtime/worker.js';
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */

@@ -1,3 +1,4 @@
+import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from '#common/recipes/queue.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { addition, cmp, del, get, type Op } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
@@ -13,7 +14,6 @@ import type { AddResult } from '../../wire/txn-wire.js';
 import type { Job } from './queue-attempt.js';
 import { QueueConsumer } from './queue-consumer.js';
 import { BACK, FRONT, QueueStore } from './queue-store.js';
-import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from './records.js';
 import {
   checkName,
   runWorker,

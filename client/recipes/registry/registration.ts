@@ -1,5 +1,6 @@
 /** Keeps the key of one service instance, and its DNS record, equal to the instance's state. */
 import { createDeferred } from '#common/deferred.js';
+import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from '#common/recipes/registry.js';
 import { cmp, del, put } from '../../api/txn.js';
 import { orInvalid } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -14,7 +15,6 @@ import { randomId } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { checkName, runWorker, type Worker, type WorkDeps } from '../runtime/worker.js';
 import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type Write } from './dns-record.js';
-import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from './records.js';
 import { checkFunction } from '../runtime/arguments.js';
 
 /** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { type InstanceState, servicePrefix, toInstanceRecord } from '#common/recipes/registry.js';
 import { closableIterator } from '../../api/closable-iterator.js';
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { traceWork } from '../../api/tracing.js';
@@ -10,7 +11,6 @@ import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.j
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { Mirror } from '../data/mirror.js';
-import { type InstanceState, servicePrefix, toInstanceRecord } from './records.js';
 import { type RegisterOptions, Registration } from './registration.js';
 import { checkName, type WorkDeps } from '../runtime/worker.js';
 

@@ -1,4 +1,5 @@
 /** Runs the background part of a registration, partition worker, queue consumer or feed consumer on its own lease. */
+import { isName, NAME_BYTES_MAX } from '#common/recipes/fields.js';
 import type { Lease, Leases } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
@@ -10,7 +11,6 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
-import { isName, NAME_BYTES_MAX } from './records.js';
 import { isTransient, withRetries } from './retry.js';
 import { withUnknownOutcome } from './outcome.js';
 import type { RunningTasks, Task } from './running-tasks.js';

@@ -1,5 +1,5 @@
 /** Turns the stuck schedules, queues, feeds and partition sets that a member reports into findings. */
-import { unescapeScheduleName } from '#common/recipe-layouts.js';
+import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize, shellWord } from '../../output/text.js';
 import type { StuckWork } from '../stuck.js';

@@ -2,7 +2,7 @@
  * Finds the cursors of change feeds. A cursor is an ordinary key behind any namespace, so that a feed needs no permission
  * outside its own prefix. The search therefore visits all existing keys.
  */
-import { cursorRevision, isCursorKey } from '#common/feed-cursor.js';
+import { cursorRevision, isCursorKey } from '#common/recipes/feed.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';

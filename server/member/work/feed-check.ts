@@ -2,12 +2,12 @@
  * Checks a change feed. The distance between its cursor and the store's revision proves nothing, because other keys
  * advance the revision too. A feed is stalled only if a change under its own prefix waits.
  */
-import { isCursorKey } from '#common/feed-cursor.js';
+import { cursorKey, decodeCursor, feedLock, isCursorKey } from '#common/recipes/feed.js';
 import { type ByteString, byteStringFrom } from '../../lib/bytes.js';
 import { exclusiveEnd, prefixKeyRange } from '../../state/model/key-range.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { RecipeObject } from '../recipe-index.js';
-import { fieldsOf, type Problem, STUCK_MS, textOf, type WorkState } from './work-state.js';
+import { type Problem, recordOf, shortened, STUCK_MS, type WorkState } from './work-state.js';
 
 /** The keys of a feed's prefix that one check visits. The next check continues after them. */
 const SEARCH_KEYS_MAX = 10_000;
@@ -24,18 +24,19 @@ export class FeedCheck {
   /** A search is garbage collected when its cursor is overwritten. */
   readonly #searches = new WeakMap<KeyValue, Search>();
 
-  check(state: WorkState, { namespace, prefix: own }: RecipeObject): readonly Problem[] {
-    const cursor = state.machine.keyIndex.live(`${own}cursor`);
+  check(state: WorkState, { namespace, name }: RecipeObject): readonly Problem[] {
+    const cursor = state.machine.keyIndex.live(namespace + cursorKey(name));
     if (cursor === undefined || state.ageOf(cursor.modRevision) < STUCK_MS) return [];
-    const { revision, synced, prefix } = fieldsOf(cursor.value);
-    if (typeof revision !== 'number' || typeof prefix !== 'string') return [];
-    const followed = namespace + byteStringFrom(Buffer.from(prefix));
+    const record = decodeCursor(recordOf(cursor));
+    if (record === undefined) return [];
+    const followed = namespace + byteStringFrom(Buffer.from(record.prefix));
     // An unfinished snapshot is waiting work, whether or not a key has changed.
-    const changedAt = synced === true ? this.#search(state, cursor, followed, revision) : 0;
+    const changedAt = record.synced ? this.#search(state, cursor, followed, record.revision) : 0;
     const ageMs = state.ageOf(Math.max(cursor.modRevision, changedAt));
     if (ageMs < STUCK_MS) return [];
-    const holder = state.machine.grants.queue(own.slice(0, -1))?.granted.find(({ barsUntilMs }) => barsUntilMs === 0);
-    const client = holder && textOf(Buffer.from(holder.metadata, 'latin1').toString() || 'unnamed');
+    const lock = state.machine.grants.queue(namespace + feedLock(name));
+    const holder = lock?.granted.find(({ barsUntilMs }) => barsUntilMs === 0);
+    const client = holder && shortened(Buffer.from(holder.metadata, 'latin1').toString() || 'unnamed');
     return [{ code: 'feed-stalled', count: 1, ageMs, client, reveals: followed }];
   }
 

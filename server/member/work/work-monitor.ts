@@ -2,6 +2,9 @@
  * Finds stuck work in this member's state, for `quoratectl doctor`, the console and the metrics. It runs on request, in
  * slices, and reads only the keys of the recipes, so it works without a leader and while all consumers are dead.
  */
+import { cursorKey } from '#common/recipes/feed.js';
+import { FEED_LAYOUT, PARTITIONS_LAYOUT, QUEUE_LAYOUT, SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
+import { JOB_STATES, type JobState, queueKeys } from '#common/recipes/queue.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -14,7 +17,7 @@ import type { RecipeIndex, RecipeObject, RecipeObjects } from '../recipe-index.j
 import { AbandonedSets } from './abandoned-sets.js';
 import { FeedCheck } from './feed-check.js';
 import { checkPartitions } from './partitions-check.js';
-import { checkQueue, JOB_STATES } from './queue-check.js';
+import { checkQueue } from './queue-check.js';
 import { checkSchedule } from './schedule-check.js';
 import { countUnder, type Problem, type WorkState } from './work-state.js';
 
@@ -34,7 +37,7 @@ export type StuckWork = Problem & RecipeObject;
 export interface WorkReport {
   readonly stuck: readonly StuckWork[];
   /** The jobs of all checked queues, by state. */
-  readonly jobs: Readonly<Record<(typeof JOB_STATES)[number], number>>;
+  readonly jobs: Readonly<Record<JobState, number>>;
   /** False if the index of the recipes has reached a limit, or a snapshot is replacing the state. */
   readonly isComplete: boolean;
 }
@@ -76,16 +79,17 @@ export class WorkMonitor {
     if (feed === undefined) await recipes.ready();
     const mayRead = (keys: ByteString): boolean =>
       node.machine.authorize(caller, { kind: 'watch', ...prefixKeyRange(keys) }) === undefined;
-    const mayReveal = ({ prefix }: RecipeObject, keys: ByteString): boolean =>
-      caller === MEMBER ? writersMayRead(node.machine.auth, `${prefix}cursor`, keys) : mayRead(keys);
+    const mayReveal = ({ namespace, name }: RecipeObject, keys: ByteString): boolean =>
+      caller === MEMBER ? writersMayRead(node.machine.auth, namespace + cursorKey(name), keys) : mayRead(keys);
     const jobs = { ready: 0, delayed: 0, active: 0, dead: 0 };
     const checks: Readonly<Record<string, (state: WorkState, object: RecipeObject) => readonly Problem[]>> = {
-      'cron/': (state, object) => checkSchedule(state, object, clock.wallTime()),
-      'feed/': (state, object) => this.#feeds.check(state, object),
-      'partitions/': (state, object) => checkPartitions(state, object.prefix),
-      'queue/': (state, object) => {
-        for (const place of JOB_STATES) jobs[place] += countUnder(state, `${object.prefix}${place}/`);
-        return checkQueue(state, object.prefix, clock.wallTime());
+      [SCHEDULE_LAYOUT.directory]: (state, object) => checkSchedule(state, object, clock.wallTime()),
+      [FEED_LAYOUT.directory]: (state, object) => this.#feeds.check(state, object),
+      [PARTITIONS_LAYOUT.directory]: checkPartitions,
+      [QUEUE_LAYOUT.directory]: (state, { namespace, name }) => {
+        const keys = queueKeys(name, namespace);
+        for (const place of JOB_STATES) jobs[place] += countUnder(state, keys[place]);
+        return checkQueue(state, keys, clock.wallTime());
       },
     };
     const current = (): WorkState => ({ machine: node.machine, ageOf: (at) => times.ageOf(at) });
@@ -132,7 +136,7 @@ function writersMayRead(auth: AuthView, cursor: ByteString, prefix: ByteString):
 function onlyFeed(directory: string, feed: ByteString): RecipeObjects {
   const name = feed.slice(feed.lastIndexOf('/') + 1);
   const path = directory + name;
-  const isFeed = directory === 'feed/' && feed.endsWith(path);
+  const isFeed = directory === FEED_LAYOUT.directory && feed.endsWith(path);
   const objects = isFeed ? [{ namespace: feed.slice(0, -path.length), name, prefix: `${feed}/` }] : [];
   return { objects, isComplete: true };
 }

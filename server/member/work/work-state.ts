@@ -50,16 +50,12 @@ export function keysUnder({ machine }: WorkState, prefix: ByteString, max: numbe
   return found;
 }
 
-/** Returns the fields of the JSON object in the first line of `value`, or none if the line is something else. */
-export function fieldsOf(value: ByteString = ''): Readonly<Record<string, unknown>> {
-  const [line = ''] = value.slice(0, RECORD_BYTES_MAX).split('\n', 1);
-  try {
-    return Object(JSON.parse(Buffer.from(line, 'latin1').toString())) as Record<string, unknown>;
-  } catch {
-    return {};
-  }
+/** Returns the text of a key's record, which is the first line of its value. It is empty if the key does not exist. */
+export function recordOf(kv: KeyValue | undefined): string {
+  const [line = ''] = kv?.value.slice(0, RECORD_BYTES_MAX).split('\n', 1) ?? [];
+  return Buffer.from(line, 'latin1').toString();
 }
 
-export function textOf(field: unknown): string | undefined {
-  return typeof field === 'string' ? field.slice(0, TEXT_LENGTH_MAX) : undefined;
+export function shortened(text: string | undefined): string | undefined {
+  return text?.slice(0, TEXT_LENGTH_MAX);
 }

@@ -10,6 +10,7 @@
  * `enqueue` gives a job to a free slot, and `claim` gives a slot the oldest job, so jobs and free slots never wait at the
  * same time. Clients can write any of these keys, so both operations must accept every state.
  */
+import { SLOT_DIGITS } from '#common/recipes/queue.js';
 import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { ClaimOp, EnqueueOp, PlainOp } from '../model/command.js';
@@ -25,7 +26,6 @@ import { checkKey, checkLease, type OpKind } from './op-kind.js';
 export const JOB_BYTES_MAX = 260 * 1024;
 /** The longest job ID, consumer name or `place`. */
 const NAME_BYTES_MAX = 512;
-const SLOT_DIGITS = 4;
 const SLOT_MAX = 10 ** SLOT_DIGITS - 1;
 /** An upper bound of the writes of one operation, and of each write's size without the prefix and the job. */
 const WRITES_MAX = 4;

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { encodeJob } from '../../../../common/recipes/queue.js';
 import { REPORTS_MAX, WorkMonitor } from '../../../../server/member/work/work-monitor.js';
 import { RecipeIndex } from '../../../../server/member/recipe-index.js';
 import { systemClock } from '../../../../server/lib/clock.js';
@@ -20,8 +21,9 @@ async function monitorOf(keys: Readonly<Record<string, string>>, isServing = tru
   });
 }
 
+const JOB = encodeJob({ id: 'a', failures: 0, losses: 0, payload: Buffer.alloc(0) }).toString();
 const many = (prefix: string, count: number): Record<string, string> =>
-  Object.fromEntries(Array.from({ length: count }, (_, index) => [prefix + index, '{"id":"a"}\n']));
+  Object.fromEntries(Array.from({ length: count }, (_, index) => [prefix + index, JOB]));
 const cursorAt = (revision: number): string => JSON.stringify({ revision, synced: true, prefix: 'p/' });
 
 it('WorkMonitor visits no more keys in a store with unrelated keys and a long queue', async () => {
@@ -62,7 +64,7 @@ it('WorkMonitor rejects more than 1,000 revisions', async () => {
 it.each(['-99999999999999999999', '9'.repeat(400)])(
   'WorkMonitor ignores a delayed job without a due time',
   async (due) => {
-    const monitor = await monitorOf({ [`queue/q/delayed/${due}`]: '{"id":"a"}' });
+    const monitor = await monitorOf({ [`queue/q/delayed/${due}`]: JOB });
     expect((await monitor.report()).stuck).toEqual([]);
   },
 );

@@ -1,6 +1,6 @@
 /** Checks the progress of a queue against the committed log: which jobs completed, and why the others did not. */
 import type { Job } from '../../../../client/index.js';
-import { decodeConsumer, queueKeys, tryDecodeJob } from '../../../../client/recipes/queue/records.js';
+import { decodeConsumer, queueKeys, tryDecodeJob } from '../../../../common/recipes/queue.js';
 import type { WorkloadDeps } from '../world/workload-deps.js';
 import type { Deployment } from './deployment.js';
 import { WorkChecks } from './work-checks.js';

@@ -3,7 +3,7 @@
  * partitions and feed are those of a WorkProcess.
  */
 import { type Codec, isQuorateError, type Job, put, type Queue } from '../../../../client/index.js';
-import { decodeJob } from '../../../../client/recipes/queue/records.js';
+import { decodeJob } from '../../../../common/recipes/queue.js';
 import type { FullStore } from '../plan/draw-full-store.js';
 import { between, chance } from '../workload/draw.js';
 import { isExpected, numbers, type ProcessArgs } from './recipe-process.js';

@@ -1,6 +1,6 @@
 /** Compares what partition workers, queue consumers and feed consumers saw with the events of the committed log. */
 import type { FeedBatch, Job, Partition } from '../../../../client/index.js';
-import type { StoredJob } from '../../../../client/recipes/queue/records.js';
+import type { StoredJob } from '../../../../common/recipes/queue.js';
 import type { Event } from '../../../../server/state/model/result.js';
 import type { Findings } from '../workload/findings.js';
 import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';

@@ -1,4 +1,6 @@
 /** The cursor of a change feed. Clients write it, and members read it to hold back automatic compaction. */
+import { parseJsonObject } from './fields.js';
+import { FEED_LAYOUT } from './layouts.js';
 
 export interface CursorRecord {
   /** The last processed revision, or the revision of the snapshot in progress. Automatic compaction keeps it. */
@@ -10,18 +12,28 @@ export interface CursorRecord {
   readonly pending?: number | undefined;
 }
 
-export const FEED_DIRECTORY = 'feed/';
 const CURSOR_KEY = /feed\/[^/]{1,128}\/cursor$/;
 const CURSOR_VALUE = /^\{"revision":(\d{1,16}),/;
 const ENCODED_CURSOR = /^\{"revision":\d+,"synced":/;
 
+/** Returns the name of the lock that the active consumer holds. */
+export function feedLock(name: string): string {
+  return FEED_LAYOUT.directory + name;
+}
+
 export function cursorKey(name: string): string {
-  return `${FEED_DIRECTORY}${name}/cursor`;
+  return `${feedLock(name)}/cursor`;
 }
 
 export function encodeCursor({ revision, synced, prefix, pending }: CursorRecord): string {
   // The patterns above depend on the order of the fields.
   return JSON.stringify({ revision, synced, prefix, pending });
+}
+
+export function decodeCursor(text: string): CursorRecord | undefined {
+  const { revision, synced, prefix, pending } = parseJsonObject(text);
+  if (typeof revision !== 'number' || typeof prefix !== 'string') return undefined;
+  return { revision, synced: synced === true, prefix, pending: typeof pending === 'number' ? pending : undefined };
 }
 
 /** Returns whether `key` has the form of a cursor's key, in any namespace. */
@@ -35,7 +47,7 @@ export function cursorRevision(value: string): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** Recognizes the result of `encodeCursor`. It is stricter than `cursorRevision`, because feeds skip such values. */
-export function isEncodedCursor(value: string): boolean {
-  return ENCODED_CURSOR.test(value);
+/** Recognizes a cursor more strictly than `cursorRevision`. Feeds skip cursors, because each delivery would write one. */
+export function isCursor(kv: { readonly key: string; text(): string }): boolean {
+  return isCursorKey(kv.key) && ENCODED_CURSOR.test(kv.text());
 }

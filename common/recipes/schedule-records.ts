@@ -2,10 +2,8 @@
  * Encodes and decodes the values of a schedule's keys. An unreadable value, as after a manual edit, counts as absent,
  * and the next instance rewrites it.
  */
-import { MISSED_MAX, type Spec, specFrom } from './spec.js';
+import { parseJsonObject } from './fields.js';
 import { slotIn, slotText } from './schedule-keys.js';
-
-export { SCHEDULE_LAYOUT } from '#common/recipe-layouts.js';
 
 /** The value of a schedule's `last` key: the newest scheduled time that an instance claimed or recorded as missed. */
 export interface Last {
@@ -44,17 +42,10 @@ export interface RunRecord {
   readonly error?: string;
 }
 
-export interface StoredSpec extends Spec {
-  /**
-   * When the current cron rule was registered. A run that was due at or before this time is skipped, unless `carried`
-   * lists it as still pending from the previous rule.
-   */
-  readonly since: number;
-  /**
-   * The scheduled times that were still pending when the cron rule changed and that match both the old and the new
-   * rule, in ascending order. Older clients ignore this field.
-   */
-  readonly carried: readonly number[];
+/** The options in a schedule's `spec` key that members read. Only the SDK can validate the others. */
+export interface SpecTiming {
+  readonly overlap: 'forbid' | 'queue' | 'allow';
+  readonly spread: number;
 }
 
 const STATES: ReadonlySet<unknown> = new Set(['running', 'succeeded', 'failed', 'overlapped', 'missed']);
@@ -66,7 +57,7 @@ export function lastText({ slot, claim, next }: Last): string {
 export function lastFrom(text: string): Last | undefined {
   const slot = slotIn(text);
   if (slot === undefined) return undefined;
-  const { claim, next } = objectFrom(text.slice(slotText(slot).length)) ?? {};
+  const { claim, next } = parseJsonObject(text.slice(slotText(slot).length));
   return {
     slot,
     claim: typeof claim === 'string' ? claim : '',
@@ -75,11 +66,9 @@ export function lastFrom(text: string): Last | undefined {
 }
 
 export function runFrom(text: string): RunRecord | undefined {
-  const record = objectFrom(text);
-  if (record === undefined || !STATES.has(record['state']) || !Number.isSafeInteger(record['attempt']))
-    return undefined;
+  const { state, attempt, pending, claim, by, startedAt, endedAt, token, error } = parseJsonObject(text);
+  if (!STATES.has(state) || !Number.isSafeInteger(attempt)) return undefined;
   // Any client with write permission can store a record, so fields of the wrong type are dropped.
-  const { state, attempt, pending, claim, by, startedAt, endedAt, token, error } = record;
   const numbers = Object.entries({ pending, startedAt, endedAt, token }).filter(([, value]) => Number.isFinite(value));
   return {
     ...({ state, attempt } as Pick<RunRecord, 'state' | 'attempt'>),
@@ -90,30 +79,10 @@ export function runFrom(text: string): RunRecord | undefined {
   };
 }
 
-export function specText({ since, carried, ...spec }: StoredSpec): string {
-  return JSON.stringify({ ...spec, since: slotText(since), carried: carried.map(slotText) });
-}
-
-export function storedSpecFrom(text: string): StoredSpec | undefined {
-  const stored = objectFrom(text);
-  const since = typeof stored?.['since'] === 'string' ? slotIn(stored['since']) : undefined;
-  if (stored === undefined || since === undefined) return undefined;
-  try {
-    return { ...specFrom(stored), since, carried: slotsFrom(stored['carried']) };
-  } catch {
-    return undefined;
-  }
-}
-
-function slotsFrom(texts: unknown): readonly number[] {
-  return Array.isArray(texts) ? texts.slice(-MISSED_MAX).flatMap((text) => slotIn(String(text)) ?? []) : [];
-}
-
-function objectFrom(text: string): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(text);
-    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : undefined;
-  } catch {
-    return undefined;
-  }
+export function timingFrom(text: string): SpecTiming {
+  const { overlap, spread } = parseJsonObject(text);
+  return {
+    overlap: overlap === 'queue' || overlap === 'allow' ? overlap : 'forbid',
+    spread: typeof spread === 'number' ? Math.max(0, spread) : 0,
+  };
 }

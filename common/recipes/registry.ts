@@ -1,6 +1,6 @@
 /** The stored form of a service: one JSON object per instance, in `registry/SERVICE/ID`. */
-import { REGISTRY_LAYOUT } from '#common/recipe-layouts.js';
-import { parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+import { parseJsonObject, stringOrUndefined } from './fields.js';
+import { REGISTRY_LAYOUT } from './layouts.js';
 
 /** `ready` instances get traffic. A `failing` one has failed its check, and a `draining` one is about to stop. */
 export type InstanceState = 'ready' | 'failing' | 'draining';
@@ -22,7 +22,6 @@ export interface Ownership {
   readonly drain: boolean;
 }
 
-export { REGISTRY_LAYOUT };
 /** The most bytes of an address and its metadata. Every observer holds a copy. */
 export const RECORD_BYTES_MAX = 16 * 1024;
 const STATES: readonly InstanceState[] = ['ready', 'failing', 'draining'];

@@ -1,5 +1,4 @@
 /** Where the recipes keep their keys: `NAMESPACE`, a directory, `NAME/`, and the rest. Clients write them, and members index them. */
-import { FEED_DIRECTORY } from './feed-cursor.js';
 
 export interface KeyLayout {
   /** The recipe's directory with its slash, such as `cron/`. */
@@ -14,7 +13,7 @@ export const QUEUE_LAYOUT: KeyLayout = {
   directory: 'queue/',
   keys: 'depth|(?:ready|delayed|active|dead|ids|idle|consumers)/.+',
 };
-export const FEED_LAYOUT: KeyLayout = { directory: FEED_DIRECTORY, keys: 'cursor' };
+export const FEED_LAYOUT: KeyLayout = { directory: 'feed/', keys: 'cursor' };
 export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners)/[^/]+' };
 export const REGISTRY_LAYOUT: KeyLayout = { directory: 'registry/', keys: '[^/]+' };
 
@@ -25,11 +24,6 @@ export const RECIPE_LAYOUTS: readonly KeyLayout[] = [
   PARTITIONS_LAYOUT,
   REGISTRY_LAYOUT,
 ];
-
-/** Returns the name of a schedule, whose keys escape `/` and `%`. Its lock has the unescaped name. */
-export function unescapeScheduleName(escaped: string): string {
-  return escaped.replaceAll('%2F', '/').replaceAll('%25', '%');
-}
 
 /** Matches the keys of a layout. The groups are the prefix of the object's keys, and the namespace. */
 export function layoutPattern({ directory, keys }: KeyLayout): RegExp {

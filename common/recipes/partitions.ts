@@ -1,6 +1,6 @@
 /** The stored form of a partition set: `partitions/NAME/workers/LEASE`, and the empty `partitions/NAME/owners/INDEX`. */
-import { PARTITIONS_LAYOUT } from '#common/recipe-layouts.js';
-import { parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+import { parseJsonObject, stringOrUndefined } from './fields.js';
+import { PARTITIONS_LAYOUT } from './layouts.js';
 
 export interface WorkerRecord {
   /** The name of the worker's client. */
@@ -11,7 +11,6 @@ export interface WorkerRecord {
   readonly expected?: number | undefined;
 }
 
-export { PARTITIONS_LAYOUT };
 export const PARTITIONS_MAX = 4_096;
 /** The directory of the workers' keys, relative to the prefix of the partition set. */
 export const WORKERS = 'workers/';

@@ -7,15 +7,14 @@
  *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
  *   runs/SLOT     the run record
  */
-import { SCHEDULE_LAYOUT, unescapeScheduleName } from '#common/recipe-layouts.js';
-import { invalidArgument } from '../../core/quorate-error.js';
+import { SCHEDULE_LAYOUT } from './layouts.js';
 
 export const ROOT = SCHEDULE_LAYOUT.directory;
 /** The exclusive end of the key range that holds all schedules. */
 export const END = afterAll(ROOT);
 /** The length of an ISO 8601 timestamp, which is constant through the year 9999. */
 const SLOT_LENGTH = '2026-01-01T00:00:00.000Z'.length;
-const NAME_BYTES_MAX = 512;
+export const NAME_BYTES_MAX = 512;
 
 export class ScheduleKeys {
   readonly prefix: string;
@@ -25,14 +24,18 @@ export class ScheduleKeys {
   readonly live: string;
   readonly runs: string;
 
-  constructor(name: string) {
+  static of(name: string): ScheduleKeys {
     // Slashes in the name are escaped, so no schedule's prefix lies inside another's.
-    this.prefix = `${ROOT}${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`;
-    this.spec = `${this.prefix}spec`;
-    this.last = `${this.prefix}last`;
-    this.triggered = `${this.prefix}asked`;
-    this.live = `${this.prefix}live/`;
-    this.runs = `${this.prefix}runs/`;
+    return new ScheduleKeys(`${ROOT}${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`);
+  }
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+    this.spec = `${prefix}spec`;
+    this.last = `${prefix}last`;
+    this.triggered = `${prefix}asked`;
+    this.live = `${prefix}live/`;
+    this.runs = `${prefix}runs/`;
   }
 
   liveAt(slot: number): string {
@@ -44,10 +47,9 @@ export class ScheduleKeys {
   }
 }
 
-export function checkName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;
-  const actual = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
-  throw invalidArgument(`a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${actual}`);
+/** Returns the name of a schedule, whose keys escape `/` and `%`. Its lock has the unescaped name. */
+export function unescapeScheduleName(escaped: string): string {
+  return escaped.replaceAll('%2F', '/').replaceAll('%25', '%');
 }
 
 /** Returns the name of the schedule whose prefix contains `key`, or undefined if there is none. */

@@ -2,10 +2,8 @@
  * The stored form of a queue. The server's operations `enqueue` and `claim` own the keys `ready/`, `idle/`, `active/`,
  * `ids/` and `depth`. Clients add `delayed/DUE/POSITION`, `dead/ID/POSITION` and `consumers/LEASE`.
  */
-import { QUEUE_LAYOUT } from '#common/recipe-layouts.js';
-import { bufferFrom } from '../../wire/bytes.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import { isName, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+import { isName, parseJsonObject, stringOrUndefined } from './fields.js';
+import { QUEUE_LAYOUT } from './layouts.js';
 
 /** A job is stored as one line of JSON with these fields, followed by its payload. */
 export interface StoredJob {
@@ -38,19 +36,25 @@ export interface ConsumerRecord {
 }
 
 /** The prefixes of a queue's keys. Only `depth` is a single key. */
-export type QueueKeys = Readonly<
-  Record<'prefix' | 'depth' | 'ready' | 'delayed' | 'active' | 'dead' | 'ids' | 'idle' | 'consumers', string>
->;
+export type QueueKeys = Readonly<Record<'prefix' | 'depth' | JobState | 'ids' | 'idle' | 'consumers', string>>;
 
-export { QUEUE_LAYOUT };
+export const JOB_STATES = ['ready', 'delayed', 'active', 'dead'] as const;
+export type JobState = (typeof JOB_STATES)[number];
+
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
 /** With the longest ID and payload, a job still fits into the server's limit, even if JSON escapes every character. */
-const ERROR_LENGTH_MAX = 500;
+export const ERROR_LENGTH_MAX = 500;
 /** The length of `failedOn` and of `rejectedBy`. Together they take no more room than an error, which replaces them. */
 export const REMEMBERED_CONSUMERS_MAX = 64;
 const CONSUMER_ID = /^[\w-]{1,20}$/;
-/** The digits of a slot's number in its keys, as the server writes them. */
-const SLOT_DIGITS = 4;
+/** The digits of a slot's number in its keys. The state machine writes them, so a change needs a feature level. */
+export const SLOT_DIGITS = 4;
+export const DUE_DIGITS = 16;
+
+/** Formats the Unix time with which the key of a job continues after `delayed/`. */
+export function formatDueTime(dueAt: number): string {
+  return String(dueAt).padStart(DUE_DIGITS, '0');
+}
 
 export function formatSlot(slot: number): string {
   return String(slot).padStart(SLOT_DIGITS, '0');
@@ -66,8 +70,8 @@ export function withConsumer(ids: readonly string[] | undefined, id: string): re
   return [...(ids ?? []).filter((other) => other !== id), id].slice(-REMEMBERED_CONSUMERS_MAX);
 }
 
-export function queueKeys(name: string): QueueKeys {
-  const prefix = `${QUEUE_LAYOUT.directory}${name}/`;
+export function queueKeys(name: string, namespace = ''): QueueKeys {
+  const prefix = `${namespace}${QUEUE_LAYOUT.directory}${name}/`;
   return {
     prefix,
     depth: `${prefix}depth`,
@@ -90,11 +94,15 @@ export function encodeJob({ id, failures, losses, error, payload, ...routing }: 
 /** Returns undefined if the value is not a job. */
 export function tryDecodeJob(bytes: Buffer): StoredJob | undefined {
   const end = bytes.indexOf('\n');
-  const header = parseJsonObject(bytes.toString('utf8', 0, end));
-  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs } = header;
+  const header = decodeJobHeader(bytes.toString('utf8', 0, end));
   const payload = bytes.subarray(end + 1);
-  const isJob = isName(id) && typeof failures === 'number' && typeof losses === 'number';
-  if (!isJob || payload.length > PAYLOAD_BYTES_MAX) return undefined;
+  return header === undefined || payload.length > PAYLOAD_BYTES_MAX ? undefined : { ...header, payload };
+}
+
+/** Decodes the first line of a job. */
+export function decodeJobHeader(line: string): Omit<StoredJob, 'payload'> | undefined {
+  const { id, failures, losses, error, failedOn, rejectedBy, deferrals, unreadableMs } = parseJsonObject(line);
+  if (!isName(id) || typeof failures !== 'number' || typeof losses !== 'number') return undefined;
   return {
     id,
     failures,
@@ -104,7 +112,6 @@ export function tryDecodeJob(bytes: Buffer): StoredJob | undefined {
     deferrals: decodeCount(deferrals),
     unreadableMs: decodeCount(unreadableMs),
     error: stringOrUndefined(error),
-    payload,
   };
 }
 
@@ -120,8 +127,8 @@ function decodeCount(field: unknown): number | undefined {
 }
 
 /** A value that another program wrote becomes a job with an `error`, and so a dead letter. */
-export function decodeJob({ value, modRevision }: KeyValue): StoredJob {
-  const bytes = bufferFrom(value);
+export function decodeJob({ value, modRevision }: Readonly<{ value: Uint8Array; modRevision: number }>): StoredJob {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   const job = tryDecodeJob(bytes);
   if (job !== undefined) return job;
   const invalid = { id: `invalid-${modRevision}`, failures: 0, losses: 0, error: 'the stored value is not a job' };
