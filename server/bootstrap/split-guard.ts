@@ -4,6 +4,7 @@
  * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it.
  */
 import { createDeferred } from '#common/deferred.js';
+import { formatFinding } from '#common/member-findings.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { systemClock, type Timer } from '../lib/clock.js';
@@ -82,9 +83,7 @@ export class SplitGuard {
   warnings(): readonly string[] {
     if (this.#rival !== undefined) {
       const { clusterId, peerUrls } = this.#rival;
-      return [
-        `two clusters accept writes: ${peerUrls.join()} runs the cluster ${hexId(clusterId)}, which lists the address of this member. Stop all members of one cluster`,
-      ];
+      return [formatFinding('second-cluster', { address: peerUrls.join(), clusterId })];
     }
     if (this.awaitedMembers.length === 0) return [];
     const names = JSON.stringify(this.awaitedMembers.map(({ name }) => name).sort());

@@ -1,11 +1,8 @@
 /** Detects endpoints and member addresses that belong to different clusters. */
+import { formatId } from '#common/ids.js';
+import { parseFinding } from '#common/member-findings.js';
 import type { ClusterView, EndpointCluster } from './cluster-view.js';
 import type { Finding } from './finding.js';
-
-/** Matches a member's refusal of a peer of another cluster. test/integration/mixed-endpoints.test.ts pins the text. */
-const MISMATCH = /cluster id mismatch: [\da-f]+, this member's is ([\da-f]+)/;
-/** Matches the warning of a member that a second cluster dials. test/integration/two-clusters.test.ts pins the text. */
-export const SECOND_CLUSTER = /^two clusters accept writes: (\S+) runs the cluster ([\da-f]+)/;
 
 export function clusterFindings({
   members,
@@ -14,15 +11,12 @@ export function clusterFindings({
   const peers = members
     .flatMap(({ report }) => report?.peers ?? [])
     .flatMap(({ id, name, problem }): readonly EndpointCluster[] => {
-      const clusterId = MISMATCH.exec(problem)?.[1]?.padStart(16, '0');
-      return clusterId === undefined ? [] : [{ clusterId, address: `the peer URL of ${name || id}` }];
+      const other = parseFinding('cluster-mismatch', problem);
+      return other ? [{ clusterId: formatId(other.clusterId), address: `the peer URL of ${name || id}` }] : [];
     });
   const callers = members
-    .flatMap(({ report }) => report?.warnings ?? [])
-    .flatMap((warning): readonly EndpointCluster[] => {
-      const [, address, id = ''] = SECOND_CLUSTER.exec(warning) ?? [];
-      return address === undefined ? [] : [{ clusterId: id.padStart(16, '0'), address }];
-    });
+    .flatMap(({ report }) => parseFinding('second-cluster', ...(report?.warnings ?? [])) ?? [])
+    .map(({ clusterId, address }): EndpointCluster => ({ clusterId: formatId(clusterId), address }));
   const clusters = new Map<string, Set<string>>();
   for (const { clusterId, address } of [...endpoints, ...peers, ...callers])
     clusters.set(clusterId, (clusters.get(clusterId) ?? new Set<string>()).add(address));

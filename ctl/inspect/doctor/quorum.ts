@@ -1,5 +1,6 @@
 /** Availability checks: a missing leader, unreachable members and broken peer links. */
 import type { PeerReport } from '@quorate/client';
+import { parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
@@ -20,9 +21,6 @@ export function quorumFindings({ members }: ClusterView): readonly Finding[] {
   ].filter((finding) => finding !== undefined);
 }
 
-/** Matches the warning in which a member explains why it has no leader. The server must keep this wording. */
-const NO_LEADER_WARNING = /^there has been no leader/;
-
 function leaderless(members: readonly MemberView[]): Finding {
   const voters = votersOf(members);
   const reachable = voters.filter(isReachable);
@@ -34,7 +32,7 @@ function leaderless(members: readonly MemberView[]): Finding {
   const votes = `${reachable.length} of ${pluralize(voters.length, 'voter')} reachable, and an election needs ${needed}`;
   const who = absent.map(({ name, problem }) => `${name} (${problem})`).join('; ');
   const [reported = ''] = reachable.flatMap(({ name, report }) => {
-    const words = report?.warnings.find((warning) => NO_LEADER_WARNING.test(warning));
+    const words = report?.warnings.find((warning) => parseFinding('no-leader', warning));
     return words === undefined ? [] : [`${name} reports: ${words}`];
   });
   const isShort = reachable.length < needed;
@@ -132,7 +130,7 @@ function brokenLink(member: MemberView, peer: PeerReport, members: readonly Memb
 /** Reports a member that knows no leader. Called only when the cluster has a leader. */
 function cutOff({ name, report }: MemberView): Finding | undefined {
   if (report === undefined || report.leader !== undefined) return undefined;
-  const words = report.warnings.find((warning) => NO_LEADER_WARNING.test(warning));
+  const words = report.warnings.find((warning) => parseFinding('no-leader', warning));
   return {
     level: 'warning',
     code: 'member-cut-off',

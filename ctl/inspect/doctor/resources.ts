@@ -1,10 +1,10 @@
 /** Checks certificates, clocks, versions, voters and the members' own warnings. */
+import { parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
 import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
-import { SECOND_CLUSTER } from './clusters.js';
-import { SPACE_WARNINGS, spaceFindings } from './space.js';
+import { spaceFindings } from './space.js';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -96,10 +96,10 @@ function removals(members: readonly MemberView[], collectedAt: number): readonly
   const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
   const joinedAt = Math.max(
     0,
-    ...changes.filter(({ text }) => text.includes(' has joined the cluster')).map(({ wallTimeMs }) => wallTimeMs),
+    ...changes.filter(({ text }) => parseFinding('member-joined', text)).map(({ wallTimeMs }) => wallTimeMs),
   );
   const reported = changes
-    .filter(({ text }) => text.endsWith(' was removed from the cluster'))
+    .filter(({ text }) => parseFinding('member-removed', text))
     .filter(({ wallTimeMs }) => collectedAt - wallTimeMs < REMOVED_MS);
   const latest = new Map(reported.map(({ text, wallTimeMs }) => [text, wallTimeMs]));
   const voters = votersOf(members).length;
@@ -118,11 +118,11 @@ function agoText(ms: number): string {
 }
 
 /** Member warnings that are not repeated, because other checks report the same problem in more detail. */
-const COVERED = [/^there has been no leader/, SECOND_CLUSTER, ...SPACE_WARNINGS];
+const COVERED = ['no-leader', 'second-cluster', 'low-quota', 'low-memory', 'low-disk', 'low-inodes'] as const;
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
   return [...namesBy(members, ({ report, status }) => report?.warnings ?? status?.warnings ?? [])]
-    .filter(([text]) => !COVERED.some((words) => words.test(text)))
+    .filter(([text]) => !COVERED.some((code) => parseFinding(code, text)))
     .map(([text, names]) => ({
       level: 'warning',
       code: 'member-warns',

@@ -1,4 +1,5 @@
 /** Checks alarms, the members' quota, disk and memory, the retention of history, and the number of sessions. */
+import { parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { formatSize } from '../../output/text.js';
 import type { MemberView } from './cluster-view.js';
@@ -9,11 +10,6 @@ type Report = NonNullable<MemberView['report']>;
 
 /** Releases up to 0.2.0 raise the alarm at this fraction of the heap limit, or earlier. */
 const HEAP_FULL = 0.8;
-
-/** Match a member's warnings about its space. The server must keep this wording. */
-const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
-const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
-export const SPACE_WARNINGS = [/^keys and history take/, MEMORY_WARNING, DISK_WARNING];
 
 const STORE: Subject = { kind: 'store', name: '' };
 
@@ -81,48 +77,46 @@ function space({ name, report }: MemberView): readonly Finding[] {
   const uses = report.space.length > 0 ? report.space : usesOfOldRelease(report);
   const found = uses
     .filter(({ usedRatio, reclaimableRatio }) => usedRatio - reclaimableRatio >= FULL_SHARE || usedRatio >= 1)
-    .map(({ resource, usedRatio }) => `the ${resource} of ${name} ${useText(resource, usedRatio, report)}`);
+    .map(({ resource, usedRatio }) => ({ resource, state: useText(resource, usedRatio, report) }));
   // A disk that other programs fill is worth a warning long before the member needs its free space.
   const { diskBytes, diskFreeBytes } = report;
-  if (diskFreeBytes < diskBytes * (1 - FULL_SHARE) && !found.some((what) => what.startsWith('the disk')))
-    found.push(`the disk of ${name} has only ${formatSize(diskFreeBytes)} of ${formatSize(diskBytes)} free`);
-  return found.map((what) => ({
+  if (diskFreeBytes < diskBytes * (1 - FULL_SHARE) && !found.some(({ resource }) => resource === 'disk'))
+    found.push({ resource: 'disk', state: `has only ${formatSize(diskFreeBytes)} of ${formatSize(diskBytes)} free` });
+  return found.map(({ resource, state }) => ({
     level: 'warning',
     code: 'little-space',
     headline: `${shortName(name)} is running out of space`,
     subjects: [STORE, ...memberSubjects(name)],
-    what,
+    what: `the ${resource} of ${name} ${state}`,
     effect: 'when it is full, the cluster refuses puts',
-    advice: what.startsWith('the memory') ? spaceAdvice(report) : SPACE_ADVICE,
+    advice: resource === 'memory' ? spaceAdvice(report) : SPACE_ADVICE,
   }));
 }
 
 /** Releases up to 0.2.0 report their memory and disk only in warnings. */
 function usesOfOldRelease(report: Report): Report['space'] {
-  const [taken = 0, limit = 1] = parseWarningNumbers(MEMORY_WARNING, report);
-  const [free = 1, needed = 0, files] = parseWarningNumbers(DISK_WARNING, report);
+  const { heapBytes = 0, heapLimitBytes = 1 } = parseFinding('low-memory', ...report.warnings) ?? {};
+  const { freeBytes = 1, neededBytes = 0 } = parseFinding('low-disk', ...report.warnings) ?? {};
   return Object.entries({
     quota: report.quotaBytes === 0 ? 0 : report.quotaUsedBytes / report.quotaBytes,
-    disk: files === undefined ? needed / Math.max(free, 1) : 1,
-    memory: taken / limit / HEAP_FULL,
+    disk: parseFinding('low-inodes', ...report.warnings) ? 1 : neededBytes / Math.max(freeBytes, 1),
+    memory: heapBytes / heapLimitBytes / HEAP_FULL,
   }).map(([resource, usedRatio]) => ({ resource, usedRatio, reclaimableRatio: 0 }));
 }
 
 function useText(resource: string, usedRatio: number, report: Report): string {
   const full = `is ${Math.floor(usedRatio * 100)} % full`;
   if (resource === 'quota') return `${full}: ${formatSize(report.quotaUsedBytes)} of ${formatSize(report.quotaBytes)}`;
-  const [first, second = 0, files] = parseWarningNumbers(resource === 'disk' ? DISK_WARNING : MEMORY_WARNING, report);
-  if (files !== undefined) return `has only ${files} free inodes`;
-  if (first === undefined) return full;
-  return resource === 'disk'
-    ? `${full}: ${formatSize(first)} are free, and the member needs ${formatSize(second)}`
-    : `${full}, counting the reserves for deletes and requests: it holds ${formatSize(first)}, and its heap limit (--max-old-space-size) is ${formatSize(second)}`;
-}
-
-/** Returns the numbers in the member's warning that matches `pattern`. */
-function parseWarningNumbers(pattern: RegExp, { warnings }: Report): readonly (number | undefined)[] {
-  const match = warnings.map((warning) => pattern.exec(warning)).find((found) => found !== null) ?? [];
-  return match.slice(1).map((digits: string | undefined) => (digits === undefined ? undefined : Number(digits)));
+  if (resource === 'disk') {
+    const inodes = parseFinding('low-inodes', ...report.warnings);
+    if (inodes !== undefined) return `has only ${inodes.freeFiles} free inodes`;
+    const disk = parseFinding('low-disk', ...report.warnings);
+    if (disk === undefined) return full;
+    return `${full}: ${formatSize(disk.freeBytes)} are free, and the member needs ${formatSize(disk.neededBytes)}`;
+  }
+  const memory = parseFinding('low-memory', ...report.warnings);
+  if (memory === undefined) return full;
+  return `${full}, counting the reserves for deletes and requests: it holds ${formatSize(memory.heapBytes)}, and its heap limit (--max-old-space-size) is ${formatSize(memory.heapLimitBytes)}`;
 }
 
 /** Returns the effective and the configured retention, or undefined if no member reports them. */

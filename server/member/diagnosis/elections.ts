@@ -1,4 +1,5 @@
 /** Observes Raft messages to record leader changes and election attempts, and to explain a missing leader. */
+import { formatFinding } from '#common/member-findings.js';
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isVoter } from '../../raft/membership.js';
@@ -100,7 +101,7 @@ export class Elections {
     const { node, electionMs } = this.#deps;
     const silenceMs = this.leaderSilenceMs;
     if (node.leader !== 0n || silenceMs < 2 * electionMs) return undefined;
-    return `there has been no leader for ${durationText(silenceMs)}: ${this.#obstacle()}`;
+    return formatFinding('no-leader', { duration: durationText(silenceMs), obstacle: this.#obstacle() });
   }
 
   #obstacle(): string {

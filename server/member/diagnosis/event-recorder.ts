@@ -1,4 +1,5 @@
 /** Records cluster events: notable applied commands, membership changes, peer outages, snapshots and new warnings. */
+import { formatFinding } from '#common/member-findings.js';
 import type { Clock } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Logger } from '../../lib/logger.js';
@@ -184,14 +185,14 @@ export class EventRecorder extends PeriodicTask {
     if (this.#members.length === 0) this.#members = members;
     for (const former of this.#members) {
       if (members.some(({ id }) => id === former.id)) continue;
-      record(former.id, `${nameIn(this.#members, former.id)} was removed from the cluster`);
+      record(former.id, formatFinding('member-removed', { name: nameIn(this.#members, former.id) }));
       contacts.forget(former.id);
       this.#lost.delete(former.id);
     }
     for (const member of members) {
       const former = this.#members.find(({ id }) => id === member.id);
-      const change = describeMemberChange(former, member, this.#conf, conf);
-      if (change !== undefined) record(member.id, `${nameIn(members, member.id)} ${change}`);
+      const change = describeMemberChange(nameIn(members, member.id), former, member, this.#conf, conf);
+      if (change !== undefined) record(member.id, change);
     }
     this.#members = members;
     this.#conf = conf;
@@ -227,17 +228,18 @@ function absenceText({ isConnected, silenceMs, problem }: Contact): string {
 }
 
 function describeMemberChange(
+  name: string,
   former: MemberInfo | undefined,
   member: MemberInfo,
   before: ConfState,
   now: ConfState,
 ): string | undefined {
   const learns = isLearner(now, member.id);
-  if (former === undefined) return `has joined the cluster${learns ? ' as a learner' : ''}`;
-  if (isLearner(before, member.id) && !learns) return 'was promoted to a voter';
+  if (former === undefined) return formatFinding('member-joined', { name, isLearner: learns });
+  if (isLearner(before, member.id) && !learns) return `${name} was promoted to a voter`;
   return former.peerUrls.join() === member.peerUrls.join()
     ? undefined
-    : `has new peer URLs: ${member.peerUrls.join(', ')}`;
+    : `${name} has new peer URLs: ${member.peerUrls.join(', ')}`;
 }
 
 /** Returns the user and role names in an auth change, JSON-quoted so that special characters are escaped. */

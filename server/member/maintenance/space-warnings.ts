@@ -1,4 +1,5 @@
 /** Warns in the log and in the member's status before space runs out. History that will be compacted in time is no reason. */
+import { formatFinding } from '#common/member-findings.js';
 import type { Logger } from '../../lib/logger.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { Resource, Space } from './space.js';
@@ -34,18 +35,17 @@ export class SpaceWarnings {
     this.#deps = deps;
   }
 
-  /** Returns the warnings for the member's status. `quoratectl doctor` recognizes their wording. */
+  /** Returns the warnings for the member's status. */
   list(): readonly string[] {
     const { node, space, uses } = this.#deps;
     const { bytes, liveBytes } = node.machine;
-    const { quotaBytes, heapBytes, heapLimitBytes, freeBytes, neededBytes, freeFiles } = space.describe();
+    const figures = space.describe();
+    const { quotaBytes = 0, heapBytes = 0, heapLimitBytes = 0, freeBytes = 0, neededBytes = 0, freeFiles } = figures;
     const textOf = ({ resource, usedRatio }: SpaceUse): string => {
-      if (resource === 'quota') return `keys and history take ${Math.floor(usedRatio * 100)} % of ${quotaBytes} bytes`;
-      if (resource === 'memory')
-        return `${heapBytes} bytes of memory are taken, the limit is ${heapLimitBytes}: see --max-old-space-size of Node.js`;
-      return freeFiles === undefined
-        ? `the disk has ${freeBytes} bytes left, and at ${neededBytes} puts are refused`
-        : `the disk takes only ${freeFiles} more files, and puts are refused`;
+      if (resource === 'quota') return formatFinding('low-quota', { percent: Math.floor(usedRatio * 100), quotaBytes });
+      if (resource === 'memory') return formatFinding('low-memory', { heapBytes, heapLimitBytes });
+      if (freeFiles !== undefined) return formatFinding('low-inodes', { freeFiles });
+      return formatFinding('low-disk', { freeBytes, neededBytes });
     };
     const history = `old revisions take ${bytes - liveBytes} bytes, and the keys ${liveBytes}: see --auto-compaction-retention`;
     const tight = uses().filter((use) => lastingShare(use) >= Math.min(...WARNED_SHARES));

@@ -2,6 +2,7 @@
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { assertNever } from '#common/assert.js';
 import { successionOf } from '#common/cluster-lineage.js';
+import { formatFinding } from '#common/member-findings.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
 import { safeInteger } from '../../lib/integers.js';
 import { memberName } from '../../lib/member-name.js';
@@ -93,7 +94,7 @@ export function helloRefusal(
   if (successionOf(identity.clusterId, hello.clusterId) === 'forced') return foreign ?? removalMessage(hello.from);
   if (identity.forcedFrom?.includes(hello.clusterId) === true) return foreign ?? removalMessage(hello.from);
   if (hello.clusterId !== identity.clusterId) {
-    return `cluster id mismatch: ${hello.clusterId.toString(16)}, this member's is ${identity.clusterId.toString(16)}`;
+    return formatFinding('cluster-mismatch', { callerClusterId: hello.clusterId, clusterId: identity.clusterId });
   }
   if (foreign !== undefined) return foreign;
   // Report a removal before a wrong recipient: all peers that a removed member knows may have been replaced since.
