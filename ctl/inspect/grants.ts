@@ -19,6 +19,8 @@ import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
 export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron', 'once', 'feed'] as const;
 export type QueueKind = (typeof lockKinds)[number] | 'election' | 'other';
 
+const ALL_NAMES: WireRange = prefixRange(Buffer.alloc(0));
+
 /** A holder or waiter of a lock, semaphore or election. */
 export interface QueueEntry {
   readonly attempt: string;
@@ -67,34 +69,25 @@ export async function listQueues(
 
 /** Reads the queues that the user may read, sorted by name. Members of older releases deny the request. */
 async function readPermittedQueues(admin: Admin, serializable: boolean): Promise<Grants> {
-  const byName = new Map<string, Queue>();
-  let member = '';
   // `skipDenied` does not apply to the order by name. These orders return the queues with holders and with waiters.
-  for (const order of [GrantOrder.OLDEST, GrantOrder.MOST_AWAITED]) {
-    for (let after: Buffer | undefined = Buffer.alloc(0); after !== undefined; ) {
-      const page = await readGrantPage(admin, { order, after, serializable, skipDenied: true });
-      for (const queue of page.queues) byName.set(queue.fullName.toString('latin1'), queue);
-      member = page.member;
-      after = page.next;
-    }
-  }
-  return { queues: [...byName.values()].sort((a, b) => a.fullName.compare(b.fullName)), member };
+  const held = await readAllPages(admin, { order: GrantOrder.OLDEST, serializable, skipDenied: true });
+  const awaited = await readAllPages(admin, { order: GrantOrder.MOST_AWAITED, serializable, skipDenied: true });
+  const byName = new Map([...held.queues, ...awaited.queues].map((one) => [one.fullName.toString('latin1'), one]));
+  return { queues: [...byName.values()].sort((a, b) => a.fullName.compare(b.fullName)), member: awaited.member };
 }
 
-/** Reads the queues of a range of full names, or all queues. The returned names are relative to `namespace`. */
-export async function readGrants(
-  admin: Admin,
-  range: WireRange = prefixRange(Buffer.alloc(0)),
-  serializable = false,
-  namespace = '',
-): Promise<Grants> {
+/** Reads the queues of a range of full names. The returned names are relative to `namespace`. */
+export function readGrants(admin: Admin, range = ALL_NAMES, serializable = false, namespace = ''): Promise<Grants> {
+  return readAllPages(admin, { name: range.key, rangeEnd: range.rangeEnd, serializable }, namespace);
+}
+
+async function readAllPages(admin: Admin, first: Partial<GrantDescribeRequest>, namespace = ''): Promise<Grants> {
   const queues: Queue[] = [];
-  let name = range.key;
-  for (;;) {
-    const page = await readGrantPage(admin, { name, rangeEnd: range.rangeEnd, serializable }, namespace);
+  for (let request = first; ; ) {
+    const page = await readGrantPage(admin, request, namespace);
     for (const queue of page.queues) queues.push(queue);
     if (page.next === undefined) return { queues, member: page.member };
-    name = page.next;
+    request = first.order === undefined ? { ...first, name: page.next } : { ...first, after: page.next };
   }
 }
 
@@ -118,7 +111,7 @@ export async function readContendedQueues(admin: Admin): Promise<readonly Queue[
   const request = { order: GrantOrder.MOST_AWAITED, serializable: true, skipDenied: true };
   const { queues, next } = await readGrantPage(admin, request);
   // All queues are needed if there is a second page, which is also the case for older releases that ignore the order.
-  const whole = next && (await readGrants(admin, undefined, true).catch(ignore('PERMISSION_DENIED')));
+  const whole = next && (await readGrants(admin, ALL_NAMES, true).catch(ignore('PERMISSION_DENIED')));
   const all = whole?.queues ?? queues;
   return all.filter(({ waitingCount }) => waitingCount > 0).toSorted((a, b) => a.fullName.compare(b.fullName));
 }

@@ -2,8 +2,9 @@
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
-import { exclusiveEnd, isSingleKey, type KeyRange } from '../state/model/key-range.js';
+import type { KeyRange } from '../state/model/key-range.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
+import { lockNames, SLICE_ITEMS, visitInSlices } from './sliced-scan.js';
 
 /** `oldest`: longest held first. `mostAwaited`: most waiters first. */
 export type GrantOrder = 'oldest' | 'mostAwaited';
@@ -31,8 +32,6 @@ const RANKS: Readonly<Record<GrantOrder, (queue: Queue) => number | undefined>> 
   mostAwaited: ({ waiting }) => (waiting.length === 0 ? undefined : -waiting.length),
 };
 
-const SLICE_NAMES = 2_000;
-
 /** Returns the first `max` lock names in the requested order. */
 export async function rankedNames(
   grants: () => GrantView,
@@ -41,27 +40,19 @@ export async function rankedNames(
   clock: Pick<Clock, 'defer'>,
   isVisible: (name: ByteString) => boolean = () => true,
 ): Promise<readonly RankedName[]> {
-  const pause = (): Promise<void> => new Promise((resolve) => clock.defer(resolve));
   const ranked: RankedName[] = [];
-  const end = isSingleKey(range) ? `${range.key}\0` : exclusiveEnd(range);
-  for (let from: ByteString | undefined = range.key; from !== undefined; ) {
-    const names = grants().names(from, end, SLICE_NAMES);
-    for (const name of names) {
-      const queue = grants().queue(name);
-      const rank = queue === undefined ? undefined : RANKS[order](queue);
-      if (rank === undefined || !isVisible(name)) continue;
-      const one = { rank, name };
-      if (after === undefined || compareRanks(after, one) < 0) ranked.push(one);
-    }
-    const last = names.at(-1);
-    from = names.length < SLICE_NAMES || last === undefined ? undefined : `${last}\0`;
-    if (from !== undefined) await pause();
-  }
+  await visitInSlices(clock, lockNames(grants, range), (name) => {
+    const queue = grants().queue(name);
+    const rank = queue === undefined ? undefined : RANKS[order](queue);
+    if (rank === undefined || !isVisible(name)) return true;
+    if (after === undefined || compareRanks(after, { rank, name }) < 0) ranked.push({ rank, name });
+    return true;
+  });
   const sort = new SlicedSort(ranked, compareRanks, max);
   for (;;) {
-    const sorted = sort.step(SLICE_NAMES);
+    const sorted = sort.step(SLICE_ITEMS);
     if (sorted !== undefined) return sorted;
-    await pause();
+    await new Promise<void>((resolve) => clock.defer(resolve));
   }
 }
 

@@ -9,12 +9,11 @@ import { countLeading } from '../lib/binary-search.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import { parseRenewerLabel } from '../lib/renewer-label.js';
+import { lockNames, visitInSlices } from '../member/sliced-scan.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Caller } from '../state/model/caller.js';
-import { exclusiveEnd, prefixKeyRange } from '../state/model/key-range.js';
+import { prefixKeyRange } from '../state/model/key-range.js';
 import type { StateMachine } from '../state/state-machine.js';
-
-export const SLICE_ITEMS = 2_000;
 
 export interface SearchDeps {
   readonly node: Pick<RaftNode, 'machine' | 'timedLease'>;
@@ -31,7 +30,8 @@ export async function searchLocks(
   { prefix, part, limit }: LockSearch,
 ): Promise<readonly ByteString[]> {
   const found: ByteString[] = [];
-  await visitInSlices(clock, lockNames(node.machine, prefix), (name) => {
+  const names = lockNames(() => node.machine.grants, prefixKeyRange(prefix));
+  await visitInSlices(clock, names, (name) => {
     if (name.includes(part) && mayReadLock(node.machine, caller, name)) found.push(name);
     return found.length < limit;
   });
@@ -49,7 +49,8 @@ export async function locksOfClient(
   const isOwn = (metadata: ByteString): boolean =>
     metadata.startsWith(start) && shortClientName(clientNameIn(bytesFrom(metadata).toString())) === client;
   const found: ClientLock[] = [];
-  await visitInSlices(clock, lockNames(node.machine, ''), (name) => {
+  const names = lockNames(() => node.machine.grants, prefixKeyRange(''));
+  await visitInSlices(clock, names, (name) => {
     const { granted = [], waiting = [] } = node.machine.grants.queue(name) ?? {};
     for (const { metadata, barsUntilMs, token, place, lease, grantedMs, cameMs } of [...granted, ...waiting]) {
       if (!isOwn(metadata) || barsUntilMs > 0 || !mayReadLock(node.machine, caller, name)) continue;
@@ -95,31 +96,4 @@ export async function leasesRenewedBy(
     return found.length < limit;
   });
   return found;
-}
-
-/** Iterates over the names under `prefix`. The iterator stays valid while locks are acquired and released. */
-function* lockNames({ grants }: StateMachine, prefix: ByteString): Generator<ByteString> {
-  const end = exclusiveEnd(prefixKeyRange(prefix));
-  for (let from = prefix; ; ) {
-    const names = grants.names(from, end, SLICE_ITEMS);
-    yield* names;
-    if (names.length < SLICE_ITEMS) return;
-    from = `${names.at(-1)}\0`;
-  }
-}
-
-/** Visits the items until `visit` returns false. */
-async function visitInSlices<Item>(
-  clock: SearchDeps['clock'],
-  items: Iterator<Item>,
-  visit: (item: Item) => boolean,
-): Promise<void> {
-  const visitSlice = (): boolean => {
-    for (let count = 0; count < SLICE_ITEMS; count += 1) {
-      const next = items.next();
-      if (next.done === true || !visit(next.value)) return false;
-    }
-    return true;
-  };
-  while (visitSlice()) await new Promise<void>((resolve) => clock.defer(resolve));
 }

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import { SLICE_ITEMS } from '../../../server/member/sliced-scan.js';
 import { MEMBER } from '../../../server/state/model/caller.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
-import { locksOfClient, searchLeases, searchLocks, SLICE_ITEMS } from '../../../server/wiring/console-search.js';
+import { locksOfClient, searchLeases, searchLocks } from '../../../server/wiring/console-search.js';
 import { grant, revoke } from '../state/commands.js';
 import { acquire } from '../state/grant-commands.js';
 
