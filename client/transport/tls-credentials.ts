@@ -1,9 +1,8 @@
 import { readFile } from 'node:fs/promises';
-import { isIP, type Socket } from 'node:net';
-import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
+import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
 import { identityProblem } from '#common/platform/server-identity.js';
+import { handshake, TlsDialer } from '#common/platform/tls-dialer.js';
 import type { Logger } from '../lib/logger.js';
 
 /** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
@@ -25,8 +24,6 @@ export interface TlsOptions {
   /** Accepts any certificate, so an attacker on the network can impersonate a member. Default: false. */
   readonly insecureSkipVerify?: boolean;
 }
-
-type Connector = experimental.SecureConnector;
 
 /** A certificate, key or CA bundle has content that cannot be used. */
 export class TlsMaterialError extends Error {
@@ -80,35 +77,13 @@ export class TlsMaterial {
  * TLS credentials for one member. Those of grpc-js cannot reload certificates, and send IP addresses as the SNI server
  * name, which TLS forbids.
  */
-export class TlsCredentials extends ChannelCredentials {
-  readonly #material: TlsMaterial;
-  readonly #host: string;
-
+export class TlsCredentials extends TlsDialer {
   /** `address` is the member's `host:port`. */
   constructor(material: TlsMaterial, address: string) {
-    super();
-    const { tls } = material;
-    this.#material = material;
-    this.#host = tls.serverName ?? address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
-  }
-
-  override _isSecure(): boolean {
-    return true;
-  }
-
-  override _equals(other: ChannelCredentials): boolean {
-    return this === other;
-  }
-
-  override _createSecureConnector(
-    ...[, , callCredentials = CallCredentials.createEmpty()]: Parameters<ChannelCredentials['_createSecureConnector']>
-  ): Connector {
-    return {
-      connect: (socket) => secured(socket, this.#host, this.#material),
-      waitForReady: () => Promise.resolve(),
-      getCallCredentials: () => callCredentials,
-      destroy: () => undefined,
-    };
+    const host = material.tls.serverName ?? address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+    const trust = material.tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {};
+    const options = { checkServerIdentity: identityProblem, ...trust };
+    super(async (socket) => handshake(socket, host, { ...options, secureContext: await material.read() }));
   }
 }
 
@@ -132,17 +107,4 @@ async function readOption<T>(
     const source = path === undefined ? `tls.${name}` : `tls.${name}File ${path}`;
     throw new TlsMaterialError(`${source} ${(error as Error).message}`, { cause: error });
   }
-}
-
-async function secured(socket: Socket, host: string, material: TlsMaterial): ReturnType<Connector['connect']> {
-  const secureContext = await material.read();
-  const trust = material.tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {};
-  const name = isIP(host) === 0 ? { servername: host } : {};
-  return new Promise((resolve, reject) => {
-    const identity = { host, checkServerIdentity: identityProblem, ...trust };
-    const secure = connect({ secureContext, ...name, ...identity, socket, ALPNProtocols: ['h2'] }, () =>
-      resolve({ socket: secure, secure: true }),
-    );
-    secure.on('error', reject);
-  });
 }
