@@ -11,13 +11,7 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import {
-  addFromWire,
-  appendFromWire,
-  claimFromWire,
-  enqueueFromWire,
-  releaseFromWire,
-} from '../../state/model/op-messages.js';
+import { addFromWire, appendFromWire, claimFromWire, deleteFromWire, enqueueFromWire, putFromWire, releaseFromWire } from '../../state/model/op-messages.js';
 import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.js';
 
 export function putToWire(put: PutCommand): wire.PutCommand {
@@ -25,18 +19,8 @@ export function putToWire(put: PutCommand): wire.PutCommand {
   return { key: bytesFrom(put.key), value: bytesFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
 }
 
-export function putFromWire(put: wire.PutCommand): PutCommand {
-  const { lease, prevKv, ignoreValue, ignoreLease } = put;
-  const key = byteStringFrom(put.key);
-  return { kind: 'put', key, value: byteStringFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
-}
-
 export function deleteToWire({ key, rangeEnd, prevKv }: DeleteRangeCommand): wire.DeleteRangeCommand {
   return { key: bytesFrom(key), rangeEnd: bytesFrom(rangeEnd), prevKv };
-}
-
-export function deleteFromWire({ key, rangeEnd, prevKv }: wire.DeleteRangeCommand): DeleteRangeCommand {
-  return { kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv };
 }
 
 export function txnToWire(txn: TxnCommand): wire.TxnCommand {

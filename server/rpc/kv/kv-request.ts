@@ -34,13 +34,7 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import {
-  addFromWire,
-  appendFromWire,
-  claimFromWire,
-  enqueueFromWire,
-  releaseFromWire,
-} from '../../state/model/op-messages.js';
+import { addFromWire, appendFromWire, claimFromWire, deleteFromWire, enqueueFromWire, putFromWire, releaseFromWire } from '../../state/model/op-messages.js';
 import { throwIfRefused } from '../call/errors.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -56,15 +50,7 @@ export const txnRequestShape: MessageShape = { 1: FLAT, 2: requestOpShape, 3: re
 requestOpShape[4] = txnRequestShape;
 
 export function putFrom(request: PutRequest): PutCommand {
-  return checkedPut({
-    kind: 'put',
-    key: byteStringFrom(request.key),
-    value: byteStringFrom(request.value),
-    lease: request.lease,
-    prevKv: request.prevKv,
-    ignoreValue: request.ignoreValue,
-    ignoreLease: request.ignoreLease,
-  });
+  return checkedPut(putFromWire(request));
 }
 
 export function checkedPut(command: PutCommand): PutCommand {
@@ -73,12 +59,7 @@ export function checkedPut(command: PutCommand): PutCommand {
 }
 
 export function deleteRangeFrom(request: DeleteRangeRequest): DeleteRangeCommand {
-  const command: DeleteRangeCommand = {
-    kind: 'deleteRange',
-    key: byteStringFrom(request.key),
-    rangeEnd: byteStringFrom(request.rangeEnd),
-    prevKv: request.prevKv,
-  };
+  const command = deleteFromWire(request);
   throwIfRefused(checkDeleteRange(command));
   return command;
 }

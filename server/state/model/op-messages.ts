@@ -1,12 +1,23 @@
 /**
- * Builds Quorate's own transaction operations from their messages, which have the same fields in the API and in the log.
+ * Builds the operations of transactions from their messages, which have the same fields in the API and in the log.
  * A number that is not a safe integer stays unsafe, so that the operation is rejected.
  */
 import { byteStringFrom } from '../../lib/bytes.js';
-import type { AddOp, AppendOp, ClaimOp, EnqueueOp, ReleaseOp } from './command.js';
+import type { AddOp, AppendOp, ClaimOp, DeleteRangeCommand, EnqueueOp, PutCommand, ReleaseOp } from './command.js';
 
 type Message<Bytes extends string, Others> = Readonly<Record<Bytes, Uint8Array> & Others>;
 type Bounds = { min?: bigint | undefined; max?: bigint | undefined };
+type DeleteMessage = Message<'key' | 'rangeEnd', { prevKv: boolean }>;
+
+export function putFromWire(put: Message<'key' | 'value', Omit<PutCommand, 'kind' | 'key' | 'value'>>): PutCommand {
+  const { lease, prevKv, ignoreValue, ignoreLease } = put;
+  const key = byteStringFrom(put.key);
+  return { kind: 'put', key, value: byteStringFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
+}
+
+export function deleteFromWire({ key, rangeEnd, prevKv }: DeleteMessage): DeleteRangeCommand {
+  return { kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv };
+}
 
 export function addFromWire(
   message: Message<'key', Bounds & { delta: bigint; lease: bigint; reportBounds: boolean }>,
