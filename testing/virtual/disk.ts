@@ -7,6 +7,7 @@
 import { type ByteString, byteStringFrom } from '../../server/lib/bytes.js';
 import { createDeferred } from '../../common/deferred.js';
 import type { Random } from '../../server/lib/random.js';
+import { SortedKeys } from '../../server/lib/sorted-keys.js';
 import { EngineError, type EngineOp } from '../../server/storage/engine/engine.js';
 import { chance, pick } from './draws.js';
 import type { SimProcess } from './process.js';
@@ -46,8 +47,7 @@ export class VirtualDisk {
   readonly #time: VirtualTime;
   readonly #behavior: DiskBehavior;
   /** The current contents, including unsynced writes. */
-  readonly #table = new Map<ByteString, Buffer>();
-  #sortedKeys: ByteString[] | undefined;
+  readonly #table = new SortedKeys<Buffer>();
   #unsynced: Block[] = [];
   #bytes = 0;
   /** Sequence number of the latest read or write, used to detect reordering. */
@@ -99,7 +99,7 @@ export class VirtualDisk {
     const kept = keptBlocks(blocks, random, kind);
     for (const block of [...blocks].reverse()) this.#undo(block);
     for (const block of kept) this.#put(block.ops);
-    this.afterCut?.(this.#table);
+    this.afterCut?.(new Map(this.entries('')));
     return blocks.length - kept.length;
   }
 
@@ -131,16 +131,9 @@ export class VirtualDisk {
   }
 
   /** Returns the current key-value pairs in the range, sorted by key. */
-  entries(gte: ByteString, lt: ByteString): readonly (readonly [ByteString, Buffer])[] {
-    this.#sortedKeys ??= [...this.#table.keys()].sort();
-    const keys = this.#sortedKeys;
+  entries(gte: ByteString, lt?: ByteString): readonly (readonly [ByteString, Buffer])[] {
     const pairs: (readonly [ByteString, Buffer])[] = [];
-    for (let place = lowerBound(keys, gte); place < keys.length; place += 1) {
-      const key = keys[place];
-      if (key === undefined || key >= lt) break;
-      const value = this.#table.get(key);
-      if (value !== undefined) pairs.push([key, value]);
-    }
+    this.#table.scan(gte, lt, Infinity, (value, key) => pairs.push([key, value]) > 0);
     return pairs;
   }
 
@@ -231,7 +224,6 @@ export class VirtualDisk {
   protected set(key: ByteString, value: Buffer | undefined): void {
     const old = this.#table.get(key);
     if (old !== undefined) this.#bytes -= key.length + old.length;
-    if ((old === undefined) !== (value === undefined)) this.#sortedKeys = undefined;
     if (value === undefined) {
       this.#table.delete(key);
       return;
@@ -258,16 +250,4 @@ function keptBlocks(blocks: readonly Block[], random: Random, kind: CutKind): re
 
 export function drawCut(random: Random): CutKind {
   return pick(random, CUT_KINDS);
-}
-
-function lowerBound(keys: readonly ByteString[], bound: ByteString): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const candidate = keys[middle];
-    if (candidate !== undefined && candidate < bound) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -1,14 +1,9 @@
 /** Returns the real storage engine wrapper, with its guards and write queue, on a simulated disk, for one process. */
-import { type ByteString, byteStringFrom, bytesFrom } from '../../server/lib/bytes.js';
+import { byteStringFrom } from '../../server/lib/bytes.js';
 import type { EngineBinding } from '../../server/storage/engine/engine-binding.js';
-import {
-  type Engine,
-  type EngineIterator,
-  engineLimits,
-  type EngineOp,
-  type KeyRange,
-} from '../../server/storage/engine/engine.js';
+import type { Engine, EngineIterator, EngineOp, KeyRange } from '../../server/storage/engine/engine.js';
 import { GuardedEngine } from '../../server/storage/engine/guarded-engine.js';
+import { takePage } from '../../server/storage/engine/memory-engine.js';
 import type { SimProcess } from './process.js';
 import type { VirtualDisk } from './disk.js';
 
@@ -43,7 +38,14 @@ class SimBinding implements EngineBinding {
   }
 
   iterate(range: KeyRange): EngineIterator {
-    return new SimIterator(this.#disk, this.#process, range);
+    const unread = this.#disk.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)).values();
+    this.#disk.iteratorOpened();
+    return {
+      next: (maxEntries) => this.#disk.read(this.#process, () => takePage(unread, maxEntries)),
+      close: async () => {
+        if (!this.#process.isEnded) this.#disk.iteratorClosed();
+      },
+    };
   }
 
   async compactRange(): Promise<void> {
@@ -56,41 +58,5 @@ class SimBinding implements EngineBinding {
 
   async checkFiles(): Promise<void> {
     // There are no files to scrub. Bits flip only while a member is down, and startup must detect that.
-  }
-}
-
-class SimIterator implements EngineIterator {
-  readonly #disk: VirtualDisk;
-  readonly #process: SimProcess;
-  readonly #entries: readonly (readonly [ByteString, Buffer])[];
-  #position = 0;
-
-  constructor(disk: VirtualDisk, process: SimProcess, range: KeyRange) {
-    this.#disk = disk;
-    this.#process = process;
-    this.#entries = disk.entries(byteStringFrom(range.gte), byteStringFrom(range.lt));
-    disk.iteratorOpened();
-  }
-
-  next(maxEntries: number): Promise<readonly (readonly [key: Buffer, value: Buffer])[]> {
-    return this.#disk.read(this.#process, () => this.#take(maxEntries));
-  }
-
-  async close(): Promise<void> {
-    if (!this.#process.isEnded) this.#disk.iteratorClosed();
-  }
-
-  #take(maxEntries: number): readonly (readonly [Buffer, Buffer])[] {
-    const pairs: (readonly [Buffer, Buffer])[] = [];
-    let bytes = 0;
-    while (pairs.length < maxEntries && bytes < engineLimits.iterateBytesTarget) {
-      const entry = this.#entries[this.#position];
-      if (entry === undefined) break;
-      const [key, value] = entry;
-      pairs.push([bytesFrom(key), value]);
-      bytes += key.length + value.length;
-      this.#position += 1;
-    }
-    return pairs;
   }
 }

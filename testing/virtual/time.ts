@@ -1,4 +1,5 @@
 /** The simulation's true time and its single event queue. Events run in time order; ties run in scheduling order. */
+import { Queue } from '../../client/lib/queue.js';
 import type { Timer } from '../../server/lib/clock.js';
 import { Heap } from '../../server/lib/heap.js';
 
@@ -27,8 +28,7 @@ export class VirtualTime {
   #order = 0;
   readonly #events = new Heap<Event>((a, b) => a.at - b.at || a.order - b.order);
   /** FIFO queue of callbacks that are due now. */
-  #soon: (() => void)[] = [];
-  #soonNext = 0;
+  readonly #soon = new Queue<() => void>();
 
   /** The current time in units of 1/1024 ms. */
   get now(): number {
@@ -57,7 +57,7 @@ export class VirtualTime {
 
   /** Removes the next event, advances time to it and returns its callback. Undefined if none is due by `limit` units. */
   take(limit = Infinity): (() => void) | undefined {
-    const soon = this.#takeSoon();
+    const soon = this.#soon.shift();
     if (soon !== undefined) return soon;
     for (let event = this.#events.first; event !== undefined && event.at <= limit; event = this.#events.first) {
       this.#events.pop();
@@ -67,16 +67,5 @@ export class VirtualTime {
       return run;
     }
     return undefined;
-  }
-
-  #takeSoon(): (() => void) | undefined {
-    if (this.#soonNext === this.#soon.length) return undefined;
-    const callback = this.#soon[this.#soonNext];
-    this.#soonNext += 1;
-    if (this.#soonNext === this.#soon.length) {
-      this.#soon = [];
-      this.#soonNext = 0;
-    }
-    return callback;
   }
 }

@@ -44,7 +44,9 @@ class MemoryBinding implements EngineBinding {
   }
 
   iterate(range: KeyRange): EngineIterator {
-    return new MemoryIterator(this.#disk.table.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)));
+    let unread = this.#disk.table.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)).values();
+    return {
+next: async (maxEntries) => takePage(unread, maxEntries), close: async () => { unread = [].values(); } };
   }
 
   async compactRange(): Promise<void> {
@@ -60,29 +62,16 @@ class MemoryBinding implements EngineBinding {
   }
 }
 
-class MemoryIterator implements EngineIterator {
-  #entries: readonly (readonly [ByteString, Buffer])[];
-  #position = 0;
-
-  constructor(entries: readonly (readonly [ByteString, Buffer])[]) {
-    this.#entries = entries;
+/** Takes the next page of an `EngineIterator` from a snapshot in memory. */
+export function takePage(unread: Iterator<readonly [ByteString, Buffer]>, maxEntries: number): readonly Pair[] {
+  const pairs: Pair[] = [];
+  let bytes = 0;
+  while (pairs.length < maxEntries && bytes < engineLimits.iterateBytesTarget) {
+    const entry = unread.next();
+    if (entry.done === true) break;
+    const [key, value] = entry.value;
+    pairs.push([bytesFrom(key), Buffer.from(value)]);
+    bytes += key.length + value.length;
   }
-
-  async next(maxEntries: number): Promise<readonly Pair[]> {
-    const pairs: Pair[] = [];
-    let bytes = 0;
-    while (pairs.length < maxEntries && bytes < engineLimits.iterateBytesTarget) {
-      const entry = this.#entries[this.#position];
-      if (entry === undefined) break;
-      const [key, value] = entry;
-      pairs.push([bytesFrom(key), Buffer.from(value)]);
-      bytes += key.length + value.length;
-      this.#position += 1;
-    }
-    return pairs;
-  }
-
-  async close(): Promise<void> {
-    this.#entries = [];
-  }
+  return pairs;
 }
