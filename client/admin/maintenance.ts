@@ -1,10 +1,11 @@
+import { formatId } from '#common/format.js';
 import type { CallOptions } from '../calls/caller.js';
 import { checkInteger, invalid } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../core/option-names.js';
 import type { Stream } from '../transport/transport.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
 import { maintenanceService } from './services.js';
-import { formatId, parseId, plain, type ResponseHeader } from './values.js';
+import { parseId, plain, type ResponseHeader } from './values.js';
 
 /** The fields of etcd's `StatusResponse`, and the `host:port` of the member that sent it. Sizes are in bytes. */
 export interface MemberStatus {

@@ -1,11 +1,12 @@
 import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
+import { formatId } from '#common/format.js';
 import { addressOf } from '../core/endpoints.js';
 import { invalid } from '../core/numbers.js';
 import { checkOptions, rejectUnshared } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { clusterService, maintenanceService } from './services.js';
-import { formatId, parseId } from './values.js';
+import { parseId } from './values.js';
 
 /** A server of the cluster. */
 export interface Member {

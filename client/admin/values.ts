@@ -1,4 +1,5 @@
 /** Checks the arguments of admin calls, and converts protobuf messages to the SDK's plain values. */
+import { formatId } from '#common/format.js';
 import { invalid } from '../core/numbers.js';
 
 /** Identifies the member that sent a response, and its state at that moment. IDs have 16 hexadecimal digits. */
@@ -40,10 +41,6 @@ function convert(value: unknown, field: string): unknown {
   if (Array.isArray(value)) return value.map((item) => convert(item, ''));
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, convert(item, name)]));
-}
-
-export function formatId(id: bigint): string {
-  return id.toString(16).padStart(16, '0');
 }
 
 export function parseId(what: string, id: unknown): bigint {

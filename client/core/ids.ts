@@ -1,4 +1,5 @@
 /** Branded types, so that the compiler rejects a plain number or string as a revision or lease ID. */
+import { formatId } from '#common/format.js';
 
 declare const revisionBrand: unique symbol;
 declare const leaseIdBrand: unique symbol;
@@ -28,7 +29,7 @@ export function leaseId(value: string): LeaseId {
 }
 
 export function leaseIdFrom(id: bigint): LeaseId {
-  return BigInt.asUintN(64, id).toString(16).padStart(16, '0') as LeaseId;
+  return formatId(id) as LeaseId;
 }
 
 /** Returns the lease ID as the signed 64-bit integer that the gRPC API uses. */

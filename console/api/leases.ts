@@ -1,6 +1,6 @@
 /** The screens of leases. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { Failure, formatLeaseId, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
+import { Failure, formatId, parseLeaseId, pluralize } from '../../ctl/inspect/index.js';
 import type { LeaseFacts } from '../../server/http/console/console-port.js';
 import type { Action, Cell, Table } from '../protocol.js';
 import {
@@ -48,7 +48,7 @@ async function readLeases({ access, cluster }: Request, ids: readonly bigint[]):
     const left = times[place];
     return {
       ...lease,
-      id: formatLeaseId(ID),
+      id: formatId(ID),
       left: left === undefined ? undefined : duration(Number(left) * 1_000),
       renewedBy: renewal && (clientLink(renewal.client) ?? code(renewal.caller)),
       renewed: renewal && { at: Date.now() - renewal.ageMs },
@@ -83,13 +83,13 @@ export const leases: View = async (request) => {
   // Only the leader could order the leases by the time left.
   const ids = await request.access.searchLeases({
     from: request.text('from') === '' ? undefined : parseLeaseId('from', request.text('from')),
-    matches: (id) => search === '' || formatLeaseId(id).includes(search),
+    matches: (id) => search === '' || formatId(id).includes(search),
     limit: PAGE_ROWS + 1,
   });
   const next = ids[PAGE_ROWS];
   const list = await leaseTable(request, ids.slice(0, PAGE_ROWS), {
     title: 'Leases by ID',
-    pages: pageLinks(request, next === undefined ? undefined : formatLeaseId(next)),
+    pages: pageLinks(request, next === undefined ? undefined : formatId(next)),
     empty: 'No lease matches. Locks, registrations and keys with a TTL all use leases.',
     example: 'quoratectl leases grant 60',
   });
@@ -104,7 +104,7 @@ export const leases: View = async (request) => {
 export const lease: View = async (request) => {
   const id = parseLeaseId('lease', request.required('lease'));
   const [found] = await readLeases(request, [id]);
-  if (found === undefined) throw new Failure('notFound', `the lease ${formatLeaseId(id)} does not exist, or has ended`);
+  if (found === undefined) throw new Failure('notFound', `the lease ${formatId(id)} does not exist, or has ended`);
   const names = (title: string, all: readonly string[], screen: 'key' | 'lock') =>
     table({
       ...{ title, ...paged(request, all, `${screen}s`), id: String, empty: `The lease has no ${screen}s.` },
@@ -146,5 +146,5 @@ function revokeAction({ id, keyCount, locks }: Lease): Action {
 export const revokeLease: Act = async (request) => {
   const ID = parseLeaseId('lease', request.required('lease'));
   await request.cluster.admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID });
-  return { done: `The lease ${formatLeaseId(ID)} was revoked.`, to: { screen: 'leases' } };
+  return { done: `The lease ${formatId(ID)} was revoked.`, to: { screen: 'leases' } };
 };

@@ -14,9 +14,10 @@ import {
   type Revision,
 } from '@quorate/client';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
+import { formatId } from '#common/format.js';
 import { type Entry, type Found, type ReadOptions, readRange } from '../inspect/keys.js';
 import { localReadNote } from '../inspect/members.js';
-import { formatLeaseId, parseLeaseId } from '../inspect/leases.js';
+import { parseLeaseId } from '../inspect/leases.js';
 import { clientRange, isSingle, rangeFrom } from '../inspect/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type ParsedOptions, wholeNumber } from '../core/options.js';
@@ -160,7 +161,7 @@ function leaseFrom(opts: ParsedOptions, keepLease: boolean): LeaseOptions {
   if (ttl !== undefined && (keepLease || lease !== undefined))
     throw usageError('--ttl cannot be combined with a lease');
   if (keepLease) return { keepLease };
-  return lease === undefined ? { ttl } : { lease: leaseId(formatLeaseId(parseLeaseId('--lease', lease))) };
+  return lease === undefined ? { ttl } : { lease: leaseId(formatId(parseLeaseId('--lease', lease))) };
 }
 
 function deletedView(result: DeleteResult): View {

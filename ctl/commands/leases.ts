@@ -2,9 +2,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
+import { formatId } from '#common/format.js';
 import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
 import { describeClient, listQueues } from '../inspect/grants.js';
-import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
+import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
@@ -83,7 +84,7 @@ export const revoke: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const id = parseLeaseId('LEASE', args[0] ?? '');
   await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID: id });
-  const lease = formatLeaseId(id);
+  const lease = formatId(id);
   return doneView(`revoked lease ${lease}, deleting its keys and releasing its locks`, { lease });
 };
 
@@ -131,7 +132,7 @@ export const grant: Command = async ({ args, cluster }) => {
   const seconds = wholeNumber('SECONDS', args[0] ?? '', 1);
   const request = { TTL: BigInt(seconds), ID: 0n };
   const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
-  const lease = formatLeaseId(response.ID);
+  const lease = formatId(response.ID);
   const ttl = Number(response.TTL);
   const text = `lease ${lease}, expires in ${ttlText(ttl)} unless it is renewed`;
   return doneView(text, { lease, ttl }, lease);
@@ -142,7 +143,7 @@ export const keepAlive: Command = async (call) => {
   const { args, opts, output, cluster, signal } = call;
   const { admin, target } = await cluster();
   const id = parseLeaseId('LEASE', args[0] ?? '');
-  const lease = formatLeaseId(id);
+  const lease = formatId(id);
   const giveUpAt = opts.has('once') ? performance.now() + target.timeoutMs : Infinity;
   for (;;) {
     const ttl = await renewed(call, admin, id, giveUpAt);
@@ -171,7 +172,7 @@ async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveU
       if (failures === 0) output.note(failure.message);
     }
     if (answer !== undefined && answer.TTL > 0n) return Number(answer.TTL);
-    if (answer !== undefined) throw noLease(formatLeaseId(ID));
+    if (answer !== undefined) throw noLease(formatId(ID));
     await delay(RETRY_MS, undefined, { signal });
   }
 }
@@ -183,7 +184,7 @@ function noLease(id: string): Failure {
 async function readLease(admin: Admin, ID: bigint): Promise<LeaseInfo> {
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', { ID, keys: true });
   const { TTL, grantedTTL, keys } = response;
-  return { id: formatLeaseId(response.ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
+  return { id: formatId(response.ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
 }
 
 function leaseJson({ id, remainingSeconds, grantedSeconds, keys }: LeaseInfo): object {

@@ -1,6 +1,7 @@
 /** `locks ls`, `locks show` and `locks force`. */
 import { hostname, userInfo } from 'node:os';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
+import { shellWord } from '#common/format.js';
 import { findDeadlocks, deadlockText } from '../inspect/deadlocks.js';
 import type { Cluster } from '../inspect/cluster.js';
 import {
@@ -22,7 +23,7 @@ import { readRenewals, type Renewal, renewalText } from '../inspect/leases.js';
 import { singleKey } from '../inspect/ranges.js';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
-import { pluralize, oneLine, shellWord, formatBytes } from '../output/text.js';
+import { pluralize, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 

@@ -1,7 +1,8 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
 import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
 import { parseBoolean } from '#common/flag-values.js';
-import { formatLeaseId, parseLeaseId } from '../inspect/leases.js';
+import { formatId } from '#common/format.js';
+import { parseLeaseId } from '../inspect/leases.js';
 import { BOUNDLESS, keyAfter } from '../inspect/ranges.js';
 import { usageError } from '../core/failure.js';
 import { ParsedOptions } from '../core/options.js';
@@ -73,7 +74,7 @@ export function parseRequest(line: string): Op<unknown> {
 
 /** Parses a hexadecimal lease ID. Returns undefined for 0, which means no lease. */
 export function parseLease(text: string): LeaseId | undefined {
-  return /^0+$/.test(text) ? undefined : leaseId(formatLeaseId(parseLeaseId('a lease', text)));
+  return /^0+$/.test(text) ? undefined : leaseId(formatId(parseLeaseId('a lease', text)));
 }
 
 function separateFlags(words: readonly Buffer[]): {

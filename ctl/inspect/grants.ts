@@ -7,11 +7,11 @@ import {
   GrantOrder,
   type GrantQueue,
 } from '@quorate/proto/quorate/v1/coordination.js';
+import { formatId } from '#common/format.js';
 import { formatDuration } from '../core/duration.js';
 import { ignore } from '../core/failure.js';
 import { jsonBytes, formatBytes, tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
-import { formatLeaseId } from './leases.js';
 import { type Entry, readRange } from './keys.js';
 import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
 
@@ -204,7 +204,7 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
   return {
     attempt,
     token: Number(entry.token),
-    lease: formatLeaseId(entry.lease),
+    lease: formatId(entry.lease),
     ageMs: Number(entry.ageMs),
     owner,
     metadata,

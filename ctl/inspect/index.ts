@@ -1,5 +1,6 @@
 /** The part of quoratectl that the web console uses: views of a cluster, with their errors and text formats. */
 export { clientNameIn, shortClientName } from '#common/client-name.js';
+export { formatId } from '#common/format.js';
 export { formatDuration } from '../core/duration.js';
 export type { Exit } from '../core/exit.js';
 export { Failure, toFailure, ignore, usageError } from '../core/failure.js';
@@ -40,7 +41,7 @@ export { type Change, readHistory } from './key-history.js';
 export { listDir } from './key-tree.js';
 export { type Group, readUsage, shareText, type Size } from './key-usage.js';
 export { type Entry, readRange } from './keys.js';
-export { formatLeaseId, parseLeaseId } from './leases.js';
+export { parseLeaseId } from './leases.js';
 export { findMember } from './members.js';
 export { partitionSets, rangesText } from './partitions.js';
 export {

@@ -2,8 +2,8 @@
 import type { Admin } from '@quorate/client';
 import { KVDefinition, type RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
+import { formatId } from '#common/format.js';
 import { jsonBytes } from '../output/text.js';
-import { formatLeaseId } from './leases.js';
 import { inNamespace, keyAfter, type WireRange } from './ranges.js';
 
 /** A key-value pair with the same JSON form as the SDK's `KeyValue`. */
@@ -21,7 +21,7 @@ export class Entry {
     this.createRevision = Number(createRevision);
     this.modRevision = Number(modRevision);
     this.version = Number(version);
-    this.lease = lease === 0n ? undefined : formatLeaseId(lease);
+    this.lease = lease === 0n ? undefined : formatId(lease);
   }
 
   toJSON(): object {

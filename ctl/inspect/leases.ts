@@ -4,10 +4,6 @@ import { formatDuration } from '../core/duration.js';
 import { usageError } from '../core/failure.js';
 import { allAddresses } from './members.js';
 
-export function formatLeaseId(id: bigint): string {
-  return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
-}
-
 /** Parses a non-zero hexadecimal lease ID as the protocol's signed integer. Leading zeros are optional. */
 export function parseLeaseId(what: string, text: string): bigint {
   const digits = text.replace(/^0x/i, '');

@@ -32,11 +32,6 @@ export function jsonText(value: unknown, indent?: number): string {
   );
 }
 
-/** Quotes the text for a POSIX shell, if necessary. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
-}
-
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Decodes UTF-8. Returns undefined for invalid input. */

@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { shellWord } from '#common/format.js';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import type { Logger } from '../lib/logger.js';
@@ -46,8 +47,4 @@ export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]):
     'Without --initial-cluster, restore one member only: the others join it with an empty --data-dir.',
     'To migrate a whole cluster with its flags, see `quorate import-etcd --help`.',
   ].join('\n');
-}
-
-function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }

@@ -7,6 +7,18 @@ export function wallTimeOf(then: number, clock: Pick<Clock, 'now' | 'wallTime'>)
   return clock.wallTime() - (clock.now() - then);
 }
 
+/** Resolves when `work` settles, or after `ms`. Never rejects. */
+export function waitAtMost(clock: Pick<Clock, 'setTimer'>, ms: number, work: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.setTimer(resolve, ms);
+    const done = (): void => {
+      timer.cancel();
+      resolve();
+    };
+    work.then(done, done);
+  });
+}
+
 /** Captured at load, so that fake timers that a test installs later do not freeze an embedded member. */
 const { setImmediate } = globalThis;
 

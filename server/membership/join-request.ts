@@ -4,11 +4,7 @@
  */
 import { shareAddress } from '../lib/endpoint-url.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
-
-export interface Applicant {
-  readonly name: string;
-  readonly peerUrls: readonly string[];
-}
+import type { NamedPeer } from '../storage/data-dir/identity.js';
 
 /**
  * Adds the requester under the unused `id`, replacing a former member with the same address or name. Rejects if the leader
@@ -16,7 +12,7 @@ export interface Applicant {
  */
 export async function admit(
   member: Pick<Admin, 'members' | 'changeMember'>,
-  { name, peerUrls }: Applicant,
+  { name, peerUrls }: NamedPeer,
   id: bigint,
 ): Promise<void> {
   const members = await member.members(true, AS_MEMBER);

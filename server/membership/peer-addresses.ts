@@ -12,23 +12,19 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { ServerConfig } from '../config/config.js';
 import type { Logger } from '../lib/logger.js';
+import type { AddressHint } from '../rpc/peer/address-hints.js';
 import { isServicePod } from './service-pods.js';
 
 const FILE_NAME = 'peer-addresses';
 /** One line per peer: its member ID, its IP address and its directory ID. IDs are hexadecimal. */
 const LINE = /^([0-9a-f]{1,16}) ([0-9a-f.:]+) ([1-9a-f][0-9a-f]{0,15})\n/gim;
 
-interface PeerAddress {
-  readonly ip: string;
-  readonly directoryId: bigint;
-}
-
 export class PeerAddresses {
   /** This member's directory ID is not stored, so that a copy of the data directory never has the same one. */
   readonly directoryId: bigint = randomBytes(8).readBigUInt64BE();
   readonly #path: string;
   readonly #logger: Logger;
-  readonly #addresses = new Map<bigint, PeerAddress>();
+  readonly #addresses = new Map<bigint, AddressHint>();
   #isSaveQueued = false;
   #saving = Promise.resolve();
 
@@ -54,11 +50,11 @@ export class PeerAddresses {
     return loaded;
   }
 
-  get(peer: bigint): PeerAddress | undefined {
+  get(peer: bigint): AddressHint | undefined {
     return this.#addresses.get(peer);
   }
 
-  set(peer: bigint, address: PeerAddress): void {
+  set(peer: bigint, address: AddressHint): void {
     const known = this.#addresses.get(peer);
     if (known?.ip === address.ip && known.directoryId === address.directoryId) return;
     this.#addresses.set(peer, address);

@@ -5,7 +5,7 @@ import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { PeerStatsTable } from '../stats/peer-stats.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { admit, type Applicant } from './join-request.js';
+import { admit } from './join-request.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { randomId } from '../rpc/admin/random-id.js';
@@ -43,7 +43,7 @@ export class Peers {
   readonly #deps: PeersDeps;
   readonly #removed = createDeferred<void>();
   #machine: () => StateMachine;
-  #admit: (applicant: Applicant) => Promise<void> = () => Promise.reject(new QuorateError('NO_LEADER'));
+  #admit: (applicant: NamedPeer) => Promise<void> = () => Promise.reject(new QuorateError('NO_LEADER'));
   #hasLeader: () => boolean = () => false;
   #leads: () => boolean = () => false;
 

@@ -1,4 +1,5 @@
 /** Caches for metric values that are slow to compute. */
+import { systemClock, waitAtMost } from '../lib/clock.js';
 
 /** A scrape waits at most this long for a refresh and then uses the old value, because a disk may hang. */
 const WAIT_MS_MAX = 500;
@@ -20,10 +21,7 @@ export class CachedValue<Value> {
   async value(): Promise<Value | undefined> {
     if (performance.now() - this.#computedAt < this.#freshMs) return this.#value;
     this.#pending ??= this.#refresh();
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<void>((resolve) => (timer = setTimeout(resolve, WAIT_MS_MAX)));
-    await Promise.race([this.#pending, late]);
-    clearTimeout(timer);
+    await waitAtMost(systemClock, WAIT_MS_MAX, this.#pending);
     return this.#value;
   }
 

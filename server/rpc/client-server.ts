@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { HealthDefinition } from '@quorate/proto/grpc/health.js';
-import { systemClock } from '../lib/clock.js';
+import { systemClock, waitAtMost } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Traffic } from '../stats/traffic.js';
 import type { LeaseMember } from '../member/lease-member.js';
@@ -137,9 +137,10 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     plainHttp?.drain();
     const idle = services.stop();
     for (const { server } of ports) server.drain();
-    await waitAtMost(graceMs, idle);
+    // These waits use the system clock, because a test may have frozen the member's clock.
+    await waitAtMost(systemClock, graceMs, idle);
     // Give clients a moment to disconnect before their sockets are destroyed.
-    await waitAtMost(lingerMs, Promise.all(ports.map(({ listeners }) => listeners.allClosed())));
+    await waitAtMost(systemClock, lingerMs, Promise.all(ports.map(({ listeners }) => listeners.allClosed())));
     ports.forEach(closePort);
     inProcess.close();
   }
@@ -173,15 +174,4 @@ function closePort({ listeners, server }: Port): void {
   listeners.stopListening();
   listeners.destroyConnections();
   server.close();
-}
-
-/** Waits for `event`, for at most `ms`. Uses the system clock, because a test may have frozen the member's clock. */
-function waitAtMost(ms: number, event: Promise<unknown>): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = systemClock.setTimer(resolve, ms);
-    void event.then(() => {
-      timer.cancel();
-      resolve();
-    });
-  });
 }

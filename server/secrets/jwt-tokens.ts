@@ -1,19 +1,13 @@
 /** JSON Web Tokens with etcd's claims, for setups in which other programs also issue or verify tokens. */
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { type Algorithm, createSigner, createVerifier } from 'fast-jwt';
+import { createSigner, createVerifier } from 'fast-jwt';
+import type { JwtOptions } from '../config/auth-token.js';
 import { messageOf, QuorateError } from '../lib/quorate-error.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 
-export interface JwtDeps {
-  readonly algorithm: Algorithm;
-  readonly publicKey: string | undefined;
-  readonly privateKey: string | undefined;
-  readonly ttlMs: number;
-}
-
 /** Loads the keys; as in etcd, a private key suffices. Rejects with an Error that names the file and the reason. */
-export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtDeps): Promise<TokenScheme> {
+export async function jwtTokens({ algorithm, publicKey, privateKey, ttlMs }: JwtOptions): Promise<TokenScheme> {
   const isHmac = algorithm.startsWith('HS');
   const verifyKeyFile = isHmac ? (privateKey ?? publicKey) : (publicKey ?? privateKey);
   if (verifyKeyFile === undefined) throw new Error(`tokens of ${algorithm} need pub-key or priv-key`);

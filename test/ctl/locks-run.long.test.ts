@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
-import { shellWord } from '../../ctl/output/text.js';
+import { shellWord } from '../../common/format.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { needs } from '../harness/requirements.js';

@@ -1,5 +1,5 @@
 /** Detects endpoints and member addresses that belong to different clusters. */
-import { formatId } from '#common/ids.js';
+import { formatId } from '#common/format.js';
 import { parseFinding } from '#common/member-findings.js';
 import type { ClusterView, EndpointCluster } from './cluster-view.js';
 import type { Finding } from './finding.js';

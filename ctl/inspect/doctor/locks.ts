@@ -1,8 +1,9 @@
 /** Lock checks: deadlocks, holders that stopped renewing their lease, and locks that are held for a long time. */
+import { shellWord } from '#common/format.js';
 import { deadlockText } from '../deadlocks.js';
 import { describeClient } from '../grants.js';
 import { formatDuration } from '../../core/duration.js';
-import { encodeName, pluralize, shellWord } from '../../output/text.js';
+import { encodeName, pluralize } from '../../output/text.js';
 import { type Finding, shortName, type Subject } from './finding.js';
 import type { HeldLease, ClusterView } from './cluster-view.js';
 

@@ -1,7 +1,8 @@
 /** Turns the stuck schedules, queues, feeds and partition sets that a member reports into findings. */
+import { shellWord } from '#common/format.js';
 import { unescapeScheduleName } from '#common/recipes/schedule-keys.js';
 import { formatDuration } from '../../core/duration.js';
-import { pluralize, shellWord } from '../../output/text.js';
+import { pluralize } from '../../output/text.js';
 import type { StuckWork } from '../stuck.js';
 import type { ClusterView } from './cluster-view.js';
 import { type Finding, shortName, type Subject } from './finding.js';

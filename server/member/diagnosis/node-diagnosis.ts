@@ -1,4 +1,5 @@
 /** Implements Diagnosis by collecting data from the node, the store and the member's statistics. */
+import { waitAtMost } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Stats } from '../../stats/stats.js';
@@ -263,19 +264,11 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   /** Returns the size of the store on disk, or the last known size if the engine is slow or fails. */
-  #stored(): Promise<number> {
+  async #stored(): Promise<number> {
     const { store, clock } = this.#deps;
-    return new Promise((resolve) => {
-      const late = clock.setTimer(() => resolve(this.#dataBytes), SIZE_TIMEOUT_MS);
-      const done = (): void => {
-        late.cancel();
-        resolve(this.#dataBytes);
-      };
-      store.allocatedBytes().then((bytes) => {
-        this.#dataBytes = bytes;
-        done();
-      }, done);
-    });
+    const measured = store.allocatedBytes().then((bytes) => (this.#dataBytes = bytes));
+    await waitAtMost(clock, SIZE_TIMEOUT_MS, measured);
+    return this.#dataBytes;
   }
 }
 

@@ -12,7 +12,7 @@ import {
   type Timings,
 } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
+import { clampedInteger, wholeMs } from '../../lib/integers.js';
 import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
@@ -189,9 +189,4 @@ function folderToWire({ folder, reads, writes }: PrefixLoad): WireFolderLoad {
 
 function timingsToWire({ count, ...times }: LastMinute): Timings {
   return { count: BigInt(count), ...times };
-}
-
-/** Durations are unsigned on the wire, and a negative one would fail the whole response. */
-function wholeMs(ms: number): bigint {
-  return BigInt(Math.max(0, Math.floor(ms)));
 }

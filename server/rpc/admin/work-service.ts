@@ -1,7 +1,7 @@
 /** The methods of quorate.v1.Diagnosis that report stuck work. They work on learners and without a leader. */
 import { DiagnosisDefinition, type StuckWork as WireStuckWork } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
-import { clampedInteger } from '../../lib/integers.js';
+import { clampedInteger, wholeMs } from '../../lib/integers.js';
 import type { StuckWork, WorkMonitor } from '../../member/work/work-monitor.js';
 import { PROBLEM_CODES } from '../../member/work/work-state.js';
 import { NOBODY } from '../../state/model/caller.js';
@@ -54,8 +54,4 @@ export function serveWork(calls: UnaryCalls, work = NO_WORK): void {
 
 function toWire({ code, namespace, name, count, ageMs, client = '', error = '' }: StuckWork): WireStuckWork {
   return { code, namespace: bytesFrom(namespace), name: bytesFrom(name), count, ageMs: wholeMs(ageMs), client, error };
-}
-
-function wholeMs(ms: number): bigint {
-  return BigInt(Math.floor(ms));
 }
