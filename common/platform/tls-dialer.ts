@@ -33,7 +33,12 @@ export class TlsDialer extends ChannelCredentials {
 }
 
 /** Starts TLS for HTTP/2 on an open connection to `host`. `explain` also gets the errors after the handshake. */
-export function handshake(socket: Socket, host: string, options: ConnectionOptions, explain = (error: Error): Error => error): Promise<TLSSocket> {
+export function handshake(
+  socket: Socket,
+  host: string,
+  options: ConnectionOptions,
+  explain = (error: Error): Error => error,
+): Promise<TLSSocket> {
   const name = isIP(host) === 0 && { servername: host };
   return new Promise((resolve, reject) => {
     const secure = connect({ ...options, ...name, host, socket, ALPNProtocols: ['h2'] }, () => resolve(secure));

@@ -14,7 +14,6 @@ export const ROOT = SCHEDULE_LAYOUT.directory;
 export const END = afterAll(ROOT);
 /** The length of an ISO 8601 timestamp, which is constant through the year 9999. */
 const SLOT_LENGTH = '2026-01-01T00:00:00.000Z'.length;
-export const NAME_BYTES_MAX = 512;
 
 export class ScheduleKeys {
   readonly prefix: string;

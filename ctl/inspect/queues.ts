@@ -2,7 +2,15 @@
 import type { DeadLetter, Queue, QueueStats, StandardSchema } from '@quorate/client';
 import { QUEUE_LAYOUT } from '#common/recipes/layouts.js';
 import { ERROR_LENGTH_MAX, queueKeys } from '#common/recipes/queue.js';
-import { type ErrorGroup, type JobInfo, type QueueConsumer, readErrorGroups, readJobs, readJobSource, readReruns } from './jobs.js';
+import {
+  type ErrorGroup,
+  type JobInfo,
+  type QueueConsumer,
+  readErrorGroups,
+  readJobs,
+  readJobSource,
+  readReruns,
+} from './jobs.js';
 import { readRange } from './keys.js';
 import { singleKey } from './ranges.js';
 import type { Recipe, Scope } from './recipes.js';

@@ -1,7 +1,13 @@
 /** Reads and drains the instances of service registries, which are stored as `registry/SERVICE/ID`. */
 import { cmp, type Instance, put } from '@quorate/client';
 import { REGISTRY_LAYOUT } from '#common/recipes/layouts.js';
-import { instanceKey, type InstanceRecord, servicePrefix, toInstanceRecord, withDrainRequest } from '#common/recipes/registry.js';
+import {
+  instanceKey,
+  type InstanceRecord,
+  servicePrefix,
+  toInstanceRecord,
+  withDrainRequest,
+} from '#common/recipes/registry.js';
 import { Failure } from '../core/failure.js';
 import { formatBytes } from '../output/text.js';
 import { readUnder, type Recipe, type Scope } from './recipes.js';

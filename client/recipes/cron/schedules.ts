@@ -1,4 +1,4 @@
-import { END, keyAfterPrefix, NAME_BYTES_MAX, ROOT, ScheduleKeys, scheduleOf, slotText } from '#common/recipes/schedule-keys.js';
+import { END, keyAfterPrefix, ROOT, ScheduleKeys, scheduleOf, slotText } from '#common/recipes/schedule-keys.js';
 import { lastFrom, type RunState } from '#common/recipes/schedule-records.js';
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -254,6 +254,8 @@ function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): 
     error: run.error,
   }));
 }
+
+const NAME_BYTES_MAX = 512;
 
 function checkName(name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;

@@ -2,7 +2,14 @@
  * Splits numbered partitions over workers. There is no coordinator: each worker follows the keys `workers/LEASE` and
  * `owners/INDEX`, which are on the workers' leases, and releases or claims partitions until it has its share.
  */
-import { decodeWorker, encodeWorker, ownerKey, PARTITIONS_MAX, partitionsPrefix, WORKERS } from '#common/recipes/partitions.js';
+import {
+  decodeWorker,
+  encodeWorker,
+  ownerKey,
+  PARTITIONS_MAX,
+  partitionsPrefix,
+  WORKERS,
+} from '#common/recipes/partitions.js';
 import { traceWork } from '../../api/tracing.js';
 import { cmp, del, put } from '../../api/txn.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';

@@ -11,7 +11,15 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import { addFromWire, appendFromWire, claimFromWire, deleteFromWire, enqueueFromWire, putFromWire, releaseFromWire } from '../../state/model/op-messages.js';
+import {
+  addFromWire,
+  appendFromWire,
+  claimFromWire,
+  deleteFromWire,
+  enqueueFromWire,
+  putFromWire,
+  releaseFromWire,
+} from '../../state/model/op-messages.js';
 import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.js';
 
 export function putToWire(put: PutCommand): wire.PutCommand {

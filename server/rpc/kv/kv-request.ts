@@ -34,7 +34,15 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import { addFromWire, appendFromWire, claimFromWire, deleteFromWire, enqueueFromWire, putFromWire, releaseFromWire } from '../../state/model/op-messages.js';
+import {
+  addFromWire,
+  appendFromWire,
+  claimFromWire,
+  deleteFromWire,
+  enqueueFromWire,
+  putFromWire,
+  releaseFromWire,
+} from '../../state/model/op-messages.js';
 import { throwIfRefused } from '../call/errors.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 

@@ -46,7 +46,11 @@ class MemoryBinding implements EngineBinding {
   iterate(range: KeyRange): EngineIterator {
     let unread = this.#disk.table.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)).values();
     return {
-next: async (maxEntries) => takePage(unread, maxEntries), close: async () => { unread = [].values(); } };
+      next: async (maxEntries) => takePage(unread, maxEntries),
+      close: async () => {
+        unread = [].values();
+      },
+    };
   }
 
   async compactRange(): Promise<void> {

@@ -4,9 +4,10 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { JwtOptions } from '../../../server/config/auth-token.js';
 import { createConfig } from '../../../server/config/config.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
-import { jwtTokens, type JwtDeps } from '../../../server/secrets/jwt-tokens.js';
+import { jwtTokens } from '../../../server/secrets/jwt-tokens.js';
 import { nodeSecrets } from '../../../server/secrets/node-secrets.js';
 import { startServer } from '../../../server/server.js';
 import { AuthTable } from '../../../server/state/auth/auth-table.js';
@@ -83,9 +84,9 @@ describe('JSON web tokens', () => {
     for (const name of ['alice', 'bob']) auth.apply({ kind: 'addUser', name, password: 'hash' });
     return auth;
   };
-  const partsOf = (name: string): JwtDeps => {
+  const partsOf = (name: string): JwtOptions => {
     const [publicKey, privateKey] = keys.get(name) ?? [undefined, join(folder, 'secret')];
-    return { algorithm: name as JwtDeps['algorithm'], publicKey, privateKey, ttlMs: 60_000 };
+    return { algorithm: name as JwtOptions['algorithm'], publicKey, privateKey, ttlMs: 60_000 };
   };
 
   it.each(['RS256', 'ES256', 'EdDSA', 'HS256'])(
