@@ -1,4 +1,4 @@
-# Publishes the image, the Helm chart and the npm packages from a tag such as v0.2.0.
+# Publishes the image, the Helm chart, the npm packages and the documentation site from a tag such as v0.2.0.
 #
 # Repository variables:
 #   IMAGE_REPOSITORY   HOST/OWNER/quorate
@@ -106,7 +106,8 @@ jobs:
           helm package deploy/helm/quorate
           helm push "quorate-${GITHUB_REF_NAME#v}.tgz" "oci://$CHART_REPOSITORY"
 
-  # Runs last, because npm never accepts the same version twice. Each package has its own job, which can be rerun alone.
+  # Runs after the image and the chart, because npm never accepts the same version twice. Each package has its own job,
+  # which can be rerun alone.
   npm:
     needs: chart
     strategy:
@@ -132,3 +133,11 @@ jobs:
       - run: npm pkg set repository.type=git repository.url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm ci
       - run: npm publish ${{ matrix.folder }} --provenance --access public
+
+  site:
+    needs: npm
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    uses: ./.github/workflows/site.yaml

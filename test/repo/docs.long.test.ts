@@ -70,7 +70,9 @@ const pages = (await Promise.all(paths.map(readPage))).toSorted((a, b) => rank(a
 
 /** Copies the sources and the build output into a new git repository, and links the installed packages. */
 async function copyCheckout(target: string): Promise<void> {
-  const ignored = await gitFiles('--others', '--ignored', '--directory');
+  // site.long.test.ts may be replacing the generated files of the site.
+  const generated = await gitFiles('--others', '--ignored', '--directory');
+  const ignored = generated.filter((path) => !path.startsWith('scripts/site/'));
   const sources = await gitFiles('--cached', '--others', ':!test/');
   const built = ignored.filter((path) => /(^|\/)dist\/$|\.tsbuildinfo$/.test(path) && !path.startsWith('test/'));
   // With the original timestamps, `tsc -b` has nothing to rebuild.
