@@ -2,13 +2,10 @@
 import { FEATURE_LEVEL } from '../server/lib/feature-level.js';
 import { silentLogger as logger } from '../server/lib/logger.js';
 import type { Random } from '../server/lib/random.js';
-import { NodeAuthMember } from '../server/member/auth/auth-member.js';
 import { Tokens } from '../server/member/auth/tokens.js';
 import { TransportTap } from '../server/member/diagnosis/transport-tap.js';
-import { NodeGrantMember } from '../server/member/grant-member.js';
 import { KvMember } from '../server/member/kv-member.js';
-import { NodeLeaseMember } from '../server/member/lease-member.js';
-import { NodeSessionMember } from '../server/member/session-member.js';
+import { createMemberServices } from '../server/member/member-services.js';
 import { rebuildState } from '../server/node/apply/rebuild.js';
 import type { NodeObserver } from '../server/node/node-deps.js';
 import type { NodeOptions } from '../server/node/options.js';
@@ -18,7 +15,6 @@ import { InProcessServer } from '../server/rpc/call/in-process.js';
 import { RequestLimiter } from '../server/rpc/call/request-limiter.js';
 import { type ClientServices, registerClientServices } from '../server/rpc/client-services.js';
 import { Stats } from '../server/stats/stats.js';
-import type { MemberStore } from '../server/storage/member-store.js';
 import { openMemberStore } from '../server/storage/open-member-store.js';
 import type { TestMember } from './api.js';
 import type { MemberProcess, PeerNetwork } from './peer-network.js';
@@ -96,7 +92,10 @@ export class MemberHost implements TestMember {
       writeMs: () => between(this.#random, 0.05, 0.2),
       syncMs: () => between(this.#random, 0.5, 2),
       readMs: () => 0.2,
-      ...{ writeError: none, syncError: none, reached: none, readOvertaken: none },
+      writeError: none,
+      syncError: none,
+      reached: none,
+      readOvertaken: none,
     });
   }
 
@@ -183,7 +182,13 @@ export class MemberHost implements TestMember {
       },
     };
     const node: RaftNode = new RaftNode({
-      ...{ store, transport, observer, logger, clock: process, random: this.#random, options: NODE_OPTIONS },
+      store,
+      transport,
+      observer,
+      logger,
+      clock: process,
+      random: this.#random,
+      options: NODE_OPTIONS,
       loaded: await store.load(),
       machine: await rebuildState(store),
       rebuild: () => rebuildState(store),
@@ -192,39 +197,47 @@ export class MemberHost implements TestMember {
       if (leader === this.id) timeline.leaderElected(this.name, term);
     });
     void node.fatal.then(({ error }) => scheduler.fail(new Error(`${this.name} failed`, { cause: error })));
-    const { member, ...served } = serve({ node, store, transport, clock: process, random: this.#random });
+    const { electionMs } = NODE_OPTIONS;
+    const kv = new KvMember(node, store, process, CLUSTER_ID);
+    const { leases, sessions, grants, auth } = createMemberServices({
+      node,
+      kv,
+      clusterId: CLUSTER_ID,
+      electionMs,
+      secrets,
+      tokens: new Tokens({ secrets, ttlMs: TOKEN_TTL_MS }),
+      clock: process,
+      random: this.#random,
+      logger,
+    });
+    const server = new InProcessServer(process);
+    const services = registerClientServices(server.methods, new RequestLimiter(), {
+      member: kv,
+      watches: kv,
+      keyspace: kv.keyspace,
+      leases,
+      sessions,
+      grants,
+      auth,
+      diagnosis: plainDiagnosis({
+        node,
+        store,
+        kv,
+        transport,
+        stats: new Stats(process),
+        clock: process,
+        clusterId: CLUSTER_ID,
+        electionMs,
+      }),
+      electionMs,
+      clock: process,
+      random: this.#random,
+      logger,
+      ...LIMITS,
+    });
     await node.start();
     if (process.isEnded) return;
-    this.serving = { ...served, process, node, published: member.admin.publish(this.name, [`http://${this.address}`]) };
+    const published = kv.admin.publish(this.name, [`http://${this.address}`]);
+    this.serving = { process, node, server, services, published };
   }
-}
-
-interface ServeDeps {
-  readonly node: RaftNode;
-  readonly store: MemberStore;
-  readonly transport: TransportTap;
-  readonly clock: SimProcess;
-  readonly random: Random;
-}
-
-/** Builds the member's gRPC services on its node. */
-function serve(given: ServeDeps): Pick<Serving, 'server' | 'services'> & { readonly member: KvMember } {
-  const { node, store, clock } = given;
-  const deps = { ...given, logger, clusterId: CLUSTER_ID, electionMs: NODE_OPTIONS.electionMs };
-  const kv = new KvMember(node, store, clock, CLUSTER_ID);
-  const leases = new NodeLeaseMember(deps);
-  const server = new InProcessServer(clock);
-  const services = registerClientServices(server.methods, new RequestLimiter(), {
-    ...deps,
-    ...LIMITS,
-    member: kv,
-    watches: kv,
-    keyspace: kv.keyspace,
-    leases,
-    sessions: new NodeSessionMember({ ...deps, kv, leases }),
-    grants: new NodeGrantMember(deps),
-    auth: new NodeAuthMember({ ...deps, secrets, tokens: new Tokens({ secrets, ttlMs: TOKEN_TTL_MS }) }),
-    diagnosis: plainDiagnosis({ ...deps, kv, stats: new Stats(clock) }),
-  });
-  return { member: kv, server, services };
 }

@@ -27,12 +27,13 @@ export interface MemberState {
 export async function loadMember(
   { store, identityFile }: OpenedStore,
   config: ServerConfig,
-  { logger, signal, certificates, heap, peerPort }: StartContext,
+  context: StartContext,
 ): Promise<MemberState> {
+  const { logger, signal, heap, peerPort } = context;
   const identity = await readIdentity(identityFile);
   assert(identity !== undefined, 'an open store has an identity');
-  const peerDeps = { certificates: certificates.peer, logger, signal };
-  const guard = new SplitGuard({ ...peerDeps, config, identityFile, identity });
+  const certificates = context.certificates.peer;
+  const guard = new SplitGuard({ config, identityFile, identity, certificates, logger });
   // A service manager restarts a stopped member again and again, which should not load the state each time.
   const wasStopped = identity.guard?.conflict !== undefined;
   if (wasStopped) await guard.beforeServing([]);
@@ -57,19 +58,22 @@ export async function loadMember(
     loaded: found,
     members: machine.members().map(({ id }) => id),
     isWanted: config.forceNewCluster,
-    findLivePeer: () => findLivePeer({ ...peerDeps, config, identity, members: machine.memberRecords() }),
+    findLivePeer: () =>
+      findLivePeer({ config, identity, members: machine.memberRecords(), certificates, logger, signal }),
     logger,
   });
   if (forced !== found) {
     // With --force-new-cluster the operator accepts this member's state, so clear the record that it has diverged.
     if (found.divergedIndex !== undefined) await store.markDiverged(0);
-    const renewed = { ...peerDeps, config, identityFile, identity: forcedIdentity(guard.identity, forced.clusterId) };
-    return { loaded: forced, machine, bootstrapDisks, guard: new SplitGuard(renewed) };
+    const newIdentity = forcedIdentity(guard.identity, forced.clusterId);
+    const newGuard = new SplitGuard({ config, identityFile, identity: newIdentity, certificates, logger });
+    return { loaded: forced, machine, bootstrapDisks, guard: newGuard };
   }
   if (found.divergedIndex === undefined) return { loaded: found, machine, bootstrapDisks, guard };
   const { initialCluster } = config;
   machine.discardData();
-  const loaded = await resyncState({ ...peerDeps, store, loaded: found, members: machine.members(), initialCluster });
+  const members = machine.members();
+  const loaded = await resyncState({ store, loaded: found, members, initialCluster, certificates, logger, signal });
   return { loaded, machine: await loadState(store, heap), bootstrapDisks, guard };
 }
 

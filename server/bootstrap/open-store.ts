@@ -12,7 +12,6 @@ import type { DiskCalls } from '../storage/disk-calls.js';
 import type { Engine } from '../storage/engine/engine.js';
 import { MemoryDisk } from '../storage/engine/memory-disk.js';
 import { MemoryEngine } from '../storage/engine/memory-engine.js';
-import type { StateHost } from '../storage/etcd-snapshot/backup.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { openMemberStore } from '../storage/open-member-store.js';
 import { bootstrapOrJoin } from './bootstrap.js';
@@ -33,21 +32,26 @@ interface OpenedDisk {
 }
 
 export async function openStore(config: ServerConfig, context: StartContext): Promise<OpenedStore> {
-  const { clock, logger, stats, diskCalls, diskSpace } = context;
+  const { certificates, peerPort, resolveSrv, signal, clock, logger, stats, diskCalls, diskSpace } = context;
   const isInMemory = config.dataDir === ':memory:';
-  const { discardData, ...disk } = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
-  const deps = { ...context, certificates: context.certificates.peer, discardData };
-  const { identity, bootstrap } = await bootstrapOrJoin(config, disk.engine.name, disk.identityFile, deps);
+  const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
+  const { engine, identityFile, discardData } = disk;
+  const deps = { certificates: certificates.peer, peerPort, resolveSrv, discardData, signal, clock, logger };
+  const { identity, bootstrap } = await bootstrapOrJoin(config, engine.name, identityFile, deps);
   const corruption = createDeferred<Error>();
-  const host: StateHost = {
+  const store = await openMemberStore({
+    engine,
+    identityFile,
+    identity,
+    name: config.name,
+    bootstrap,
     pause: () => new Promise((resolve) => systemClock.defer(resolve)),
     onCorruption: corruption.resolve,
     snapshotOpened: () => stats.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
     ...(!isInMemory && { roomForSnapshot: (writtenBytes) => diskSpace.enoughForState(writtenBytes) }),
-  };
-  const store = await openMemberStore({ ...disk, identity, name: config.name, bootstrap, ...host });
-  return { store, engine: disk.engine.name, identityFile: disk.identityFile, corruption: corruption.promise };
+  });
+  return { store, engine: engine.name, identityFile, corruption: corruption.promise };
 }
 
 /**

@@ -26,7 +26,7 @@ import { openStore } from './open-store.js';
 import { isRemovedError, recordRemoval } from './removal.js';
 import { replaceIfCorrupt } from './replace-corrupt-member.js';
 import type { StartContext } from './start-context.js';
-import { startServices } from './start-services.js';
+import { buildServices, startServices } from './start-services.js';
 import { StartupWait } from './startup-wait.js';
 import { supervise } from './supervise.js';
 import { DiskSpace } from './wait-for-disk.js';
@@ -114,7 +114,8 @@ async function startOnDisk(config: ServerConfig, context: StartContext): Promise
   try {
     if (config.dataDir !== ':memory:') await context.diskSpace.enough();
     const member = await loadMember(opened, config, context);
-    const services = await startServices(opened, member, config, context);
+    const services = await buildServices(opened, member, config, context);
+    await startServices(services, config, context);
     return supervise(services, opened, context);
   } catch (error) {
     await opened.store.close();

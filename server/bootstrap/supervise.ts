@@ -29,7 +29,7 @@ export function supervise(
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   let stopping: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
-    for (const task of [...tasks, scrubber]) task.stop();
+    for (const task of [guard, missing, ...tasks, scrubber]) task.stop();
     health.stop();
     gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.

@@ -63,7 +63,7 @@ export interface SessionMemberDeps extends MemberDeps {
   readonly kv: KvMember;
   readonly leases: NodeLeaseMember;
   /** How long a session registered through this member survives without a write. Default: 5 minutes. */
-  readonly sessionTtlMs?: number;
+  readonly sessionTtlMs?: number | undefined;
 }
 
 const SESSION_TTL_MS = 5 * 60_000;

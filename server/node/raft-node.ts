@@ -79,20 +79,25 @@ export class RaftNode implements PeerReceiver {
   readonly #ticker: Ticker;
 
   constructor(deps: NodeDeps) {
-    const { loaded, options, store, transport, logger, heap } = deps;
+    const { loaded, options, store, transport, observer, heap, clock, logger } = deps;
     this.#deps = deps;
     this.#budget = heap?.budget ?? USUAL_BUDGET;
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
-    this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, deps.random);
+    const raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, deps.random);
+    this.#raft = raft;
     const saved = (batch: SavedBatch): void => this.#guard(() => this.#saved(batch));
     const failed = (error: unknown): void => this.#stopFor(diskFailure(error));
-    this.#saveQueue = new SaveQueue(store, loaded, { saved, failed }, this.#budget);
-    this.#scheduler = new Scheduler(deps.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
+    const saveQueue = new SaveQueue(store, loaded, { saved, failed }, this.#budget);
+    this.#saveQueue = saveQueue;
+    this.#scheduler = new Scheduler(clock, saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
     this.#leases = new Leases({
-      ...deps,
-      raft: this.#raft,
+      transport,
+      clock,
+      options,
+      observer,
+      raft,
       boot: loaded.boot,
       state: () => ({ leases: this.machine.leases, appliedTerm: this.#applier.point.term }),
       encode,
@@ -100,12 +105,14 @@ export class RaftNode implements PeerReceiver {
     });
     const state = () => ({ machine: this.machine, applied: this.#applier.point });
     this.#features = options.features ?? FEATURES;
-    this.#clusterTime = new ClusterTime({ raft: this.#raft, state, encode });
-    this.quorumClock = new QuorumClock({ ...deps, raft: this.#raft, boot: loaded.boot });
+    this.#clusterTime = new ClusterTime({ raft, state, encode });
+    this.quorumClock = new QuorumClock({ raft, boot: loaded.boot, transport, clock, logger, options });
     this.#applier = new Applier(deps.machine, applied, {
-      ...deps,
-      raft: this.#raft,
-      saveQueue: this.#saveQueue,
+      loaded,
+      options,
+      observer,
+      raft,
+      saveQueue,
       proposals: this.#proposals,
       leases: this.#leases,
       knownLevel: this.#features.known,
@@ -114,12 +121,12 @@ export class RaftNode implements PeerReceiver {
     });
     // Retry reads only after a full election timeout. A follower's read takes two round trips, so with a shorter
     // timeout, a distant leader's response would always arrive too late.
-    this.#reads = new Reads(this.#raft, options.electionMs);
-    this.#level = new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger });
-    this.admission = heap && new WriteAdmission({ raft: this.#raft, transport, heap, state });
+    this.#reads = new Reads(raft, options.electionMs);
+    this.#level = new ClusterLevel({ raft, transport, features: this.#features, state, encode, logger });
+    this.admission = heap && new WriteAdmission({ raft, transport, heap, state });
     this.#router = new ProposalRouter({
       admission: this.admission,
-      raft: this.#raft,
+      raft,
       proposals: this.#proposals,
       transport,
       boot: loaded.boot,
@@ -129,17 +136,25 @@ export class RaftNode implements PeerReceiver {
       learnersMax: options.learnersMax,
     });
     const schedule = (): void => this.#scheduler.schedule();
-    this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: deps.clock, schedule });
-    this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
-    this.health = new NodeHealth({ ...deps, raft: this.#raft, saveQueue: this.#saveQueue }, () => this.isServing);
-    this.#conditions = new Conditions(deps.clock);
-    const snapshots = new Snapshots(store, transport, logger, failed);
-    this.#snapshots = snapshots;
-    this.#housekeeping = new Housekeeping({ ...deps, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
-    const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
-    this.#hashCheck = new HashCheck({ ...deps, ...compared });
+    this.#commitNotifier = new CommitNotifier({ raft, clock, schedule });
+    this.#statusNotifier = new StatusNotifier(raft, logger, options.checkInvariants);
+    this.health = new NodeHealth({ raft, saveQueue, clock, logger, options }, () => this.isServing);
+    this.#conditions = new Conditions(clock);
+    this.#snapshots = new Snapshots(store, transport, logger, failed);
+    this.#housekeeping = new Housekeeping({ raft, saveQueue, snapshots: this.#snapshots, options });
+    const stop = (fatal: Fatal): void => this.#stopFor(fatal);
+    this.#hashCheck = new HashCheck({
+      raft,
+      transport,
+      store,
+      clock,
+      logger,
+      options,
+      state: () => this.machine,
+      stop,
+    });
     const due: Ticked['due'] = (ticks, now, lateMs) => this.#guard(() => this.#tick(ticks, now, lateMs));
-    this.#ticker = new Ticker(deps.clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
+    this.#ticker = new Ticker(clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
   }
 
   /** Resolves when the node stops itself because of a fatal error. Never rejects. */

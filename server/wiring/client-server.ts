@@ -2,68 +2,65 @@
 import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
-import { ClientHttp, type ClientHttpDeps } from '../http/client-http.js';
+import { ClientHttp } from '../http/client-http.js';
 import { isWildcard } from '../lib/endpoint-url.js';
-import type { HeapAccount } from '../lib/heap-account.js';
 import { OriginCheck } from '../http/origin-check.js';
-import type { ProbeServer } from '../http/probe-server.js';
 import { receiveOverheadBytes } from '../rpc/client-services.js';
 import { DEFAULT_CLUSTER_TOKEN } from '../config/config-options.js';
-import type { Stats } from '../stats/stats.js';
-import { NodeAuthMember } from '../member/auth/auth-member.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
-import { NodeGrantMember } from '../member/grant-member.js';
-import type { KvMember } from '../member/kv-member.js';
-import { NodeLeaseMember } from '../member/lease-member.js';
-import { NodeSessionMember } from '../member/session-member.js';
-import type { TokenScheme } from '../member/auth/tokens.js';
 import type { WorkMonitor } from '../member/work/work-monitor.js';
-import type { GrantStats } from '../metrics/grant-stats.js';
-import type { NodeDeps } from '../node/node-deps.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { PortCertificates } from './certificates.js';
-import { consoleOpener, performTask } from './console-access.js';
+import { createMemberServices } from '../member/member-services.js';
+import { consoleOpener, type ConsoleSources, performTask } from './console-access.js';
+import type { NodeParts, ProcessParts } from './parts.js';
 import type { StartGate } from '../rpc/call/start-gate.js';
-import { type ClientServer, type PlainHttp, startClientServer } from '../rpc/client-server.js';
-import type { PeerReports } from '../rpc/peer/peer-reports.js';
+import { type ClientServer, startClientServer } from '../rpc/client-server.js';
 import { WatchCalls } from '../rpc/watch/watch-service.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-export interface ClientPortDeps extends Pick<NodeDeps, 'clock' | 'random' | 'logger'> {
-  readonly heap: HeapAccount;
-  readonly node: RaftNode;
-  readonly clusterId: bigint;
-  readonly member: KvMember;
-  readonly diagnosis: NodeDiagnosis;
-  readonly work: WorkMonitor;
-  readonly peerReports: PeerReports;
-  readonly stats: Stats;
-  readonly grantStats: GrantStats;
-  readonly tokens: TokenScheme;
-  readonly certificates: PortCertificates;
-  readonly probes: ProbeServer;
-  readonly gate: StartGate | undefined;
-}
-
-export function openClientPort(deps: ClientPortDeps, config: ServerConfig): Promise<ClientServer> {
-  const { node, clusterId, member, stats, clock, random, logger, heap } = deps;
-  const { electionTimeoutMs: electionMs } = config;
-  // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
-  const ids = { below: (bound: number) => randomInt(bound) };
-  const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs });
-  const auth = new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: deps.tokens, logger });
+export function openClientPort(
+  { certificates, probes, heap, stats, page, tokens, clock, logger }: ProcessParts,
+  { config, clusterId, transport, random, node, member }: NodeParts,
+  diagnosis: NodeDiagnosis,
+  work: WorkMonitor,
+  gate: StartGate | undefined,
+): Promise<ClientServer> {
+  const { electionTimeoutMs: electionMs, console: mode = 'auto' } = config;
+  const { leases, sessions, grants, auth } = createMemberServices({
+    node,
+    kv: member,
+    clusterId,
+    electionMs,
+    secrets: nodeSecrets,
+    tokens,
+    clock,
+    // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
+    random: { below: (bound) => randomInt(bound) },
+    logger,
+  });
   const watchCalls = new WatchCalls();
-  const sources = { ...deps, name: config.name, clusterName: clusterNameOf(config, clusterId), auth, watchCalls };
+  const sources: ConsoleSources = {
+    name: config.name,
+    clusterName: clusterNameOf(config, clusterId),
+    node,
+    member,
+    auth,
+    diagnosis,
+    grantStats: page.grants,
+    watchCalls,
+    peerReports: transport.reports,
+    gate,
+    clock,
+    logger,
+  };
   // The consoles of other members need this even if this member serves none.
-  deps.peerReports.acceptTasks((task) => performTask(sources, task));
-  const { console: mode = 'auto' } = config;
+  transport.reports.acceptTasks((task) => performTask(sources, task));
   return startClientServer({
     member,
     watches: member,
     keyspace: member.keyspace,
     leases,
-    sessions: new NodeSessionMember({ node, clock, clusterId, kv: member, leases }),
-    grants: new NodeGrantMember({ node, clock, clusterId }),
+    sessions,
+    grants,
     auth,
     watchCalls,
     heap,
@@ -74,20 +71,28 @@ export function openClientPort(deps: ClientPortDeps, config: ServerConfig): Prom
     listen: config.listenClientUrls,
     listenHttp: config.listenClientHttpUrls,
     streamsMax: config.maxConcurrentStreams,
-    gate: deps.gate,
+    gate,
     grpcServer: config.grpcServer,
-    certificates: deps.certificates.client,
-    plainHttp: (inProcess) => {
-      const webConsole = mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) };
-      return plainHttpOf(config, { routes: deps.probes.routes, inProcess, leases, clock, heap, logger, webConsole });
-    },
+    certificates: certificates.client,
+    plainHttp: (inProcess) =>
+      new ClientHttp({
+        routes: probes.routes,
+        originCheck: originCheckOf(config),
+        messageBytesMax: config.maxRequestBytes + receiveOverheadBytes,
+        webConsole: mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) },
+        inProcess,
+        leases,
+        heap,
+        clock,
+        logger,
+      }),
     maxRequestBytes: config.maxRequestBytes,
     maxTxnOps: config.maxTxnOps,
     enableReflection: config.enableReflection,
     watchProgressIntervalMs: config.watchProgressIntervalMs,
-    diagnosis: deps.diagnosis,
-    work: deps.work,
-    peerReports: deps.peerReports,
+    diagnosis,
+    work,
+    peerReports: transport.reports,
     quotaBytes: config.quotaBackendBytes,
     stats: stats.calls,
     backlog: () => {
@@ -107,16 +112,15 @@ export function consoleUrlOf(config: ServerConfig, { addresses }: ClientServer):
   return url.href;
 }
 
-function plainHttpOf(config: ServerConfig, deps: Omit<ClientHttpDeps, 'originCheck' | 'messageBytesMax'>): PlainHttp {
-  const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes } = config;
+function originCheckOf(config: ServerConfig): OriginCheck {
+  const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls } = config;
   const named = [
     ...listenClientUrls,
     ...(config.listenClientHttpUrls ?? []),
     ...advertiseClientUrls,
     ...(config.shortClientUrls ?? []),
   ].flatMap(({ host, path }) => (path === undefined ? [host] : []));
-  const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
-  return new ClientHttp({ ...deps, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
+  return new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
 }
 
 /** Returns the cluster token if the operator has chosen one, or else the name of the StatefulSet, or the cluster's ID. */

@@ -141,9 +141,16 @@ function stateReaders({ node, clock, member: { recipes } }: ConsoleSources, call
       if (!may(ADMINISTER)) return { members };
       const { grants, leases, sessions, liveKeyCount: keys } = machine;
       return {
-        ...{ members, keys, locks: grants.nameCount, leases: leases.size, clients: sessions.openCount },
-        ...{ schedules: recipes.count('cron/'), services: recipes.count('registry/'), feeds: recipes.count('feed/') },
-        ...{ partitions: recipes.count('partitions/'), queues: recipes.count('queue/') },
+        members,
+        keys,
+        locks: grants.nameCount,
+        leases: leases.size,
+        clients: sessions.openCount,
+        schedules: recipes.count('cron/'),
+        services: recipes.count('registry/'),
+        feeds: recipes.count('feed/'),
+        partitions: recipes.count('partitions/'),
+        queues: recipes.count('queue/'),
       };
     },
     mayWrite: ({ key, rangeEnd }) =>

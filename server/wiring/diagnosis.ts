@@ -3,33 +3,28 @@ import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
-import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
-import type { KvMember } from '../member/kv-member.js';
-import type { RevisionTimes } from '../member/maintenance/revision-times.js';
-import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
+import { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
 import type { PortCertificates } from './certificates.js';
-import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
+import type { NodeParts, ProcessParts } from './parts.js';
+import type { Maintenance } from './maintenance.js';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 
-type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs' | 'lockWaiters';
-
-export interface DiagnosisSources extends Pick<NodeDiagnosisDeps, Known | 'heap'> {
-  readonly config: ServerConfig;
-  readonly engine: string;
-  readonly member: KvMember;
-  readonly space: SpaceAlarm;
-  readonly times: RevisionTimes;
-  readonly guard: { warnings(): readonly string[] };
-  readonly links: GrpcPeerTransport;
-  readonly certificates: PortCertificates;
-  /** Whether the member rejects clients until it has enabled authentication with the initial root password. */
-  readonly isEnablingAuth: () => boolean;
-}
-
-export function createDiagnosis(sources: DiagnosisSources): NodeDiagnosis {
-  const { config, node, engine, member, space, times, links, certificates } = sources;
+/** `isEnablingAuth` is true while the member rejects clients until it has set the initial root password. */
+export function createDiagnosis(
+  { certificates, heap, stats, page, diskCalls, clock, logger }: ProcessParts,
+  { config, clusterId, store, engine, guard, transport, transportTap, node, member }: NodeParts,
+  { space, times }: Maintenance,
+  isEnablingAuth: () => boolean,
+): NodeDiagnosis {
   const diagnosis = new NodeDiagnosis({
-    ...sources,
+    node,
+    clusterId,
+    store,
+    transport: transportTap,
+    heap,
+    stats,
+    clock,
+    logger,
     electionMs: config.electionTimeoutMs,
     facts: { name: config.name, version: ownVersion(), runtime: process.version, engine },
     quotaBytes: config.quotaBackendBytes,
@@ -40,12 +35,14 @@ export function createDiagnosis(sources: DiagnosisSources): NodeDiagnosis {
       pressureCompactions: Object.values(space.compaction?.counts ?? {}).reduce((sum, count) => sum + count, 0),
     }),
     disk: () => space.disk,
+    diskCallMs: () => diskCalls.longestMs,
     certificateEndsMs: () => firstEndOf(certificates),
     watchersBehind: () => member.watchersBehind,
+    lockWaiters: () => page.grants.lockWaiters,
     hotPrefixes: () => member.hotPrefixes,
-    problemOf: (peer) => links.problemOf(peer),
+    problemOf: (peer) => transport.problemOf(peer),
     warnings: () => {
-      const isEnabled = node.machine.auth.isEnabled || sources.isEnablingAuth();
+      const isEnabled = node.machine.auth.isEnabled || isEnablingAuth();
       const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;
       const unused = hasPassword && !isEnabled ? [ROOT_PASSWORD_UNUSED] : [];
       return [
@@ -53,7 +50,7 @@ export function createDiagnosis(sources: DiagnosisSources): NodeDiagnosis {
         ...unused,
         ...revisionWarnings(config, node.machine.revision),
         ...space.warnings(),
-        ...sources.guard.warnings(),
+        ...guard.warnings(),
       ];
     },
   });

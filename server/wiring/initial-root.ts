@@ -1,20 +1,19 @@
 /** Builds the task that enables authentication in a new cluster. */
-import type { ServerConfig } from '../config/config.js';
 import { readRootPassword } from '../config/root-password.js';
 import { FatalError } from '../host/exit-codes.js';
 import { messageOf } from '../lib/quorate-error.js';
-import { InitialRoot, type InitialRootDeps } from '../member/auth/initial-root.js';
+import { InitialRoot } from '../member/auth/initial-root.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
+import type { NodeParts, ProcessParts } from './parts.js';
 
 /** Returns undefined without an initial root password. Throws FatalError if the file has become unusable. */
-export function createInitialRoot(
-  { initialRootPasswordFile: path = '', readInitialRootPassword }: ServerConfig,
-  deps: Omit<InitialRootDeps, 'secrets'>,
-): InitialRoot | undefined {
+export function createInitialRoot({ clock, logger }: ProcessParts, parts: NodeParts): InitialRoot | undefined {
+  const { config, node, clusterId } = parts;
+  const { initialRootPasswordFile: path = '', readInitialRootPassword } = config;
   try {
     const password = path === '' ? undefined : readRootPassword(path);
     const read = password === undefined ? readInitialRootPassword : (): string => password;
-    return read === undefined ? undefined : new InitialRoot({ ...deps, secrets: nodeSecrets }, read);
+    return read && new InitialRoot({ node, clock, clusterId, secrets: nodeSecrets, logger }, read);
   } catch (error) {
     throw new FatalError('badConfig', `initial-root-password-file: ${messageOf(error)}`, { cause: error });
   }

@@ -28,7 +28,7 @@ export interface LeasesDeps {
   readonly encode: (command: Command) => Uint8Array;
   readonly read: KeeperDeps['read'];
   readonly options: NodeOptions;
-  readonly observer?: NodeObserver;
+  readonly observer?: NodeObserver | undefined;
 }
 
 interface Outbox {

@@ -10,16 +10,13 @@ import { Stats } from '../../../server/stats/stats.js';
 import type { NodeDiagnosis } from '../../../server/member/diagnosis/node-diagnosis.js';
 import { TransportTap } from '../../../server/member/diagnosis/transport-tap.js';
 import { KvMember } from '../../../server/member/kv-member.js';
-import { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
-import { NodeGrantMember } from '../../../server/member/grant-member.js';
-import { NodeLeaseMember } from '../../../server/member/lease-member.js';
 import { type Features, FEATURES, type NodeOptions } from '../../../server/node/options.js';
 import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from '../../../server/node/ports.js';
 import type { Fatal } from '../../../server/node/fatal.js';
 import { RaftNode } from '../../../server/node/raft-node.js';
 import { rebuildState } from '../../../server/node/apply/rebuild.js';
-import { NodeSessionMember } from '../../../server/member/session-member.js';
+import { createMemberServices, type MemberServices } from '../../../server/member/member-services.js';
 import type { Engine } from '../../../server/storage/engine/engine.js';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
 import { MemoryDisk, type MemoryDiskHooks } from '../../../server/storage/engine/memory-disk.js';
@@ -38,13 +35,9 @@ export const TEST_OPTIONS: NodeOptions = {
   checkInvariants: true,
 };
 
-export interface RunningMember {
+export interface RunningMember extends MemberServices {
   readonly node: RaftNode;
   readonly kv: KvMember;
-  readonly leases: NodeLeaseMember;
-  readonly sessions: NodeSessionMember;
-  readonly grants: NodeGrantMember;
-  readonly auth: NodeAuthMember;
   /** Its periodic checks run only after a test calls `start`. */
   readonly diagnosis: NodeDiagnosis;
   readonly stats: Stats;
@@ -182,12 +175,12 @@ export class NodeCluster {
     heap?.track(() => node.machine);
     const random = seededRandom(this.#seed * 1_000_000 + Number(id) * 1000 + loaded.boot + 500);
     const { electionMs } = this.#nodeOptions;
-    const leases = new NodeLeaseMember({ node, clock: process, random, clusterId, electionMs });
     const kv = new KvMember(node, store, process, clusterId);
-    const sessions = new NodeSessionMember({ node, clock: process, clusterId, kv, leases });
-    const grants = new NodeGrantMember({ node, clock: process, clusterId });
-    const auth = new NodeAuthMember({
+    const { leases, sessions, grants, auth } = createMemberServices({
       node,
+      kv,
+      random,
+      electionMs,
       clock: process,
       clusterId,
       secrets: plainSecrets,
@@ -195,7 +188,14 @@ export class NodeCluster {
       logger: silentLogger,
     });
     const diagnosis = plainDiagnosis({
-      ...{ node, store, kv, transport, stats, electionMs, clock: process, clusterId },
+      node,
+      store,
+      kv,
+      transport,
+      stats,
+      electionMs,
+      clock: process,
+      clusterId,
       problemOf: (peer) => this.problemOf(id, peer),
       diskCallMs: () => this.diskCallMsOf(id),
     });

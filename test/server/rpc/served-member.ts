@@ -15,15 +15,13 @@ import { systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
-import { NodeAuthMember } from '../../../server/member/auth/auth-member.js';
 import { Tokens } from '../../../server/member/auth/tokens.js';
 import { TransportTap } from '../../../server/member/diagnosis/transport-tap.js';
 import { Stats } from '../../../server/stats/stats.js';
 import { KvMember } from '../../../server/member/kv-member.js';
-import { NodeGrantMember } from '../../../server/member/grant-member.js';
-import { NodeLeaseMember } from '../../../server/member/lease-member.js';
+import type { NodeLeaseMember } from '../../../server/member/lease-member.js';
 import { RaftNode } from '../../../server/node/raft-node.js';
-import { NodeSessionMember } from '../../../server/member/session-member.js';
+import { createMemberServices } from '../../../server/member/member-services.js';
 import { rebuildState } from '../../../server/node/apply/rebuild.js';
 import { type ClientServer, type ClientServerOptions, startClientServer } from '../../../server/rpc/client-server.js';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
@@ -80,11 +78,6 @@ export interface ServedOptions extends Partial<ClientServerOptions> {
 }
 
 const electionMs = 200;
-const plainAuth = {
-  secrets: plainSecrets,
-  tokens: new Tokens({ secrets: plainSecrets, ttlMs: 300_000 }),
-  logger: silentLogger,
-};
 
 /**
  * Starts a member, and stops it when the current test has finished. A single voter is the leader when this resolves.
@@ -142,8 +135,12 @@ async function startMember({
   const { node, store, transport } = await createNode(voters, isLearner);
   const stats = new Stats(systemClock);
   const kv = new KvMember(node, store, systemClock, 0xc1n, options.heap && { heap: options.heap });
-  const leases = new NodeLeaseMember({
+  const { leases, sessions, grants, auth } = createMemberServices({
     node,
+    kv,
+    secrets: plainSecrets,
+    tokens: new Tokens({ secrets: plainSecrets, ttlMs: 300_000 }),
+    logger: silentLogger,
     clock: systemClock,
     random: seededRandom(3),
     clusterId: 0xc1n,
@@ -154,8 +151,8 @@ async function startMember({
     watches: kv,
     keyspace: kv.keyspace,
     leases,
-    sessions: new NodeSessionMember({ node, clock: systemClock, clusterId: 0xc1n, kv, leases }),
-    grants: new NodeGrantMember({ node, clock: systemClock, clusterId: 0xc1n }),
+    sessions,
+    grants,
     stats: stats.calls,
     diagnosis: plainDiagnosis({
       node,
@@ -167,7 +164,7 @@ async function startMember({
       clusterId: 0xc1n,
       electionMs,
     }),
-    auth: hasUsers ? new NodeAuthMember({ node, clock: systemClock, clusterId: 0xc1n, ...plainAuth }) : openAuth,
+    auth: hasUsers ? auth : openAuth,
     clock: systemClock,
     random: seededRandom(2),
     logger: silentLogger,

@@ -5,18 +5,15 @@
  */
 import type { LogFields, Logger } from '../../../../server/lib/logger.js';
 import type { Random } from '../../../../server/lib/random.js';
-import { NodeAuthMember } from '../../../../server/member/auth/auth-member.js';
-import { NodeGrantMember } from '../../../../server/member/grant-member.js';
 import { KvMember } from '../../../../server/member/kv-member.js';
 import type { Fatal } from '../../../../server/node/fatal.js';
 import type { NodeOptions } from '../../../../server/node/options.js';
 import type { PeerMessage, PeerTransport } from '../../../../server/node/ports.js';
-import { NodeLeaseMember } from '../../../../server/member/lease-member.js';
 import { FirstElection } from '../../../../server/membership/first-election.js';
 import { LearnerPromotion } from '../../../../server/membership/learner-promotion.js';
 import { RaftNode } from '../../../../server/node/raft-node.js';
-import { NodeSessionMember } from '../../../../server/member/session-member.js';
 import { Tokens } from '../../../../server/member/auth/tokens.js';
+import { createMemberServices } from '../../../../server/member/member-services.js';
 import { rebuildState } from '../../../../server/node/apply/rebuild.js';
 import type { ConfState, NodeId } from '../../../../server/raft/types.js';
 import type { MemberInfo } from '../../../../server/state/model/result.js';
@@ -449,10 +446,6 @@ export class World {
     });
     if (process.isEnded) return;
     const limits = drawWatchLimits(this.plan.seed);
-    const tokens = new Tokens({ secrets: plainSecrets, ttlMs: TOKEN_TTL_MS });
-    const auth = new NodeAuthMember({
-      ...{ node, clock: process, clusterId: CLUSTER_ID, secrets: plainSecrets, tokens, logger: this.#logger(id) },
-    });
     const kv = new KvMember(node, store, process, CLUSTER_ID, { watchLimits: limits });
     const deps = {
       id,
@@ -474,25 +467,28 @@ export class World {
     const streamFaults = random('stream weather');
     const isLost = (): boolean => this.#isStreamBroken(streamFaults);
     const watches = new WatchEndpoint({ ...deps, random: random('watch door'), isLost, limits, report });
-    const leases = new NodeLeaseMember({
+    const services = createMemberServices({
       node,
+      kv,
+      secrets: plainSecrets,
+      tokens: new Tokens({ secrets: plainSecrets, ttlMs: TOKEN_TTL_MS }),
+      sessionTtlMs: drawSessionTtlMs(this.plan.seed),
+      logger: this.#logger(id),
       clock: process,
       random: random('lease ids'),
       clusterId: CLUSTER_ID,
       electionMs: this.plan.electionMs,
     });
+    const { leases, sessions: memberSessions, auth } = services;
     const renewing = (lease: bigint): (() => void) => this.checks.leases?.renewing(id, lease) ?? (() => undefined);
     const leaseEndpoint = new LeaseEndpoint({ kvEndpoint, leases, renewing });
     const grants = new GrantWaits({
       node,
-      grants: new NodeGrantMember({ node, clock: process, clusterId: CLUSTER_ID }),
+      grants: services.grants,
       records: this.checks.grants,
       report,
     });
     const servedGrants = new ServedGrants({ kv, grants, process, electionMs: this.plan.electionMs });
-    const sessionTtlMs = drawSessionTtlMs(this.plan.seed);
-    const sessionDeps = { node, clock: process, clusterId: CLUSTER_ID, kv, leases, sessionTtlMs };
-    const memberSessions = new NodeSessionMember(sessionDeps);
     const { electionMs } = this.plan;
     const streams =
       leaseHolders(this.plan) === 0 ? undefined : { renewing, electionMs, random: random('client watches') };
