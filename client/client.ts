@@ -1,9 +1,8 @@
 import { createDeferred } from '#common/deferred.js';
 import type { Admin } from './admin/admin.js';
-import type { Caller, CallerStats, CallOptions, ClientState } from './calls/caller.js';
+import type { CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { GrantNotices } from './calls/session/grant-notices.js';
-import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { RangeChunk } from './calls/stream/range-stream.js';
 import type { CronJob } from './recipes/cron/run.js';
@@ -33,18 +32,16 @@ import { RwLock } from './recipes/locks/rw-lock.js';
 import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
-import { checkOptions, type OptionPolicy } from './core/option-names.js';
+import { checkOptions } from './core/option-names.js';
 import type { TokenMonitor } from './core/token-monitor.js';
 import type { Clock } from './lib/clock.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
-import { Leases } from './api/lease.js';
-import type { LeaseEvent } from './api/lease-event.js';
+import { type LeaseDeps, Leases } from './api/lease.js';
 import { pause, waitAtMost } from './calls/waiting.js';
 import { OpenWatches, type WatchReader } from './api/open-watches.js';
-import type { Requests } from './api/requests.js';
 import type { TxnDeps } from './api/send-txn.js';
 import { TxnReleases } from './api/txn-releases.js';
 import type { StandardSchema } from './api/standard-schema.js';
@@ -60,24 +57,18 @@ import { Registry } from './recipes/registry/registry.js';
 import type { WorkDeps } from './recipes/runtime/worker.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
-export interface ClientDeps extends OptionPolicy {
+export interface ClientDeps extends LeaseDeps {
   readonly admin: Admin;
   readonly tokenMonitor: TokenMonitor;
   readonly waitForOwnLocks?: boolean | undefined;
-  readonly caller: Caller;
   readonly notices: GrantNotices;
-  readonly requests: Requests;
-  readonly leaseKeeper: Keeper;
-  readonly onLeaseEvent: (event: LeaseEvent) => void;
   readonly openWatch: WatchDeps['open'];
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
-  readonly clock: Clock;
   /** Estimates the quorum clock in Unix milliseconds. Undefined until a member sends its time. */
   readonly memberTime: () => number | undefined;
   /** Like `memberTime`, but it follows the members' wall clocks at once when they are set back. */
   readonly memberWallTime: () => number | undefined;
-  readonly random: Random;
   /** The source of the IDs of leases and lock requests. */
   readonly idRandom: Random;
   readonly timeoutMs: number;
@@ -87,7 +78,6 @@ export interface ClientDeps extends OptionPolicy {
   /** Identifies this process as the holder of locks and in the run history of schedules. */
   readonly instance: string;
   readonly stats: () => CallerStats;
-  readonly state: () => ClientState;
   readonly abandon: (detail: string | undefined) => void;
   /** Settles when the in-process member has stopped. Undefined for network connections. */
   readonly memberEnded?: Promise<unknown> | undefined;

@@ -38,7 +38,7 @@ import { GrantNotices } from './calls/session/grant-notices.js';
 import { SessionCaller, type SessionCallerOptions } from './calls/session/session-caller.js';
 import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
-import { WatchStream } from './calls/stream/watch-stream.js';
+import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
@@ -55,7 +55,7 @@ import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { type Random, randomId, systemRandom } from './lib/random.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
-import type { MemberConnection, Transport } from './transport/transport.js';
+import type { MemberConnection } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import { namespaceFrom } from './wire/key-range.js';
@@ -130,21 +130,39 @@ async function openWithRenewer(deps: SharedDeps, options: ConnectOptions, renewe
   return opening;
 }
 
-async function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
+function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
+  const { auth, signal, connectTimeout = TIMEOUT_MS } = options;
+  const prepare = auth && ((): Promise<number> => logIn(deps, connectTimeout, signal));
+  return connectOnce(deps, options, prepare, (opened) =>
+    assembleClient(deps, opened.caller, () => opened.isExactlyOnce),
+  );
+}
+
+/**
+ * @internal One attempt at a client's first connection: the login, the session, and the check for a single cluster.
+ * `prepare` logs in and returns the time left for the session. `build` creates the result before a cluster is chosen.
+ */
+export async function connectOnce<Result>(
+  deps: SharedDeps,
+  options: ConnectOptions,
+  prepare: (() => Promise<number>) | undefined,
+  build: (opened: Opened) => Result,
+): Promise<Result> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
   const { guard } = deps;
   const assertOneCluster = (): Promise<void> | undefined => guard && orAborted(guard.assertOneCluster(signal), signal);
-  let client: Client | undefined;
+  let opened: Opened | undefined;
   guard?.beginOpening();
   try {
-    const leftMs = options.auth === undefined ? connectTimeout : await logIn(deps, connectTimeout, signal);
-    const { caller, isExactlyOnce } = await openCaller(deps, options, leftMs);
-    client = assembleClient(deps, caller, () => isExactlyOnce);
+    const leftMs = prepare === undefined ? connectTimeout : await prepare();
+    if (signal?.aborted === true) throw canceled(signal);
+    opened = await openCaller(deps, options, leftMs);
+    const result = build(opened);
     if (guard !== undefined) await assertOneCluster();
     guard?.endOpening();
-    return client;
+    return result;
   } catch (error) {
-    await client?.close({ timeout: 0 });
+    await opened?.caller.close(0);
     // The login may have reached a cluster that has other users.
     if (isQuorateError(error, 'AUTHENTICATION_FAILED')) await assertOneCluster();
     throw error;
@@ -211,7 +229,7 @@ function readPasswordFile(path: string): string {
 
 /** @internal The state and services that all parts of a client share. */
 export interface SharedDeps
-  extends Omit<SessionCallerOptions, 'clientName'>,
+  extends SessionCallerOptions,
     AdminRpcDeps,
     Pick<ClientDeps, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions' | 'waitForOwnLocks'> {
   readonly watchRotation: StreamRotation;
@@ -234,7 +252,7 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
     const inProcess = server.inProcess ?? server.door;
     if (inProcess === undefined) return createDeps(target, options);
     const transport = Object.assign(new MemoryTransport(new Map([[IN_PROCESS, inProcess]])), { isSingleCluster: true });
-    return { ...createDeps(IN_PROCESS, { ...options, transport }), memberEnded: server.done };
+    return createDeps(IN_PROCESS, { ...options, transport }, server.done);
   } catch (error) {
     if (isQuorateError(error)) throw error;
     const detail = `an option of connect is invalid: ${String(error)}`;
@@ -242,27 +260,30 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
   }
 }
 
-function checkOptionNames(policy: OptionPolicy, options: ConnectOptions): void {
+/**
+ * The client chooses the IDs of leases and lock requests, and uses them at once, so two clients must never draw the
+ * same ID. Tests pass a constant `random`. It therefore applies only in a simulation, which replaces the network too.
+ */
+function idRandomOf({ random, clock, transport }: ConnectOptions): Random {
+  const isSimulated = clock !== undefined && transport !== undefined && !(transport instanceof MemoryTransport);
+  return (isSimulated ? random : undefined) ?? { below: (bound) => randomInt(bound) };
+}
+
+function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: Promise<unknown>): SharedDeps {
+  const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth, strictOptions } = options;
+  const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
+  checkMs('timeout', timeoutMs);
+  checkMs('connectTimeout', connectTimeout);
+  checkTypes({ ...options, logger });
+  const { addresses, isSecure } = parseEndpoints(endpoints);
+  const tls = tlsOf(options.tls ?? isSecure);
+  const policy: OptionPolicy = { logger, strictOptions };
   checkOptions(policy, 'connect', options, CONNECT_OPTIONS);
-  checkOptions(policy, 'auth', options.auth, AUTH_OPTIONS);
+  checkOptions(policy, 'auth', auth, AUTH_OPTIONS);
   checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
-}
+  for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
+  const transport: Transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
 
-interface RoutingDeps extends Pick<SharedDeps, 'clock' | 'random' | 'logger'> {
-  readonly addresses: readonly string[];
-  readonly transport: Transport;
-  readonly auth: ConnectOptions['auth'];
-}
-
-interface Routing
-  extends Pick<SharedDeps, 'rotation' | 'watchRotation' | 'leaseRotation' | 'connectionTo' | 'leaseConnectionTo'>,
-    Pick<SharedDeps, 'guard' | 'tokens' | 'authenticator'> {
-  readonly discovered: DiscoveredMembers;
-  readonly closeConnections: () => void;
-}
-
-/** Creates the parts that choose a member, connect to it and log in. */
-function createRouting({ addresses, transport, auth, clock, random, logger }: RoutingDeps): Routing {
   const connections = new Connections(transport, clock);
   // Keepalives use separate connections, so that other traffic cannot delay them.
   const leaseConnections = new Connections(transport, clock);
@@ -277,51 +298,14 @@ function createRouting({ addresses, transport, auth, clock, random, logger }: Ro
     transport.isSingleCluster === true
       ? undefined
       : new ClusterGuard({
-          ...{ endpoints: addresses, discovered, clock, logger },
+          endpoints: addresses,
+          discovered,
+          clock,
+          logger,
           connectionTo: (address) => connections.to(address),
           probe: (connection) => probe({ tokens, auth }, connection),
         });
-  return {
-    ...{ discovered, rotation, connectionTo, guard, tokens, authenticator },
-    watchRotation: new StreamRotation(addresses, random, discovered),
-    leaseRotation: new StreamRotation(addresses, random, discovered),
-    leaseConnectionTo: (address) => guarded(leaseConnections, address),
-    closeConnections() {
-      connections.close();
-      leaseConnections.close();
-    },
-  };
-}
 
-/**
- * The client chooses the IDs of leases and lock requests, and uses them at once, so two clients must never draw the
- * same ID. Tests pass a constant `random`. It therefore applies only in a simulation, which replaces the network too.
- */
-function idRandomOf({ random, clock, transport }: ConnectOptions): Random {
-  const isSimulated = clock !== undefined && transport !== undefined && !(transport instanceof MemoryTransport);
-  return (isSimulated ? random : undefined) ?? { below: (bound) => randomInt(bound) };
-}
-
-function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
-  const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS } = options;
-  const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
-  checkMs('timeout', timeoutMs);
-  checkMs('connectTimeout', connectTimeout);
-  checkTypes({ ...options, logger });
-  const { addresses, isSecure } = parseEndpoints(endpoints);
-  const tls = tlsOf(options.tls ?? isSecure);
-  const policy = { logger, strictOptions: options.strictOptions, waitForOwnLocks: options.waitForOwnLocks };
-  checkOptionNames(policy, options);
-  for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
-  const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
-  const { discovered, closeConnections, ...routing } = createRouting({
-    addresses,
-    transport,
-    auth: options.auth,
-    clock,
-    random,
-    logger,
-  });
   const tokenMonitor = new TokenMonitor(logger);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
@@ -337,9 +321,16 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   };
   const instance = options.name ?? `${hostname()} ${process.pid}`;
   const identity = { [CLIENT_NAME_HEADER]: encodeClientName(shortClientName(instance)) };
-  const renewerData = { addresses, tls, auth: options.auth, proxy: options.proxy, identity };
+  const renewerData = { addresses, tls, auth, proxy: options.proxy, identity };
   return {
-    ...routing,
+    rotation,
+    watchRotation: new StreamRotation(addresses, random, discovered),
+    leaseRotation: new StreamRotation(addresses, random, discovered),
+    connectionTo,
+    leaseConnectionTo: (address) => guarded(leaseConnections, address),
+    guard,
+    tokens,
+    authenticator,
     tokenMonitor,
     closed: closing.signal,
     requests,
@@ -348,8 +339,12 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     clock,
     random,
     idRandom: idRandomOf(options),
-    ...policy,
-    ...{ instance, identity },
+    logger,
+    strictOptions,
+    waitForOwnLocks: options.waitForOwnLocks,
+    memberEnded,
+    instance,
+    identity,
     stats,
     history: new History({ clock, random, stats, onReplaced }),
     memberTime: new MemberTime(),
@@ -365,7 +360,8 @@ function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
     end() {
       closing.abort();
       openStreams.close();
-      closeConnections();
+      connections.close();
+      leaseConnections.close();
     },
   };
 }
@@ -385,21 +381,20 @@ function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefine
   });
 }
 
-/** @internal */
-export interface Opened {
+interface Opened {
   readonly caller: ClientCaller;
   readonly isExactlyOnce: boolean;
 }
 
-/** @internal Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
-export async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
+/** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
+async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
   // The probes run beside the handshake. They follow the login, so that members do not count them as denied calls.
   deps.guard?.probeEndpoints();
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
   const clientName = `${shortClientName(deps.instance)} ${randomId(deps.random, NAME_WORDS)}`;
-  const session = new SessionCaller({ ...deps, clientName });
+  const session = new SessionCaller(deps, clientName);
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
   if (opening === 'session') return { caller: session, isExactlyOnce: true };
   await session.close(0);
@@ -441,25 +436,57 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
 
 /** @internal */
 export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactlyOnce: () => boolean): Client {
-  const { leaseRotation, leaseConnectionTo, watchRotation, requests, board, logger, stats } = deps;
-  const onReconnect = (member: string, reason: string): void => {
-    deps.onEvent({ kind: 'reconnecting', member, reason });
+  const { connectionTo, tokens, identity, history, requests, board, stats, clock, random, logger } = deps;
+  const streams: WatchStreamOptions = {
+    rotation: deps.watchRotation,
+    connectionTo,
+    tokens,
+    identity,
+    history,
+    openStreams: deps.openStreams,
+    namespace: requests.namespace,
+    clock,
+    random,
+    logger,
+    onReconnect: (member, reason) => deps.onEvent({ kind: 'reconnecting', member, reason }),
   };
-  const streams = { ...deps, rotation: watchRotation, onReconnect };
-  deps.history.begin(() => newestRevision(caller, requests));
-  const watches = new WatchStream({ ...streams, namespace: requests.namespace });
-  const renewals = { rotation: leaseRotation, connectionTo: leaseConnectionTo, borrowConnectionTo: deps.connectionTo };
-  const leaseKeeper = deps.renewer ?? new LeaseKeeper({ ...deps, ...renewals });
+  history.begin(() => newestRevision(caller, requests));
+  const watches = new WatchStream(streams);
+  const leaseKeeper =
+    deps.renewer ??
+    new LeaseKeeper({
+      rotation: deps.leaseRotation,
+      connectionTo: deps.leaseConnectionTo,
+      borrowConnectionTo: connectionTo,
+      tokens,
+      identity,
+      clock,
+      random,
+      logger,
+    });
   deps.guard?.listeners.add((clusterId, isReplacement) => {
     if (isReplacement) {
       // A restored cluster may have a lease, but not the locks and keys that were attached to it after the backup.
       for (const lease of leaseKeeper.leases) lease.lose();
-      deps.history.clusterReplaced();
+      history.clusterReplaced();
     }
     deps.renewer?.useCluster(clusterId);
   });
   return new Client({
-    ...deps,
+    requests,
+    board,
+    clock,
+    random,
+    logger,
+    idRandom: deps.idRandom,
+    instance: deps.instance,
+    timeoutMs: deps.timeoutMs,
+    strictOptions: deps.strictOptions,
+    waitForOwnLocks: deps.waitForOwnLocks,
+    tokenMonitor: deps.tokenMonitor,
+    notices: deps.notices,
+    memberEnded: deps.memberEnded,
+    end: deps.end,
     admin: new Admin(deps),
     caller: new TracedCaller(caller),
     isExactlyOnce,
@@ -471,8 +498,8 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
       if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.emit(event);
     },
     observe: streams,
-    memberTime: () => deps.memberTime.quorumTime(deps.clock.now()),
-    memberWallTime: () => deps.memberTime.wallTime(deps.clock.now()),
+    memberTime: () => deps.memberTime.quorumTime(clock.now()),
+    memberWallTime: () => deps.memberTime.wallTime(clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(deps, request, options),
     state() {

@@ -7,17 +7,16 @@ import { pause } from './calls/waiting.js';
 import type { Client } from './client.js';
 import {
   assembleClient,
+  connectOnce,
   createCheckedDeps,
   type InProcessServer,
-  type Opened,
-  openCaller,
   readEnvironment,
   type SharedDeps,
 } from './connect.js';
 import { ConnectFailures } from './connect-failures.js';
 import { invalid } from './core/numbers.js';
 import { findUnknownOptions, type NamesOf, rejectAll } from './core/option-names.js';
-import { isQuorateError, messageOf, QuorateError } from './core/quorate-error.js';
+import { messageOf, QuorateError } from './core/quorate-error.js';
 import { silentLogger } from './lib/logger.js';
 import { TlsMaterial } from './transport/tls-credentials.js';
 
@@ -61,7 +60,7 @@ export function createClient(options: CreateClientOptions = {}): Client {
 
 /** Repeats the first connection until it succeeds or the client closes. Never rejects. */
 async function keepConnecting(deps: SharedDeps, options: ConnectOptions, deferred: DeferredCaller): Promise<void> {
-  const { clock, closed, rotation, guard } = deps;
+  const { clock, closed, rotation } = deps;
   const failures = new ConnectFailures(deps, deferred);
   let member: string | undefined;
   const onEvent = (event: CallerEvent): void => {
@@ -72,26 +71,16 @@ async function keepConnecting(deps: SharedDeps, options: ConnectOptions, deferre
     else if (event.kind === 'reconnecting') failures.add(new QuorateError('UNAVAILABLE'));
     else deps.onEvent(event);
   };
+  const logIn = (): Promise<number> => prepare(deps, options).then(() => Infinity);
   while (!closed.aborted) {
-    let opened: Opened | undefined;
-    guard?.beginOpening();
     try {
-      await prepare(deps, options).catch(async (error: unknown) => {
-        // The login may have reached a cluster that has other users.
-        if (isQuorateError(error, 'AUTHENTICATION_FAILED')) await guard?.assertOneCluster(closed);
-        throw error;
-      });
-      if (closed.aborted) return;
-      opened = await openCaller({ ...deps, onEvent }, { ...options, signal: closed }, Infinity);
-      await guard?.assertOneCluster(closed);
-      closed.throwIfAborted();
-      guard?.endOpening();
+      const opened = await connectOnce({ ...deps, onEvent }, { signal: closed }, logIn, (result) => result);
+      if (closed.aborted) return await opened.caller.close(0);
       void deferred.open(opened.caller, opened.isExactlyOnce);
       deps.openStreams.release();
       failures.end();
       return deps.onEvent({ kind: 'connected', member: member ?? rotation.current });
     } catch (error) {
-      await opened?.caller.close(0);
       if (!closed.aborted) await pause(clock, failures.add(error), closed).catch(() => undefined);
     }
   }

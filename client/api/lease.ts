@@ -37,7 +37,7 @@ const UNBOUND_WARNING =
 
 const GRACE_EXPIRED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
-interface LeaseDeps extends OptionPolicy, RevokerDeps {
+export interface LeaseDeps extends OptionPolicy, RevokerDeps {
   readonly leaseKeeper: Keeper;
   readonly onLeaseEvent: (event: LeaseEvent) => void;
   readonly state: () => ClientState;

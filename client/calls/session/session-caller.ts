@@ -46,7 +46,6 @@ const DRAIN_MS = 1_000;
 const CLOSED_DETAIL = 'the client was closed before the call finished';
 
 export interface SessionCallerOptions extends CallerOptions {
-  readonly clientName: string;
   /** The metadata that names the client. */
   readonly identity?: Readonly<Record<string, string>>;
   readonly logger: Logger;
@@ -57,6 +56,7 @@ export interface SessionCallerOptions extends CallerOptions {
 
 export class SessionCaller implements Caller {
   readonly #options: SessionCallerOptions;
+  readonly #clientName: string;
   readonly #clock: Clock;
   readonly #stats: CallerStats;
   readonly #ledger: SessionLedger<PendingCall>;
@@ -80,8 +80,9 @@ export class SessionCaller implements Caller {
   /** Resolves with the protocol that the cluster supports. Set only during `start`, until a member has responded. */
   #detected: Deferred<Protocol> | undefined;
 
-  constructor(options: SessionCallerOptions) {
+  constructor(options: SessionCallerOptions, clientName: string) {
     this.#options = options;
+    this.#clientName = clientName;
     this.#clock = options.clock;
     this.#stats = options.stats;
     this.#ledger = new SessionLedger(options.random);
@@ -92,7 +93,7 @@ export class SessionCaller implements Caller {
     });
     this.writes = this.#pending.writes;
     this.#readBalancer = new ReadBalancer(options.rotation.addresses, options.clock, {
-      optionsFor: (member) => ({ ...options, member, sessionId: this.#sessionId }),
+      optionsFor: (member) => ({ ...options, clientName, member, sessionId: this.#sessionId }),
       onResponse: (call, reader) => this.#pending.resolve(call, reader),
       onRefusal: (call, refusal) => this.#refuse(call, refusal),
       onReturned: (call) => {
@@ -230,11 +231,11 @@ export class SessionCaller implements Caller {
   }
 
   #createExchange(link: Link): Exchange {
-    const { clientName, clock, notices } = this.#options;
+    const { clock, notices } = this.#options;
     const isWaiting = (): boolean => this.#ledger.inFlightCount + notices.size > 0;
     return new Exchange(
       link,
-      { clientName, clock, sessionId: this.#sessionId },
+      { clientName: this.#clientName, clock, sessionId: this.#sessionId },
       {
         onWelcome: (welcome) => this.#onWelcome(link, welcome),
         onReplies: (bytes) => this.#onReplies(bytes),

@@ -1,12 +1,11 @@
 import { closableIterator } from '../../api/closable-iterator.js';
 import type { Op } from '../../api/txn.js';
-import { pause } from '../../calls/waiting.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
+import { retryLoop } from '../../calls/retry-loop.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
-import { backoffMs } from '../../core/backoff.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -242,23 +241,16 @@ export class Election {
     }
   }
 
-  async #campaign({
+  #campaign({
     value = '',
     stopTimeout: _stopTimeout,
     forceResign: _forceResign,
     ...options
   }: LeadOptions): Promise<Grant> {
     const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: bufferFrom(value) } as const;
-    for (let failures = 1; ; failures += 1) {
-      try {
-        return await acquireGrant(this.#deps, spec, options);
-      } catch (error) {
-        // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
-        if (!isQuorateError(error, 'TOO_MANY_WAITING')) throw error;
-        const { clock, random } = this.#deps;
-        await pause(clock, backoffMs(failures, random), options.signal);
-      }
-    }
+    // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
+    const retryIf = ({ code }: QuorateError): boolean => code === 'TOO_MANY_WAITING';
+    return retryLoop(this.#deps, { signal: options.signal, retryIf }, () => acquireGrant(this.#deps, spec, options));
   }
 
   /**

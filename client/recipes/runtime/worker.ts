@@ -17,7 +17,6 @@ import type { RunningTasks, Task } from './running-tasks.js';
 import { checkStopTimeout, stopReason } from './stopping.js';
 import { isLoss } from './under-lease.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
-import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyRange, Namespace } from '../../wire/key-range.js';
 
@@ -26,7 +25,6 @@ export interface WorkDeps extends RecipeDeps {
   readonly requests: { readonly namespace: Namespace };
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
-  readonly logger: Logger;
   readonly timeoutMs: number;
   /** Names this process to operators. */
   readonly instance: string;

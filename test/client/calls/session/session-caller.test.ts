@@ -53,22 +53,24 @@ class Setup {
   constructor(addresses: readonly string[] = ['a:1', 'b:1', 'c:1'], random: Random = { below: () => 0 }) {
     this.cluster = new FakeCluster(this.clock, addresses);
     this.rotation = new MemberRotation(addresses, random);
-    this.caller = new SessionCaller({
-      notices: new GrantNotices(),
-      rotation: this.rotation,
-      connectionTo: (address) => this.cluster.connect(address),
-      tokens: noTokens,
-      clientName: 'test',
-      namespaceLength: 0,
-      timeoutMs: 5_000,
-      clock: this.clock,
-      random,
-      logger: silentLogger,
-      stats: this.stats,
-      history: new History({ clock: this.clock, random, stats: this.stats, onReplaced: () => undefined }),
-      memberTime: this.memberTime,
-      onEvent: (event) => this.events.push(event),
-    });
+    this.caller = new SessionCaller(
+      {
+        notices: new GrantNotices(),
+        rotation: this.rotation,
+        connectionTo: (address) => this.cluster.connect(address),
+        tokens: noTokens,
+        namespaceLength: 0,
+        timeoutMs: 5_000,
+        clock: this.clock,
+        random,
+        logger: silentLogger,
+        stats: this.stats,
+        history: new History({ clock: this.clock, random, stats: this.stats, onReplaced: () => undefined }),
+        memberTime: this.memberTime,
+        onEvent: (event) => this.events.push(event),
+      },
+      'test',
+    );
   }
 
   static async open(addresses?: readonly string[]): Promise<Setup> {
