@@ -58,7 +58,12 @@ async function createManifest(): Promise<object> {
   // The release workflow sets this field, which npm compares with the provenance.
   const { repository } = await read('package.json');
   return {
-    ...{ name, version, description, license, type, engines },
+    name,
+    version,
+    description,
+    license,
+    type,
+    engines,
     repository: repository && { ...repository, directory: 'client' },
     sideEffects: ['./dist/**/renewer.js'],
     main: 'dist/cjs/client/index.js',
@@ -66,6 +71,7 @@ async function createManifest(): Promise<object> {
     typesVersions: typesVersionsOf(clientEntryPoints),
     exports: exportsOf(clientEntryPoints),
     dependencies: { ...dependencies, '@quorate/proto': undefined },
-    ...{ peerDependencies, peerDependenciesMeta },
+    peerDependencies,
+    peerDependenciesMeta,
   };
 }

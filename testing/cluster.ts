@@ -122,7 +122,11 @@ export class VirtualCluster implements TestCluster {
     this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
     const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
     const deps = {
-      ...{ seed, ids, scheduler: this.scheduler, timeline: this.events, peers: this.#peers },
+      seed,
+      ids,
+      scheduler: this.scheduler,
+      timeline: this.events,
+      peers: this.#peers,
       newProcess: () => this.#newProcess(),
       onEnded: (process: SimProcess) => this.clients.forEach(({ transport }) => transport.memberEnded(process)),
     };
@@ -372,7 +376,9 @@ export class VirtualCluster implements TestCluster {
     const scope = isSpawned ? this.#openScope(false) : undefined;
     const { onEvent, onStep } = this;
     const process: ClientProcess = new ClientProcess(name, {
-      ...{ scheduler: this.scheduler, timeline: this.events, warnings: this.warnings },
+      scheduler: this.scheduler,
+      timeline: this.events,
+      warnings: this.warnings,
       seed: this.#random.below(2 ** 32),
       isSpawned,
       hasVirtualGlobals: scope?.isVirtual ?? false,

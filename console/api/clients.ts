@@ -40,7 +40,9 @@ export const client: View = async (request) => {
 
 function lockTable(request: Request, title: 'Holds' | 'Awaits', locks: readonly ClientLock[], empty: string): Table {
   return table({
-    ...{ title, empty, ...paged(request, locks, title.toLowerCase()) },
+    title,
+    empty,
+    ...paged(request, locks, title.toLowerCase()),
     id: ({ name, place }) => `${place} ${name}`,
     columns: {
       Name: ({ name }) => {
@@ -79,7 +81,8 @@ async function connectionBlocks(
 
 function sessionTable(page: { readonly rows: readonly SessionFacts[]; readonly pages: Table['pages'] }): Table {
   return table({
-    ...{ title: 'Sessions', ...page },
+    title: 'Sessions',
+    ...page,
     id: ({ id }) => id,
     empty: "No session is open. Each client of Quorate's SDK has one; etcd clients have none.",
     example: "const client = await connect('127.0.0.1:2379', { name: 'billing' })",

@@ -27,7 +27,8 @@ export function findingBlocks(findings: readonly Finding[]): readonly FindingBlo
       title: group.length === 1 ? headline : `${headline}, and ${group.length - 1} more like it`,
       subjects: [...subjects.values()].slice(0, GROUP_MAX).map(linkTo),
       descriptions: group.slice(0, GROUP_MAX).map((one) => one.what),
-      ...{ effect, advice },
+      effect,
+      advice,
     };
   });
 }

@@ -107,7 +107,10 @@ export const lease: View = async (request) => {
   if (found === undefined) throw new Failure('notFound', `the lease ${formatId(id)} does not exist, or has ended`);
   const names = (title: string, all: readonly string[], screen: 'key' | 'lock') =>
     table({
-      ...{ title, ...paged(request, all, `${screen}s`), id: String, empty: `The lease has no ${screen}s.` },
+      title,
+      ...paged(request, all, `${screen}s`),
+      id: String,
+      empty: `The lease has no ${screen}s.`,
       columns: {
         Name: (name) => {
           const bytes = Buffer.from(name, 'latin1');

@@ -47,7 +47,8 @@ export const locks: View = async (request) => {
   const isSearch = request.text('search') !== '';
   const { notices, ...page } = await (isSearch ? searchPage : listPage)(request, order);
   const rows = table({
-    ...{ title: 'Locks and elections', ...page },
+    title: 'Locks and elections',
+    ...page,
     id: ({ fullName }) => encodeName(fullName),
     empty:
       order === 'waiters'
@@ -211,7 +212,9 @@ function historyOf(request: Request, fullName: Buffer, granted: Queue['granted']
   return [
     ...(rows.length === 0 ? [] : [{ kind: 'timeline', title: 'Recent holders', spans } as const]),
     table({
-      ...{ title: 'Former holders', rows, pages },
+      title: 'Former holders',
+      rows,
+      pages,
       id: ({ token }) => token,
       empty: 'None. A member remembers up to 1,000 releases and 1,000 lost locks since it started.',
       columns: {

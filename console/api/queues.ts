@@ -62,7 +62,10 @@ export const queue: View = (request) =>
       actions: dead === 0 ? [] : bulkActions(request, dead),
       blocks: [
         facts({
-          ...{ Active: active, Ready: ready, Delayed: delayed, 'Dead letters': problems(dead) },
+          Active: active,
+          Ready: ready,
+          Delayed: delayed,
+          'Dead letters': problems(dead),
           Consumers: consumers === 0 && ready + active > 0 ? state('warning', 'none') : consumers,
         }),
         activeTable(request, details),
@@ -196,7 +199,10 @@ function argsOf(request: Request, more: Action['args']): Action['args'] {
 function jobActions(request: Request, job: Pick<JobInfo, 'id' | 'state'>): readonly Action[] {
   if (job.id === undefined) return [];
   const action = (name: string, label: string, consequence: string): Action => ({
-    ...{ name, label, consequence, question: `${label} the job ${job.id}?` },
+    name,
+    label,
+    consequence,
+    question: `${label} the job ${job.id}?`,
     args: argsOf(request, { job: job.id ?? '' }),
   });
   if (job.state === 'active') {
@@ -218,11 +224,17 @@ function bulkActions(request: Request, count: number | undefined, error?: string
   const limit = (count ?? Infinity) > REPAIRS_MAX ? ` One action handles at most ${REPAIRS_MAX}.` : '';
   return [
     {
-      ...{ name: 'retry-dead-letters', label: 'Retry all', args, question: `Retry ${which}?` },
+      name: 'retry-dead-letters',
+      label: 'Retry all',
+      args,
+      question: `Retry ${which}?`,
       consequence: `The jobs go to the end of the queue, with all their attempts restored.${limit}`,
     },
     {
-      ...{ name: 'discard-dead-letters', label: 'Discard all', args, question: `Discard ${which}?` },
+      name: 'discard-dead-letters',
+      label: 'Discard all',
+      args,
+      question: `Discard ${which}?`,
       consequence: `The jobs and their payloads are deleted.${limit}`,
       typed: request.text('name'),
     },

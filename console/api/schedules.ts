@@ -64,11 +64,18 @@ export const schedule: View = async (request) => {
   const current = await readCurrentRun(request.cluster, namespace, info.name);
   const args = { name: fullName, namespace: request.cluster.namespace };
   const run: Action = {
-    ...{ name: 'run-schedule', label: 'Run now', args, question: `Run ${fullName} now?` },
+    name: 'run-schedule',
+    label: 'Run now',
+    args,
+    question: `Run ${fullName} now?`,
     consequence: 'One instance of the schedule starts an extra run. The regular runs stay as they are.',
   };
   const remove: Action = {
-    ...{ name: 'remove-schedule', label: 'Remove', args, question: `Remove ${fullName}?`, typed: fullName },
+    name: 'remove-schedule',
+    label: 'Remove',
+    args,
+    question: `Remove ${fullName}?`,
+    typed: fullName,
     consequence: 'The schedule and its history are deleted. An instance that still runs it registers it again.',
   };
   const spans = rows.toReversed().map((one) => {
@@ -94,7 +101,9 @@ export const schedule: View = async (request) => {
       }),
       ...(spans.length === 0 ? [] : [{ kind: 'timeline', title: 'Timeline', spans } as const]),
       table({
-        ...{ title: 'Runs, newest first', rows, pages },
+        title: 'Runs, newest first',
+        rows,
+        pages,
         id: ({ scheduledAt }) => scheduledAt.getTime(),
         empty: 'The schedule has not run yet.',
         columns: {

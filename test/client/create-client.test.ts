@@ -301,9 +301,15 @@ describe('a client from createClient that finds etcd', () => {
     expect([...started].toSorted().join()).toBe('barrier,config,discover,latch,mirror,partitions,register,watch');
     const codes = Object.fromEntries([...failed].map(([name, error]) => [name, (error as { code: string }).code]));
     expect(codes).toEqual({
-      ...{ lead: 'UNSUPPORTED', mutex: 'UNSUPPORTED', once: 'UNSUPPORTED', queue: 'UNSUPPORTED' },
-      ...{ locks: 'UNSUPPORTED', query: 'UNSUPPORTED' },
-      ...{ feed: 'UNSUPPORTED', rateLimiter: 'UNSUPPORTED', observe: 'UNIMPLEMENTED' },
+      lead: 'UNSUPPORTED',
+      mutex: 'UNSUPPORTED',
+      once: 'UNSUPPORTED',
+      queue: 'UNSUPPORTED',
+      locks: 'UNSUPPORTED',
+      query: 'UNSUPPORTED',
+      feed: 'UNSUPPORTED',
+      rateLimiter: 'UNSUPPORTED',
+      observe: 'UNIMPLEMENTED',
     });
     expect(logged).toEqual(['error schedule "c" is closed: UNSUPPORTED: etcd does not support schedules']);
   });

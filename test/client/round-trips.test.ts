@@ -113,7 +113,9 @@ async function count(scenario: Scenario, route: 'leader' | 'follower', delaysPee
     admin.mutex('level').run((lock) => admin.txn().then(lock.releaseOp()).commit(), { ttl: 2_000 }),
   );
   const elapsedMs = await scenario({
-    ...{ cluster, admin, connect },
+    cluster,
+    admin,
+    connect,
     async warmClient() {
       const client = await cluster.advanceUntil(connect());
       await cluster.advanceUntil(client.mutex('warm').run(nothing));

@@ -187,8 +187,17 @@ describe('the quorate:watch diagnostics channel', () => {
 /** Lists a message's fields, so that the compiler reports a missing or removed field. */
 type Fields<Message> = Readonly<Record<Message extends unknown ? keyof Message : never, true>>;
 const request: Fields<RequestTrace> = {
-  ...{ kind: true, operation: true, target: true, operations: true, isWrite: true, bytes: true, traceparent: true },
-  ...{ attempts: true, member: true, revision: true, outcome: true },
+  kind: true,
+  operation: true,
+  target: true,
+  operations: true,
+  isWrite: true,
+  bytes: true,
+  traceparent: true,
+  attempts: true,
+  member: true,
+  revision: true,
+  outcome: true,
 };
 const retry: Fields<Extract<CallerEvent, { kind: 'retry' }>> = { kind: true, member: true, code: true };
 const lease: Fields<LeaseEvent> = {
@@ -201,7 +210,13 @@ const lease: Fields<LeaseEvent> = {
   isDisconnected: true,
 };
 const grant: Fields<GrantTrace> = {
-  ...{ target: true, mode: true, names: true, traceparent: true, waitedFor: true, token: true, error: true },
+  target: true,
+  mode: true,
+  names: true,
+  traceparent: true,
+  waitedFor: true,
+  token: true,
+  error: true,
 };
 const watch: Fields<WatchTrace> = { kind: true, watch: true, revision: true };
 const history: Fields<HistoryChange> = { kind: true, revision: true, seenRevision: true };

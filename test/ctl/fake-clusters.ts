@@ -73,7 +73,10 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
       c: { isDown: true },
     }),
     {
-      ...{ id: 0xdn, name: 'd', isLearner: true, status: { leader: 0n } },
+      id: 0xdn,
+      name: 'd',
+      isLearner: true,
+      status: { leader: 0n },
       look: { ...noLeader, role: MemberRole.LEARNER, lastIndex: 920n },
     },
   ],
@@ -132,7 +135,9 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
   'no space': three({
     a: {
       look: {
-        ...{ diskFreeBytes: 1_000_000_000n, quotaBytes: 1_000_000n, quotaUsedBytes: 990_000n },
+        diskFreeBytes: 1_000_000_000n,
+        quotaBytes: 1_000_000n,
+        quotaUsedBytes: 990_000n,
         warnings: ['keys and history take 99 % of 1000000 bytes'],
       },
     },
@@ -165,7 +170,10 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
     a: {
       look: {
         space: [{ resource: 'memory', usedRatio: 0.88, reclaimableRatio: 0.6 }],
-        ...{ historyMs: 7_200_000n, retentionMs: 86_400_000n, pressureCompactions: 12n, sessionsUsedRatio: 0.8 },
+        historyMs: 7_200_000n,
+        retentionMs: 86_400_000n,
+        pressureCompactions: 12n,
+        sessionsUsedRatio: 0.8,
       },
       events: [30, 20, 10].map((minutes) => ({
         agoMs: minutes * MINUTE_MS,

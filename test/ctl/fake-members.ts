@@ -117,15 +117,13 @@ function serverOf(fake: FakeMember, fakes: readonly FakeMember[], members: Membe
   server.addService(MaintenanceService, {
     status: answer(() =>
       StatusResponse.fromPartial({
-        ...{
-          header,
-          version: '3.5.30',
-          dbSize: 20_480n,
-          leader,
-          raftIndex: 900n,
-          raftTerm: 3n,
-          raftAppliedIndex: 900n,
-        },
+        header,
+        version: '3.5.30',
+        dbSize: 20_480n,
+        leader,
+        raftIndex: 900n,
+        raftTerm: 3n,
+        raftAppliedIndex: 900n,
         ...fake.status,
       }),
     ),
@@ -183,7 +181,11 @@ function lookOf(fake: FakeMember, fakes: readonly FakeMember[], header: LookResp
       .filter(({ id }) => id !== fake.id)
       .map(({ id, name, isDown = false }) =>
         PeerView.fromPartial({
-          ...{ id, name, isConnected: !isDown, silenceMs: isDown ? 40_000n : 20n, matchIndex: isLeader ? 900n : 0n },
+          id,
+          name,
+          isConnected: !isDown,
+          silenceMs: isDown ? 40_000n : 20n,
+          matchIndex: isLeader ? 900n : 0n,
           roundTrips: isLeader ? quick : undefined,
         }),
       ),

@@ -8,7 +8,11 @@ import { never, startCluster } from '../client/fixture.js';
 
 /** Saved before any cluster exists, as a module of an application would. */
 const saved = {
-  ...{ setTimeout, setInterval, clearTimeout, clearInterval, clearImmediate },
+  setTimeout,
+  setInterval,
+  clearTimeout,
+  clearInterval,
+  clearImmediate,
   promisified: promisify(setTimeout),
   promised: timerPromises.setTimeout,
 };

@@ -57,15 +57,13 @@ export async function collectedMembers({
   const members = collected.map(({ id, name, report, events, problem }): MemberView => {
     const { clock, ...local } = report === undefined ? { report, clock: undefined } : localReport(report, sentAt);
     return {
-      ...{
-        id,
-        name: name || id,
-        address: admin.endpoints[0] ?? '',
-        isLearner: nonVoters.has(id),
-        problem,
-        clock,
-        ...local,
-      },
+      id,
+      name: name || id,
+      address: admin.endpoints[0] ?? '',
+      isLearner: nonVoters.has(id),
+      problem,
+      clock,
+      ...local,
       status: id === status.header.memberId ? status : undefined,
       events: localEvents(events, clock),
     };

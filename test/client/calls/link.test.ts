@@ -12,7 +12,11 @@ function open(intervalMs = 250) {
   const connection = new Connections({ connect: (address) => members.connectionTo(address) }, clock).to('a:1');
   const changes: string[] = [];
   const link: Link = new Link({
-    ...{ member: 'a:1', method: '/Service/Method', metadata: {}, connection, clock: process },
+    member: 'a:1',
+    method: '/Service/Method',
+    metadata: {},
+    connection,
+    clock: process,
     onChange: () => changes.push(`${clock.now()} ${link.state}`),
     onEnd: () => changes.push(`${clock.now()} failed`),
   });

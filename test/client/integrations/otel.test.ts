@@ -79,8 +79,10 @@ it('OpenTelemetry instrumentation creates one span per request as a child of the
     { ...common, 'db.operation.name': 'put', 'quorate.revision': expect.any(Number) },
     { ...common, 'db.operation.name': 'txn', 'db.operation.batch.size': 2, 'quorate.revision': expect.any(Number) },
     {
-      ...{ ...common, 'db.operation.name': 'get' },
-      ...{ 'error.type': 'FUTURE_REVISION', 'db.response.status_code': 'FUTURE_REVISION' },
+      ...common,
+      'db.operation.name': 'get',
+      'error.type': 'FUTURE_REVISION',
+      'db.response.status_code': 'FUTURE_REVISION',
     },
   ]);
   const received = found.map(({ attributes, status, events }) => ({ attributes, status, events }));
@@ -122,7 +124,10 @@ it('OpenTelemetry instrumentation records request durations and lock wait times 
     all.map(({ descriptor, dataPoints }) => [descriptor.name, dataPoints.map(({ attributes }) => attributes)]),
   );
   expect(points['db.client.operation.duration']).toContainEqual({
-    ...{ 'db.system.name': 'quorate', 'db.operation.name': 'put', 'server.address': 'in-process', 'server.port': 1 },
+    'db.system.name': 'quorate',
+    'db.operation.name': 'put',
+    'server.address': 'in-process',
+    'server.port': 1,
   });
   expect(JSON.stringify(points['db.client.operation.duration'])).not.toContain('await');
   const mutex = { 'quorate.lock.kind': 'mutex' };

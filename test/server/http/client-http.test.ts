@@ -221,7 +221,11 @@ describe('HTTPS on the client port', () => {
     const send = async (name: string, path: string, body: object): Promise<readonly [unknown, string]> => {
       const { cert, key } = authority.issue(name);
       const outgoing = requestSecurely(`https://127.0.0.1:${secure.port}${path}`, {
-        ...{ method: 'POST', agent: false, ca: authority.cert, cert, key },
+        method: 'POST',
+        agent: false,
+        ca: authority.cert,
+        cert,
+        key,
       });
       outgoing.end(JSON.stringify(body));
       const [response] = (await once(outgoing, 'response')) as [IncomingMessage];

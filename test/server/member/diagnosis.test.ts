@@ -38,8 +38,17 @@ describe('the diagnostic report in a healthy cluster', () => {
     await cluster.quiet();
     const [ofLeader, ofFollower] = [await reportOf(leader), await reportOf(follower())];
     expect(ofLeader).toMatchObject({
-      ...{ name: 'm', version: '1.2.3', role: 'leader', leader: leader.node.id, vote: leader.node.id },
-      ...{ leaderSilenceMs: 0, warnings: [], compactRevision: -1, slowRequests: [], sessions: 0, watchersBehind: 0 },
+      name: 'm',
+      version: '1.2.3',
+      role: 'leader',
+      leader: leader.node.id,
+      vote: leader.node.id,
+      leaderSilenceMs: 0,
+      warnings: [],
+      compactRevision: -1,
+      slowRequests: [],
+      sessions: 0,
+      watchersBehind: 0,
     });
     expect(ofLeader.lastIndex).toBe(ofLeader.commitIndex);
     expect(ofLeader.peers.map(({ matchIndex }) => matchIndex)).toEqual([ofLeader.lastIndex, ofLeader.lastIndex]);

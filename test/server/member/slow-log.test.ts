@@ -26,8 +26,13 @@ it('the slow request log reports the first slow call of each method at once, wit
   add('read', 130);
   expect(lines).toEqual([
     {
-      ...{ method: 'put', ms: 120, reason: 'because of 120.4', caller: 'h:120.4', count: 1 },
-      ...{ trace_id: '0af7651916cd43dd8448eb211c80319c', span_id: 'b7ad6b7169203331' },
+      method: 'put',
+      ms: 120,
+      reason: 'because of 120.4',
+      caller: 'h:120.4',
+      count: 1,
+      trace_id: '0af7651916cd43dd8448eb211c80319c',
+      span_id: 'b7ad6b7169203331',
     },
     { method: 'read', ms: 130, reason: 'because of 130', caller: 'h:130', count: 1 },
   ]);

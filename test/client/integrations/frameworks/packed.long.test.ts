@@ -98,8 +98,13 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     await copyFile(join(root, 'examples/fastify-app.ts'), join(project, 'fastify-app.ts'));
     for (const guide of ['nestjs', 'fastify']) await write(`${guide}-guide.ts`, blocksOf(guide, 'frameworks')[0]);
     const compilerOptions = {
-      ...{ module: 'nodenext', target: 'es2023', types: ['node'], strict: true, skipLibCheck: true },
-      ...{ experimentalDecorators: true, emitDecoratorMetadata: true },
+      module: 'nodenext',
+      target: 'es2023',
+      types: ['node'],
+      strict: true,
+      skipLibCheck: true,
+      experimentalDecorators: true,
+      emitDecoratorMetadata: true,
     };
     await write('tsconfig.json', JSON.stringify({ compilerOptions, include: ['*.ts', '*.cts'] }));
     const compiled = await run(join(root, 'node_modules/.bin/tsc'), [], { cwd: project }).catch(

@@ -20,7 +20,13 @@ async function serve(options: ServedOptions): Promise<() => Promise<LookResponse
 it('the Diagnosis service of a leader reports its role, request counts and lease renewals', async () => {
   const report = await serve({});
   expect(await report()).toMatchObject({
-    ...{ name: 'm', version: '1.2.3', engine: 'memory', role: MemberRole.LEADER, leader: 1n, vote: 1n, warnings: [] },
+    name: 'm',
+    version: '1.2.3',
+    engine: 'memory',
+    role: MemberRole.LEADER,
+    leader: 1n,
+    vote: 1n,
+    warnings: [],
     header: { memberId: 1n, clusterId: 0xc1n },
   });
   await member.leases.grant({ id: 5n, ttl: 60n });

@@ -99,8 +99,13 @@ describe.each(['builtin', 'grpc-js'] as const)(
         if (text === 'peer refused') refusals.push(facts?.reason);
       };
       const transport = new GrpcPeerTransport({
-        ...{ grpcServer, clock, identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)] },
-        ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...deps },
+        grpcServer,
+        clock,
+        identity: { memberId, clusterId: 7n },
+        listen: [endpointUrl('127.0.0.1', 0)],
+        peers: new Map(),
+        logger: { debug: log, info: log, warn, error: warn },
+        ...deps,
       });
       cleanups.push(() => transport.stop());
       await transport.listen();
