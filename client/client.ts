@@ -35,7 +35,6 @@ import { invalid } from './core/numbers.js';
 import { checkOptions } from './core/option-names.js';
 import type { TokenMonitor } from './core/token-monitor.js';
 import type { Clock } from './lib/clock.js';
-import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
@@ -69,8 +68,6 @@ export interface ClientDeps extends LeaseDeps {
   readonly memberTime: () => number | undefined;
   /** Like `memberTime`, but it follows the members' wall clocks at once when they are set back. */
   readonly memberWallTime: () => number | undefined;
-  /** The source of the IDs of leases and lock requests. */
-  readonly idRandom: Random;
   readonly timeoutMs: number;
   /** Connection settings for the streams of `election.observe`. */
   readonly observe: ObserveOptions;
@@ -133,12 +130,11 @@ export class Client implements AsyncDisposable {
   constructor(deps: ClientDeps) {
     this.#deps = deps;
     this.admin = deps.admin;
-    const expiring = new ExpiringWrites({ ...deps, random: deps.idRandom });
-    const kvDeps = { ...deps, expiring, releases: new TxnReleases(deps) };
+    const kvDeps = { ...deps, expiring: new ExpiringWrites(deps), releases: new TxnReleases(deps) };
     this.#txnDeps = kvDeps;
     this.kv = new Kv(kvDeps);
     this.lease = new Leases(deps);
-    this.#pool = new LeasePool(this.lease, deps, deps.timeoutMs, deps.idRandom);
+    this.#pool = new LeasePool(this.lease, deps, deps.timeoutMs);
     this.#grants = {
       ...deps,
       pool: this.#pool,

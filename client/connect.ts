@@ -238,7 +238,6 @@ export interface SharedDeps
   /** Undefined if the transport can reach only one cluster. */
   readonly guard: ClusterGuard | undefined;
   readonly tokenMonitor: TokenMonitor;
-  readonly idRandom: Random;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
@@ -260,21 +259,14 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
   }
 }
 
-/**
- * The client chooses the IDs of leases and lock requests, and uses them at once, so two clients must never draw the
- * same ID. Tests pass a constant `random`. It therefore applies only in a simulation, which replaces the network too.
- */
-function idRandomOf({ random, clock, transport }: ConnectOptions): Random {
-  const isSimulated = clock !== undefined && transport !== undefined && !(transport instanceof MemoryTransport);
-  return (isSimulated ? random : undefined) ?? { below: (bound) => randomInt(bound) };
-}
-
 function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: Promise<unknown>): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth, strictOptions } = options;
-  const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
+  const { clock = systemClock, random: jitter = systemRandom, logger = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
   checkMs('connectTimeout', connectTimeout);
   checkTypes({ ...options, logger });
+  // Tests pass a constant `random`, with which two clients would choose the same IDs.
+  const random: Random = { below: (bound) => jitter.below(bound), ids: jitter.ids ?? { below: randomInt } };
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
   const policy: OptionPolicy = { logger, strictOptions };
@@ -338,7 +330,6 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
     timeoutMs,
     clock,
     random,
-    idRandom: idRandomOf(options),
     logger,
     strictOptions,
     waitForOwnLocks: options.waitForOwnLocks,
@@ -478,7 +469,6 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     clock,
     random,
     logger,
-    idRandom: deps.idRandom,
     instance: deps.instance,
     timeoutMs: deps.timeoutMs,
     strictOptions: deps.strictOptions,

@@ -11,7 +11,7 @@ import type { InstanceWarnings } from './instance-warnings.js';
 import type { Scheduler } from './scheduler.js';
 import { ProcessSteps, type Step } from './steps/process-steps.js';
 import type { Timeline } from './timeline.js';
-import { streamOf } from './virtual/draws.js';
+import { streamOf, withSeededIds } from './virtual/draws.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
 
 export interface ClientProcessDeps
@@ -121,7 +121,7 @@ export class ClientProcess implements TestProcess, Instance {
   async connect(addresses: readonly string[], options: TestClientOptions): Promise<Client> {
     const { name, transport } = this;
     const clock = clockOf(this.process);
-    const random = streamOf(this.#deps.seed, 'client');
+    const random = withSeededIds(streamOf(this.#deps.seed, 'client'));
     const { logger = this.#timelineLogger() } = options;
     this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
     return this.client;

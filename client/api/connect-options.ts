@@ -89,6 +89,7 @@ export const AUTH_OPTIONS: NamesOf<Login> = { user: true, password: true, fallba
 export function checkTypes({
   logger,
   name,
+  random,
   signal,
   strictOptions = false,
   waitForOwnLocks = false,
@@ -96,6 +97,8 @@ export function checkTypes({
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
   if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
+  if (random?.ids !== undefined && typeof random.ids?.below !== 'function')
+    throw invalidArgument('random.ids has no method below');
   if (typeof strictOptions !== 'boolean') throw invalidArgument('strictOptions must be true or false');
   if (typeof waitForOwnLocks !== 'boolean') throw invalidArgument('waitForOwnLocks must be true or false');
   if (signal === undefined || typeof signal?.addEventListener === 'function') return;

@@ -7,7 +7,7 @@ import { silentLogger } from '../../server/lib/logger.js';
 import type { VirtualCluster } from '../../testing/cluster.js';
 import type { TestCluster } from '../../testing/index.js';
 import type { Serving } from '../../testing/member-host.js';
-import { streamOf } from '../../testing/virtual/draws.js';
+import { streamOf, withSeededIds } from '../../testing/virtual/draws.js';
 import { clockOf } from '../../testing/virtual/process.js';
 
 export const internalsOf = (cluster: TestCluster): VirtualCluster => cluster as VirtualCluster;
@@ -30,7 +30,13 @@ export async function connectSettings(cluster: TestCluster, name: string) {
   await placeholder.close();
   const { process, transport } = internalsOf(cluster).processOf(placeholder);
   const endpoints = internalsOf(cluster).members.map(({ address }) => address);
-  return { endpoints, name, transport, clock: clockOf(process), random: streamOf(cluster.seed, `client ${name}`) };
+  return {
+    endpoints,
+    name,
+    transport,
+    clock: clockOf(process),
+    random: withSeededIds(streamOf(cluster.seed, `client ${name}`)),
+  };
 }
 
 export interface CustomClientOptions {

@@ -10,6 +10,7 @@ import { silentLogger } from '../../server/lib/logger.js';
 import { RequestLimiter } from '../../server/rpc/call/request-limiter.js';
 import { registerClientServices } from '../../server/rpc/client-services.js';
 import { InProcessServer } from '../../server/rpc/call/in-process.js';
+import { withSeededIds } from '../../testing/virtual/draws.js';
 import { type ClusterOptions, NodeCluster, TEST_OPTIONS } from '../server/node/node-cluster.js';
 import type { VirtualClock } from '../server/node/virtual-clock.js';
 
@@ -80,9 +81,9 @@ export class SdkCluster {
   }
 
   connect(options: ConnectOptions = {}, addresses = this.addresses): Promise<Client> {
-    const random = seededRandom(this.#seed * 77 + 5);
+    const random = withSeededIds(options.random ?? seededRandom(this.#seed * 77 + 5));
     return this.run(
-      connect(addresses, { clock: this.clock, random, transport: this.network, logger: silentLogger, ...options }),
+      connect(addresses, { clock: this.clock, transport: this.network, logger: silentLogger, ...options, random }),
     );
   }
 

@@ -6,6 +6,7 @@ import { seededRandom } from '../../server/lib/random.js';
 import type { VirtualCluster } from '../../testing/cluster.js';
 import { VirtualNetwork } from '../../testing/virtual/network.js';
 import { clockOf } from '../../testing/virtual/process.js';
+import { withSeededIds } from '../../testing/virtual/draws.js';
 import { startCluster } from './fixture.js';
 
 /** Far above the test cluster's own latencies, and below every timeout of the SDK. */
@@ -33,7 +34,9 @@ export async function startSlowNetwork(delaysPeers: boolean): Promise<SlowNetwor
     cluster,
     admin,
     connect(endpoints, options) {
-      const random = { below: (bound: number) => (bound === endpoints.length ? 0 : seeded.below(bound)) };
+      const random = withSeededIds({
+        below: (bound: number) => (bound === endpoints.length ? 0 : seeded.below(bound)),
+      });
       return connect(endpoints, { ...options, transport, clock, random });
     },
   };

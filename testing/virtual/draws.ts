@@ -15,6 +15,11 @@ export function streamOf(seed: number, label: string): Random {
   return seededRandom(hash);
 }
 
+/** Returns a `random` option from which a client also draws its IDs, so that the seed determines them. */
+export function withSeededIds(random: Random): Random & { readonly ids: Random } {
+  return { below: (bound) => random.below(bound), ids: random };
+}
+
 function mix(hash: number, value: number): number {
   let mixed = Math.imul(hash ^ value, 0x9e3779b1);
   mixed ^= mixed >>> 15;

@@ -12,7 +12,7 @@ import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../.
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
-import { type Random, randomId } from '../../lib/random.js';
+import { randomId } from '../../lib/random.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
@@ -39,8 +39,6 @@ export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionP
   /** The number of the client's open `election.observe` iterators. */
   readonly observers: { count: number };
   readonly tokenMonitor: TokenMonitor;
-  /** The source of request IDs, which must differ between clients. Default: `random`. */
-  readonly idRandom?: Random;
   readonly tasks: RunningTasks;
   /** The client's name, or its host name and process ID. */
   readonly instance: string;
@@ -181,8 +179,8 @@ interface Attempt extends AcquireCall {
   readonly checkToken: (token: number) => void;
 }
 
-function newAttempt({ random, idRandom = random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
-  const id = tracedAttempt(randomId(idRandom, ATTEMPT_WORDS), call.tracer?.traceparent ?? '');
+function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
+  const id = tracedAttempt(randomId(random, ATTEMPT_WORDS), call.tracer?.traceparent ?? '');
   return { id, unknownOutcomes: caller.writes.unknownOutcomes, checkToken: tokenMonitor.expectGrant(), ...call };
 }
 

@@ -9,7 +9,6 @@ import type { LeaseId } from '../../core/ids.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
-import type { Random } from '../../lib/random.js';
 import { randomLeaseId } from '../../wire/lease-wire.js';
 import { type RetryDeps, withRetries } from './retry.js';
 
@@ -74,15 +73,13 @@ export class LeasePool {
   readonly #byKey = new Map<Shared['key'], Shared>();
   /** The timeout of one lease grant request. */
   readonly #grantMs: number;
-  readonly #idRandom: Random;
   #waiting = 0;
   #isClosed = false;
 
-  constructor(leases: Pick<Leases, 'grant'>, deps: RetryDeps, grantMs: number, idRandom: Random = deps.random) {
+  constructor(leases: Pick<Leases, 'grant'>, deps: RetryDeps, grantMs: number) {
     this.#leases = leases;
     this.#deps = deps;
     this.#grantMs = grantMs;
-    this.#idRandom = idRandom;
   }
 
   /**
@@ -135,7 +132,7 @@ export class LeasePool {
     const key = isPlain ? ttl : `${ttl} ${grace} ${lockDelay > 0} ${takesOverKeys}`;
     const known = this.#byKey.get(key);
     if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
-    const pendingId = sendEarly && randomLeaseId(this.#idRandom);
+    const pendingId = sendEarly && randomLeaseId(this.#deps.random);
     let isAgain = false;
     const retryIf = (error: QuorateError): boolean => error.code === 'LEASE_EXISTS' || isUnavailable(error);
     const granted = withRetries(this.#deps, { retryIf }, () => {

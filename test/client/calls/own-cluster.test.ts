@@ -6,6 +6,7 @@ import { type ConnectOptions, connect, createAdmin, createClient, type Transport
 import { silentLogger } from '../../../client/lib/logger.js';
 import { successorId } from '../../../common/cluster-lineage.js';
 import { seededRandom } from '../../../server/lib/random.js';
+import { withSeededIds } from '../../../testing/virtual/draws.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { asEtcd } from '../etcd-transport.js';
 import { SdkCluster } from '../sdk-cluster.js';
@@ -50,7 +51,7 @@ async function start(otherId = 6n, hasAuth = false) {
   const options = { clock, transport, logger, ...(hasAuth && { auth: ROOT }) };
   const run = <T>(work: Promise<T>): Promise<T> => own.run(work, 60_000);
   const open = (endpoints = [...MEMBERS, EXTRA], more: ConnectOptions = {}) =>
-    run(connect(endpoints, { ...options, random: seededRandom(1), ...more }));
+    run(connect(endpoints, { ...options, random: withSeededIds(seededRandom(1)), ...more }));
   const crash = (ids = own.nodes.ids): void => ids.forEach((id) => own.crash(id));
   return { clock, own, other, routes, errors, options, run, open, crash };
 }
@@ -65,7 +66,7 @@ describe('a client with an endpoint of another cluster', () => {
       const endpoints = isBalanced ? [EXTRA] : [...MEMBERS, EXTRA];
       const client =
         variant === 'createClient'
-          ? createClient({ ...options, endpoints, random: seededRandom(1) })
+          ? createClient({ ...options, endpoints, random: withSeededIds(seededRandom(1)) })
           : await open(endpoints);
       const lock = await run(client.mutex('m').acquire({ releaseOnDisconnect: variant === 'releaseOnDisconnect' }));
       const watch = client.watch('count')[Symbol.asyncIterator]();

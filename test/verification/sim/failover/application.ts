@@ -1,6 +1,6 @@
 /** An SDK process with default options that writes, watches, leads and observes an election, and holds a bound lease. */
 import { type Client, connect, isQuorateError } from '../../../../client/index.js';
-import { between } from '../../../../testing/virtual/draws.js';
+import { between, withSeededIds } from '../../../../testing/virtual/draws.js';
 import { sleep } from '../recipes/deployment.js';
 import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
 import { Backlog } from './backlog.js';
@@ -47,7 +47,13 @@ export class Application {
     const { name, clock, random } = this.process;
     const log = (message: string): void => this.#deps.trace(`${name} logs: ${message}`);
     const logger = { debug: log, info: log, warn: log, error: log };
-    const client = await connect(this.balancer.endpoints, { name, clock, random, logger, transport: this.balancer });
+    const client = await connect(this.balancer.endpoints, {
+      name,
+      clock,
+      random: withSeededIds(random),
+      logger,
+      transport: this.balancer,
+    });
     this.#client = client;
     void this.#watch(client);
     void this.#observe(client);

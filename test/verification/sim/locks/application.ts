@@ -9,6 +9,7 @@ import {
   type Term,
 } from '../../../../client/index.js';
 import type { Timer } from '../../../../server/lib/clock.js';
+import { withSeededIds } from '../../../../testing/virtual/draws.js';
 import type { Form, Scenario } from '../plan/draw-lock-drill.js';
 import { sleep } from '../recipes/deployment.js';
 import type { SdkProcess, WorkloadDeps } from '../world/workload-deps.js';
@@ -81,7 +82,13 @@ export class Application {
     const log = (message: string): void => this.#deps.trace(`${name} logs: ${message}`);
     const logger = { debug: log, info: log, warn: log, error: log };
     this.tap.route = address;
-    this.#client = await connect(addresses, { name, clock, random, logger, transport: this.tap });
+    this.#client = await connect(addresses, {
+      name,
+      clock,
+      random: withSeededIds(random),
+      logger,
+      transport: this.tap,
+    });
     await this.#client.kv.put(name, '');
     this.tap.route = undefined;
     await this.#readFromAll();

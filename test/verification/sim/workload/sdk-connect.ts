@@ -2,6 +2,7 @@
 import type { Client } from '../../../../client/client.js';
 import { connect, type ConnectOptions } from '../../../../client/index.js';
 import { isQuorateError } from '../../../../client/core/quorate-error.js';
+import { withSeededIds } from '../../../../testing/virtual/draws.js';
 import type { SdkProcess, SdkProcessOptions, WorkloadDeps } from '../world/workload-deps.js';
 import type { Findings } from './findings.js';
 
@@ -24,7 +25,14 @@ export async function connectSdk({ deps, findings, process: wanted, optionsOf }:
   for (;;) {
     const process = deps.sdk.begin(wanted);
     const { name, addresses, transport, clock, random } = process;
-    const options = { ...optionsOf?.(name), name, transport, clock, random, connectTimeout: CONNECT_MS };
+    const options = {
+      ...optionsOf?.(name),
+      name,
+      transport,
+      clock,
+      random: withSeededIds(random),
+      connectTimeout: CONNECT_MS,
+    };
     const client = await connect(addresses, options).catch((error: unknown) => {
       if (!isQuorateError(error, 'UNAVAILABLE')) findings.add('sdk', `${name} cannot connect: ${String(error)}`);
     });
