@@ -117,7 +117,7 @@ export class Client implements AsyncDisposable {
   readonly #txnDeps: TxnDeps;
   readonly #pool: LeasePool;
   readonly #grants: LockDeps;
-  readonly #recipeDeps: WorkDeps & ClientDeps;
+  readonly #recipeDeps: WorkDeps;
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
   readonly #permits: Reservations<Permits>;

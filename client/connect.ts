@@ -55,7 +55,7 @@ import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { type Random, randomId, systemRandom } from './lib/random.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
-import type { MemberConnection } from './transport/transport.js';
+import type { MemberConnection, Transport } from './transport/transport.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import { namespaceFrom } from './wire/key-range.js';

@@ -49,7 +49,6 @@ export interface Serving {
   readonly published: Promise<void>;
 }
 
-const CLUSTER_ID = 1n;
 const NODE_OPTIONS: NodeOptions = {
   // The election timeout is the server's default. Heartbeats are rarer, because they cause most of the CPU time.
   heartbeatMs: 250,
@@ -163,10 +162,13 @@ export class MemberHost implements TestMember {
   async #boot(current: MemberProcess): Promise<void> {
     const { ids, peers, scheduler, timeline } = this.#deps;
     const { process } = current;
+    const clock = process;
+    const random = this.#random;
+    const clusterId = 1n;
     const store = await openMemberStore({
       engine: simEngine(this.#disk, process),
       identityFile: this.#identityFile.as(process, this.#disk),
-      identity: { clusterId: CLUSTER_ID, memberId: this.id },
+      identity: { clusterId, memberId: this.id },
       bootstrap: {
         conf: { voters: ids, learners: [] },
         members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:2380`], clientUrls: [] })),
@@ -186,8 +188,8 @@ export class MemberHost implements TestMember {
       transport,
       observer,
       logger,
-      clock: process,
-      random: this.#random,
+      clock,
+      random,
       options: NODE_OPTIONS,
       loaded: await store.load(),
       machine: await rebuildState(store),
@@ -198,19 +200,19 @@ export class MemberHost implements TestMember {
     });
     void node.fatal.then(({ error }) => scheduler.fail(new Error(`${this.name} failed`, { cause: error })));
     const { electionMs } = NODE_OPTIONS;
-    const kv = new KvMember(node, store, process, CLUSTER_ID);
+    const kv = new KvMember(node, store, clock, clusterId);
     const { leases, sessions, grants, auth } = createMemberServices({
       node,
       kv,
-      clusterId: CLUSTER_ID,
+      clusterId,
       electionMs,
       secrets,
       tokens: new Tokens({ secrets, ttlMs: TOKEN_TTL_MS }),
-      clock: process,
-      random: this.#random,
+      clock,
+      random,
       logger,
     });
-    const server = new InProcessServer(process);
+    const server = new InProcessServer(clock);
     const services = registerClientServices(server.methods, new RequestLimiter(), {
       member: kv,
       watches: kv,
@@ -219,19 +221,10 @@ export class MemberHost implements TestMember {
       sessions,
       grants,
       auth,
-      diagnosis: plainDiagnosis({
-        node,
-        store,
-        kv,
-        transport,
-        stats: new Stats(process),
-        clock: process,
-        clusterId: CLUSTER_ID,
-        electionMs,
-      }),
+      diagnosis: plainDiagnosis({ node, store, kv, transport, stats: new Stats(clock), clock, clusterId, electionMs }),
       electionMs,
-      clock: process,
-      random: this.#random,
+      clock,
+      random,
       logger,
       ...LIMITS,
     });

@@ -46,28 +46,22 @@ interface Branches<Op> {
 export type TxnResponse = (DecodedTxn & { readonly isSplit?: true }) | undefined;
 export type EncodeTxn = (txn: Branches<TxnOp>) => Request<TxnResponse>;
 
+type ReleasesDeps = { readonly caller: Caller; readonly clock: Clock; readonly timeoutMs: number };
+
 export class TxnReleases {
-  readonly #caller: Caller;
-  readonly #clock: Clock;
-  readonly #timeoutMs: number;
+  readonly #deps: ReleasesDeps;
   /** Whether the cluster has accepted the operation. Only a restore from a backup lowers the feature level again. */
   #isSupported = false;
   #splitsUntil = -Infinity;
 
-  constructor({
-    caller,
-    clock,
-    timeoutMs,
-  }: { readonly caller: Caller; readonly clock: Clock; readonly timeoutMs: number }) {
-    this.#caller = caller;
-    this.#clock = clock;
-    this.#timeoutMs = timeoutMs;
+  constructor(deps: ReleasesDeps) {
+    this.#deps = deps;
   }
 
   /** Sends a transaction through `send`, and reports its outcome to each lock that one of its branches releases. */
   async commit(
     { success, failure }: Branches<{ readonly wire: TxnOp; readonly releases: Releasable | undefined }>,
-    { signal, timeout = this.#timeoutMs }: CallOptions,
+    { signal, timeout = this.#deps.timeoutMs }: CallOptions,
     encode: EncodeTxn,
     send: (encode: EncodeTxn) => Promise<TxnResponse>,
   ): Promise<TxnResponse> {
@@ -76,7 +70,7 @@ export class TxnReleases {
     const unchecked = locks.filter((lock) =>
       [success, failure].some((ops) => ops.length > 0 && !ops.some(({ releases }) => releases === lock)),
     );
-    const left = timeLeft(this.#clock, { signal, timeout });
+    const left = timeLeft(this.#deps.clock, { signal, timeout });
     const end = (outcomeOf: (lock: Releasable) => ReleaseOutcome): Promise<unknown> =>
       Promise.all(locks.map((lock) => lock.endTxn(outcomeOf(lock), left())));
     for (const lock of locks) lock.assertHeld();
@@ -92,7 +86,7 @@ export class TxnReleases {
           ({ wire }) => wire.kind === 'fence' || wire.kind === 'claim',
         );
         const guards = hasOtherFence ? undefined : locks.flatMap((lock) => lock.guards);
-        for (const lock of locks) lock.onFenced(guards, this.#caller);
+        for (const lock of locks) lock.onFenced(guards, this.#deps.caller);
       }
       throw error;
     }
@@ -103,7 +97,7 @@ export class TxnReleases {
   }
 
   #request(txn: Branches<TxnOp>, locks: readonly Releasable[], encode: EncodeTxn): Request<TxnResponse> {
-    const splits = this.#clock.now() < this.#splitsUntil || locks.some(({ isCacheable }) => isCacheable);
+    const splits = this.#deps.clock.now() < this.#splitsUntil || locks.some(({ isCacheable }) => isCacheable);
     if (splits) return split(txn, locks, encode);
     return {
       ...this.#noting(true, encode(txn)),
@@ -121,7 +115,7 @@ export class TxnReleases {
       ...request,
       decode: (reader) => {
         this.#isSupported = isSupported;
-        this.#splitsUntil = isSupported ? -Infinity : this.#clock.now() + SPLIT_FOR_MS;
+        this.#splitsUntil = isSupported ? -Infinity : this.#deps.clock.now() + SPLIT_FOR_MS;
         return request.decode(reader);
       },
     };

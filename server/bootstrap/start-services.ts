@@ -131,7 +131,7 @@ export async function buildServices(
 
 export async function startServices(services: Services, config: ServerConfig, context: StartContext): Promise<void> {
   const { node, member, clients, clientUrls, peerUrls, tasks, scaleDown, gate, missing, guard } = services;
-  const { certificates, probes, logger } = context;
+  const { probes, logger } = context;
   await node.start();
   guard.start(() => node.machine.members());
   gate?.start();
@@ -139,13 +139,7 @@ export async function startServices(services: Services, config: ServerConfig, co
   void member.recipes.ready();
   scaleDown.begin();
   missing.start();
-  publishClientUrls(config, {
-    admin: member.admin,
-    certificates: certificates.client,
-    boundUrls: clientUrls,
-    // Published URLs mark a cluster as no longer new, so they must wait for the gate.
-    after: gate?.opened,
-    logger,
-  });
+  // Published URLs mark a cluster as no longer new, so they must wait for the gate.
+  publishClientUrls(context, config, member.admin, clientUrls, gate?.opened);
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
 }

@@ -5,20 +5,19 @@
  */
 import type { ServerConfig } from '../config/config.js';
 import { parsePodName } from '../config/peer-service.js';
-import type { Clock } from '../lib/clock.js';
 import { parseEndpointUrl } from '../lib/endpoint-url.js';
-import type { Logger } from '../lib/logger.js';
 import { memberName } from '../lib/member-name.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { Check } from '../member/health.js';
-import { type Admin, AS_MEMBER } from '../member/member.js';
+import { AS_MEMBER } from '../member/member.js';
 import { PeriodicTask } from '../member/periodic-task.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { MemberInfo } from '../state/model/result.js';
 import { isSurplus } from './leave.js';
-import type { ReadScale, Scale } from './stateful-set.js';
+import type { LeavingDeps } from './leave.js';
+import type { Scale } from './stateful-set.js';
 
-export interface MissingMembersDeps {
+export interface MissingMembersDeps extends Omit<LeavingDeps, 'name' | 'node'> {
   readonly config: Pick<ServerConfig, 'name' | 'initialAdvertisePeerUrls' | 'leavesOnScaleDown'>;
   readonly node: {
     readonly id: bigint;
@@ -27,10 +26,6 @@ export interface MissingMembersDeps {
     readonly machine: { members(): readonly MemberInfo[] };
   };
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly member: Pick<Admin, 'changeMember'>;
-  readonly readScale: ReadScale;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 const POLL_MS = 500;

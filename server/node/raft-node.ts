@@ -103,6 +103,7 @@ export class RaftNode implements PeerReceiver {
       encode,
       read: (waiter) => this.read(waiter),
     });
+    const machine = (): StateMachine => this.machine;
     const state = () => ({ machine: this.machine, applied: this.#applier.point });
     this.#features = options.features ?? FEATURES;
     this.#clusterTime = new ClusterTime({ raft, state, encode });
@@ -132,7 +133,7 @@ export class RaftNode implements PeerReceiver {
       boot: loaded.boot,
       resendMs: options.electionMs / 2,
       level: this.#level,
-      machine: () => this.machine,
+      machine,
       learnersMax: options.learnersMax,
     });
     const schedule = (): void => this.#scheduler.schedule();
@@ -143,16 +144,7 @@ export class RaftNode implements PeerReceiver {
     this.#snapshots = new Snapshots(store, transport, logger, failed);
     this.#housekeeping = new Housekeeping({ raft, saveQueue, snapshots: this.#snapshots, options });
     const stop = (fatal: Fatal): void => this.#stopFor(fatal);
-    this.#hashCheck = new HashCheck({
-      raft,
-      transport,
-      store,
-      clock,
-      logger,
-      options,
-      state: () => this.machine,
-      stop,
-    });
+    this.#hashCheck = new HashCheck({ raft, transport, store, clock, logger, options, state: machine, stop });
     const due: Ticked['due'] = (ticks, now, lateMs) => this.#guard(() => this.#tick(ticks, now, lateMs));
     this.#ticker = new Ticker(clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
   }

@@ -3,7 +3,7 @@
  * value in the key's history, and then in a copy that running instances maintain, because history gets compacted.
  */
 import type { StandardSchema } from '../../api/standard-schema.js';
-import { cmp, put, type Txn } from '../../api/txn.js';
+import { cmp, put } from '../../api/txn.js';
 import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
@@ -11,10 +11,11 @@ import { type Revision, revision } from '../../core/ids.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { LiveView, type LiveViewDeps } from './live-view.js';
+import { LiveView } from './live-view.js';
 
 /** Options of `client.config`. `timeout` (default: none) and `signal` apply to the first load. */
 export interface ConfigOptions<Value> extends CallOptions {
@@ -28,10 +29,6 @@ export interface ConfigOptions<Value> extends CallOptions {
 export interface ConfigChange<Value> {
   readonly value: Value;
   readonly error: QuorateError | undefined;
-}
-
-export interface ConfigDeps extends LiveViewDeps {
-  readonly txn: () => Txn;
 }
 
 const CONFIG_OPTIONS: NamesOf<ConfigOptions<unknown>> = { default: true, codec: true, ...CALL_OPTIONS };
@@ -52,7 +49,7 @@ const UNREADABLE = ['COMPACTED', 'FUTURE_REVISION', 'PERMISSION_DENIED'] as cons
  * ```
  */
 export class Config<Value> extends LiveView<ConfigChange<Value>> {
-  readonly #deps: ConfigDeps;
+  readonly #deps: RecipeDeps;
   readonly #key: string;
   readonly #codec: TypedValues<unknown, Value>;
   readonly #default: Value;
@@ -67,7 +64,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   #isSaving = false;
 
   /** @internal */
-  constructor(deps: ConfigDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
+  constructor(deps: RecipeDeps, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
     super(deps, key, `the config ${JSON.stringify(key)}`);
     checkOptions(deps, 'client.config', options, CONFIG_OPTIONS, rejectUnshared(['ttl', 'revision', 'from']));

@@ -3,7 +3,8 @@ import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
-import type { Reservations, ReservingDeps } from './reservations.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { Reservations } from './reservations.js';
 
 /** Options of `client.ids`. */
 export interface IdsOptions {
@@ -29,13 +30,13 @@ const BLOCK_MAX = 1_000_000_000;
  * ```
  */
 export class Ids {
-  readonly #deps: ReservingDeps;
+  readonly #deps: RecipeDeps;
   readonly #blocks: Reservations<IdBlock>;
   readonly #key: string;
   readonly #size: number;
 
   /** @internal */
-  constructor(deps: ReservingDeps, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
+  constructor(deps: RecipeDeps, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
     checkOptions(deps, 'client.ids', options, { block: true }, rejectUnshared(['ttl', 'lease']));
     const { block = BLOCK } = options;
     checkInteger('block', block, 1, BLOCK_MAX);

@@ -1,26 +1,19 @@
 /** The lifecycle that mirrors and configurations share: one watch in the background, listeners, and a final error. */
 import { createDeferred } from '#common/deferred.js';
-import type { Kv } from '../../api/kv.js';
-import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
+import type { Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { invalid } from '../../core/numbers.js';
 import { warnOrThrow } from '../../core/option-names.js';
 import { type Revision, revision } from '../../core/ids.js';
-import type { OptionPolicy } from '../../core/option-names.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
-import type { RetryDeps } from '../runtime/retry.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
 import type { KeyRange } from '../../wire/key-range.js';
-
-export interface LiveViewDeps extends RetryDeps, OptionPolicy {
-  readonly kv: Kv;
-  readonly watch: OpenWatch;
-}
 
 /** Local state that follows keys in the cluster. Reading it never waits, and it stays readable after it has ended. */
 export abstract class LiveView<Change> implements AsyncDisposable {
-  readonly #deps: LiveViewDeps;
+  readonly #deps: RecipeDeps;
   readonly #name: string;
   readonly #watch: Watch;
   readonly #listeners = new Set<(change: Change) => void>();
@@ -29,7 +22,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
   #isSynced = false;
 
   /** @internal `name` identifies the view in log messages. */
-  protected constructor(deps: LiveViewDeps, range: KeyRange, name: string) {
+  protected constructor(deps: RecipeDeps, range: KeyRange, name: string) {
     this.#deps = deps;
     this.#name = name;
     this.#watch = deps.watch(range, { initial: true });

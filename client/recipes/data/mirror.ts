@@ -13,7 +13,8 @@ import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorat
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { WatchEvent } from '../../wire/watch-wire.js';
-import { LiveView, type LiveViewDeps } from './live-view.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
+import { LiveView } from './live-view.js';
 
 /** Options of `client.mirror`. `timeout` (default: none) and `signal` apply to the first load. */
 export interface MirrorOptions<Value> extends CallOptions {
@@ -68,7 +69,7 @@ const NEWEST = { limit: 1, keysOnly: true, sort: { by: 'modRevision', order: 'de
  * ```
  */
 export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iterable<[string, Value]> {
-  readonly #deps: LiveViewDeps;
+  readonly #deps: RecipeDeps;
   readonly #prefix: string;
   readonly #codec: TypedValues<unknown, Value>;
   readonly #limits: { readonly maxKeys: number; readonly maxBytes: number };
@@ -83,7 +84,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   readonly #waiters = new Set<() => void>();
 
   /** @internal */
-  constructor(deps: LiveViewDeps, prefix: string, options: MirrorOptions<Value>) {
+  constructor(deps: RecipeDeps, prefix: string, options: MirrorOptions<Value>) {
     if (typeof prefix !== 'string') throw invalidArgument('the prefix of a mirror must be a string');
     super(deps, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
     checkOptions(

@@ -11,7 +11,8 @@ import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-na
 import { QuorateError } from '../../core/quorate-error.js';
 import { fetchTime, knownTime } from '../runtime/known-time.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
-import type { Reservations, ReservingDeps } from './reservations.js';
+import type { RecipeDeps } from '../runtime/range-mirror.js';
+import type { Reservations } from './reservations.js';
 
 /** Options of `client.rateLimiter`. All clients of a name must use the same ones. */
 export interface RateLimiterOptions {
@@ -54,11 +55,6 @@ export interface Permits {
   readonly sent: Moment;
 }
 
-export interface RateLimiterDeps extends ReservingDeps {
-  readonly memberTime: () => number | undefined;
-  readonly isExactlyOnce: () => boolean;
-}
-
 /**
  * An internal option for a caller that only counts, and compares the count with a limit that the limiter does not know.
  * Chunks are then a fraction of the count so far.
@@ -85,7 +81,7 @@ const PAUSE_MS_MAX = 1_000;
  * ```
  */
 export class RateLimiter {
-  readonly #deps: RateLimiterDeps;
+  readonly #deps: RecipeDeps;
   readonly #reserved: Reservations<Permits>;
   readonly #limit: number;
   readonly #windowMs: number;
@@ -94,7 +90,7 @@ export class RateLimiter {
   readonly #prefix: string;
 
   /** @internal */
-  constructor(deps: RateLimiterDeps, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
+  constructor(deps: RecipeDeps, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
     checkOptions(deps, 'client.rateLimiter', options, { limit: true, window: true }, rejectUnshared());
     checkInteger('limit', options?.limit, 1, LIMIT_MAX);
     checkInteger('window', options.window, WINDOW_MS_MIN, WINDOW_MS_MAX);

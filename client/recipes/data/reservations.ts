@@ -1,6 +1,5 @@
 /** The IDs and permits that a client has reserved in the cluster and hands out locally. */
 import { KeyedQueue } from '../../calls/keyed-queue.js';
-import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { BoundedMap } from '../../lib/bounded-map.js';
 import type { Clock } from '../../lib/clock.js';
 
@@ -8,10 +7,6 @@ import type { Clock } from '../../lib/clock.js';
 const NAMES_MAX = 10_000;
 /** The calls that may wait for a reservation. It equals the client's limit of pending calls. */
 const WAITING_MAX = 65_536;
-
-export interface ReservingDeps extends RecipeDeps {
-  readonly timeoutMs: number;
-}
 
 /** All recipe objects of one name share a reservation, so a program may create such an object for each request. */
 export class Reservations<Reservation> {

@@ -16,11 +16,9 @@ const KEYS_MAX = 65_536;
 const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
 
-type TransactDeps = RecipeDeps & { readonly timeoutMs: number };
-
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
-  readonly #deps: TransactDeps;
+  readonly #deps: RecipeDeps;
   readonly #left: TimeLeft;
   /** Both maps are indexed by the key's bytes as latin1 text. */
   readonly #reads = new Map<string, Promise<KeyValue | null>>();
@@ -33,7 +31,7 @@ export class Transaction {
   isCompacted = false;
 
   /** @internal */
-  constructor(deps: TransactDeps, left: TimeLeft) {
+  constructor(deps: RecipeDeps, left: TimeLeft) {
     this.#deps = deps;
     this.#left = left;
   }
@@ -131,7 +129,7 @@ export class Transaction {
 }
 
 export async function transact<Result>(
-  deps: TransactDeps,
+  deps: RecipeDeps,
   run: (transaction: Transaction) => Result | Promise<Result>,
   options: CallOptions,
 ): Promise<Result> {

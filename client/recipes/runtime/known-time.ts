@@ -3,12 +3,8 @@ import type { CallOptions } from '../../calls/caller.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import type { RecipeDeps } from './range-mirror.js';
 
-export interface TimeDeps extends Pick<RecipeDeps, 'kv' | 'txn'> {
-  readonly memberTime: () => number | undefined;
-}
-
 /** Returns the cluster's quorum clock. Throws UNAVAILABLE if no member has sent it yet. */
-export function knownTime({ memberTime }: TimeDeps): number {
+export function knownTime({ memberTime }: RecipeDeps): number {
   const time = memberTime();
   if (time !== undefined) return time;
   const detail = 'the member sends no time: it has just started, and the clocks of the members disagree';
@@ -16,7 +12,7 @@ export function knownTime({ memberTime }: TimeDeps): number {
 }
 
 /** Reads `key`, because every response carries the time. Rejects like {@link knownTime}, so the caller should retry. */
-export async function fetchTime(deps: TimeDeps, key: string, options: CallOptions): Promise<number> {
+export async function fetchTime(deps: RecipeDeps, key: string, options: CallOptions): Promise<number> {
   await deps.kv.get(key, options);
   // A release that never sends the time rejects this addition with UNSUPPORTED. Its bound prevents a write.
   if (deps.memberTime() === undefined)

@@ -66,11 +66,14 @@ export class RangeMirror {
   }
 }
 
-/** The parts of the client that barriers, latches and schedules depend on. */
+/** The parts of the client that the recipes built on keys depend on. */
 export interface RecipeDeps extends SharedLeaseDeps, OptionPolicy {
   readonly kv: Kv;
   readonly txn: () => Txn;
   readonly watch: OpenWatch;
+  readonly timeoutMs: number;
+  readonly isExactlyOnce: () => boolean;
+  readonly memberTime: () => number | undefined;
 }
 
 /** Returns a result for the entries of a range, or undefined to keep waiting. */

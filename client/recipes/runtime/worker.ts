@@ -25,11 +25,8 @@ export interface WorkDeps extends RecipeDeps {
   readonly requests: { readonly namespace: Namespace };
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;
-  readonly timeoutMs: number;
   /** Names this process to operators. */
   readonly instance: string;
-  readonly isExactlyOnce: () => boolean;
-  readonly memberTime: () => number | undefined;
 }
 
 /** The options that `partitions.run`, `queue.process` and `feed.consume` share. */

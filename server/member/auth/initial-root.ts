@@ -6,23 +6,16 @@
  * therefore shows whether a cluster is new: it has no published client URLs and no data.
  */
 import { createDeferred } from '#common/deferred.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
+import type { Timer } from '../../lib/clock.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { ROOT } from '../../state/model/auth-records.js';
 import type { AuthChange } from '../../state/model/command.js';
 import { AS_MEMBER, LINEARIZABLE } from '../member.js';
 import { Requests } from '../requests.js';
-import type { Secrets } from './secrets.js';
+import type { AuthMemberDeps } from './auth-member.js';
 
-export interface InitialRootDeps {
-  readonly node: RaftNode;
-  readonly clock: Clock;
-  readonly clusterId: bigint;
-  readonly secrets: Secrets;
-  readonly logger: Logger;
-}
+type InitialRootDeps = Omit<AuthMemberDeps, 'tokens'>;
 
 export const ROOT_PASSWORD_UNUSED =
   'authentication is disabled: --initial-root-password-file and ETCD_ROOT_PASSWORD apply only to a new cluster. See etcdctl auth enable';

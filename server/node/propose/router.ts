@@ -14,14 +14,12 @@ import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForw
 import type { Attempt, Proposal, Proposals } from './proposals.js';
 import type { WriteAdmission } from './write-admission.js';
 
-export interface ProposalRouterDeps {
+export interface ProposalRouterDeps extends ConfChangesDeps {
   readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & ConfChangesDeps['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly level: Pick<ClusterLevel, 'reach'>;
   readonly admission?: Pick<WriteAdmission, 'admit'> | undefined;
-  readonly machine: ConfChangesDeps['machine'];
-  readonly learnersMax?: ConfChangesDeps['learnersMax'];
   readonly boot: number;
   /** A forwarded proposal that the leader has not acknowledged for this long is probably lost, and is resent. */
   readonly resendMs: number;

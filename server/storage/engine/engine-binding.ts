@@ -3,13 +3,12 @@
  * arguments, calls only while the binding is open, and keeps at most one write in flight. Every rejection is an
  * EngineError.
  */
-import type { EngineIterator, EngineName, EngineOp, KeyRange, Pause } from './engine.js';
+import type { Engine, EngineIterator, EngineOp, KeyRange } from './engine.js';
 
-export interface EngineBinding {
-  readonly name: EngineName;
+export interface EngineBinding
+  extends Pick<Engine, 'name' | 'open' | 'compactRange' | 'allocatedBytes' | 'checkFiles'> {
   /** The directory of the database files, if there is one. */
   readonly location?: string;
-  open(): Promise<void>;
   /** Called once, after all calls have settled and all iterators are closed. */
   close(): Promise<void>;
   /**
@@ -21,8 +20,4 @@ export interface EngineBinding {
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
   /** Returns an iterator over a snapshot of the database that is taken synchronously. */
   iterate(range: KeyRange): EngineIterator;
-  compactRange(range: KeyRange): Promise<void>;
-  allocatedBytes(): Promise<number>;
-  /** Verifies the checksums of the open database's table files. Rejects with CORRUPTION on a mismatch. */
-  checkFiles(pause: Pause): Promise<void>;
 }

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { pause } from '../../../../client/calls/waiting.js';
-import { type RateDecision, RateLimiter, type RateLimiterDeps } from '../../../../client/recipes/data/rate-limiter.js';
+import { type RateDecision, RateLimiter } from '../../../../client/recipes/data/rate-limiter.js';
 import { Reservations } from '../../../../client/recipes/data/reservations.js';
+import type { RecipeDeps } from '../../../../client/recipes/runtime/range-mirror.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
 
 const HOUR = 3_600_000;
@@ -19,7 +20,7 @@ function createLimiter(startTime: number) {
   };
   const deps = { clock, kv: { add }, isExactlyOnce: () => true, memberTime: () => clock.now() + knownOffset };
   const options = { limit: 100, window: HOUR };
-  const limiter = new RateLimiter(deps as unknown as RateLimiterDeps, new Reservations(clock), 'r', options);
+  const limiter = new RateLimiter(deps as unknown as RecipeDeps, new Reservations(clock), 'r', options);
   const take = (timeout: number): Promise<RateDecision | 'pending'> =>
     Promise.all([
       Promise.race([limiter.take(1, { timeout }), pause(clock, timeout, undefined)]),
