@@ -1,8 +1,7 @@
 import type { LookResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
 import { checkInteger, invalid, UINT32_MAX } from '../core/numbers.js';
-import { checkOptions, rejectUnshared } from '../core/option-names.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';
 import { diagnosisService } from './services.js';
 import { parseId, plain, type ResponseHeader } from './values.js';
 
@@ -166,13 +165,7 @@ export class Diagnosis {
    * @throws UNIMPLEMENTED if the member runs an older release.
    */
   async collect(options: AdminCallOptions & { readonly events?: number } = {}): Promise<readonly CollectedMember[]> {
-    checkOptions(
-      this.#rpc.policy,
-      'admin.diagnosis.collect',
-      options,
-      { ...ADMIN_CALL_OPTIONS, events: true },
-      rejectUnshared(),
-    );
+    checkAdminOptions(this.#rpc, 'admin.diagnosis.collect', options, { ...ADMIN_CALL_OPTIONS, events: true });
     const { events: eventsLimit = 0, ...call } = options;
     checkInteger('events', eventsLimit, 0, 500);
     const { response } = await this.#rpc.read(await diagnosisService(), 'collect', { eventsLimit }, call);
@@ -187,13 +180,11 @@ export class Diagnosis {
   async events(
     options: AdminCallOptions & { readonly after?: number; readonly limit?: number } = {},
   ): Promise<readonly ClusterEvent[]> {
-    checkOptions(
-      this.#rpc.policy,
-      'admin.diagnosis.events',
-      options,
-      { ...ADMIN_CALL_OPTIONS, after: true, limit: true },
-      rejectUnshared(),
-    );
+    checkAdminOptions(this.#rpc, 'admin.diagnosis.events', options, {
+      ...ADMIN_CALL_OPTIONS,
+      after: true,
+      limit: true,
+    });
     const { after = 0, limit = 0, ...call } = options;
     checkInteger('after', after, 0);
     checkInteger('limit', limit, 0, UINT32_MAX);

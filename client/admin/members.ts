@@ -2,9 +2,8 @@ import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
 import { formatId } from '#common/format.js';
 import { addressOf } from '../core/endpoints.js';
 import { invalid } from '../core/numbers.js';
-import { checkOptions, rejectUnshared } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
+import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc, checkAdminOptions } from './rpc.js';
 import { clusterService, maintenanceService } from './services.js';
 import { parseId } from './values.js';
 
@@ -53,13 +52,7 @@ export class Members {
     peerUrls: readonly string[],
     options: AdminCallOptions & { readonly learner?: boolean } = {},
   ): Promise<{ readonly member: Member; readonly members: readonly Member[] }> {
-    checkOptions(
-      this.#rpc.policy,
-      'admin.members.add',
-      options,
-      { ...ADMIN_CALL_OPTIONS, learner: true },
-      rejectUnshared(),
-    );
+    checkAdminOptions(this.#rpc, 'admin.members.add', options, { ...ADMIN_CALL_OPTIONS, learner: true });
     const { learner: isLearner = false, ...call } = options;
     if (typeof isLearner !== 'boolean') throw invalid('learner must be true or false', isLearner);
     const request = { peerURLs: checkedUrls(peerUrls), isLearner };

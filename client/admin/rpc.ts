@@ -136,7 +136,7 @@ export class AdminRpc {
   }
 
   #checked(options: AdminCallOptions): AdminCallOptions & { readonly deadlineAt: number } {
-    checkOptions(this.#deps, 'this admin call', options, ADMIN_CALL_OPTIONS, rejectUnshared());
+    checkAdminOptions(this, 'this admin call', options, ADMIN_CALL_OPTIONS);
     const { signal, timeout = this.#deps.timeoutMs, endpoint: given } = options;
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);
@@ -320,4 +320,8 @@ function summarize(errors: readonly QuorateError[]): QuorateError {
     error.detail.includes(`${error.member}: `) ? error.detail : `${error.member}: ${error.detail || error.message}`,
   );
   return new QuorateError(code, { detail: [...new Set(reasons)].join('; '), member, outcome: 'notApplied' });
+}
+
+export function checkAdminOptions(rpc: AdminRpc, method: string, options: unknown, known: Record<string, true>): void {
+  checkOptions(rpc.policy, method, options, known, rejectUnshared());
 }

@@ -147,6 +147,10 @@ export class ConfigError extends Error {
   }
 }
 
+export function throwIfAny(problems: readonly string[]): void {
+  if (problems.length > 0) throw new ConfigError(problems);
+}
+
 export type LoadedConfig =
   | {
       readonly action: 'run';
@@ -245,7 +249,7 @@ function configFrom(
   const broken = [...conflictingAliases(parsed.data, given), ...constraintProblems(values, purpose)].map(
     ([name, text]) => `${given.get(name)?.source ?? name}: ${text}`,
   );
-  if (earlier.length + broken.length > 0) throw new ConfigError([...earlier, ...broken]);
+  throwIfAny([...earlier, ...broken]);
   const initialCluster = initialMembers(values);
   return {
     name: values.name,

@@ -2,7 +2,7 @@
 import { inspect } from 'node:util';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
-import { ConfigError, createConfig, type ServerConfig } from './config.js';
+import { ConfigError, createConfig, type ServerConfig, throwIfAny } from './config.js';
 import { checkOptionNames } from './unknown-options.js';
 
 const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfies readonly (keyof Clock)[];
@@ -79,10 +79,6 @@ function howToStart(given: unknown): string {
     `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': ${inspect(directory)} })). ` +
     `For an in-memory member without listeners, pass only { dataDir: ':memory:' }`
   );
-}
-
-function throwIfAny(problems: readonly string[]): void {
-  if (problems.length > 0) throw new ConfigError(problems);
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {

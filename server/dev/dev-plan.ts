@@ -1,7 +1,7 @@
 /** Turns the arguments of `quorate dev` into the flags and the environment of each member. It starts and writes nothing. */
 import { join } from 'node:path';
 import { CommandLine } from '../config/command-line.js';
-import { ConfigError, loadConfig, type ServerConfig } from '../config/config.js';
+import { ConfigError, loadConfig, type ServerConfig, throwIfAny } from '../config/config.js';
 import { optionNames, type OptionName } from '../config/config-options.js';
 import { collectGiven, type Environment, environmentName } from '../config/config-sources.js';
 import { isLoopback } from '../lib/endpoint-url.js';
@@ -165,8 +165,4 @@ function settingVariables(environment: Environment): readonly string[] {
   return [...optionNames, 'config-file']
     .flatMap((name) => [environmentName(name), environmentName(name, 'ETCD')])
     .filter((variable) => (environment[variable] ?? '') !== '');
-}
-
-function throwIfAny(problems: readonly string[]): void {
-  if (problems.length > 0) throw new ConfigError(problems);
 }

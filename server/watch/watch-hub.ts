@@ -88,9 +88,6 @@ export class WatchHub {
     this.#host = this.#hostOfStreams();
   }
 
-  get revision(): number {
-    return this.#revision;
-  }
   get watchers(): number {
     return this.#watchers;
   }

@@ -6,15 +6,11 @@ import { cursorRevision, isCursorKey } from '#common/recipes/feed.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
+import type { KeyValue } from '../../state/model/result.js';
 
 const SLICE_KEYS = 4_096;
 
-interface KeyAndValue {
-  readonly key: ByteString;
-  readonly value: ByteString;
-}
-
-export function isFeedCursor({ key, value }: KeyAndValue): boolean {
+export function isFeedCursor({ key, value }: Pick<KeyValue, 'key' | 'value'>): boolean {
   return isCursorKey(key) && cursorRevision(value) !== undefined;
 }
 
@@ -29,7 +25,7 @@ export class FeedCursors {
   async lowest(node: Pick<RaftNode, 'machine'>, clock: Clock, floor: number): Promise<number> {
     const least = Math.max(floor, node.machine.compactedRevision - 1, 1);
     let lowest = Infinity;
-    const visit = (kv: KeyAndValue): void => {
+    const visit = (kv: KeyValue): void => {
       const cursor = isCursorKey(kv.key) ? cursorRevision(kv.value) : undefined;
       if (cursor === undefined) return;
       if (cursor >= least && cursor < lowest) [lowest, this.#lowestKey] = [cursor, kv.key];

@@ -3,7 +3,7 @@
  * changed key and reads all of them at startup. It must match the generated protobuf code.
  */
 import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
-import { byteStringFrom } from '../../lib/bytes.js';
+import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import type { WireWriter } from '../../lib/wire-writer.js';
@@ -94,5 +94,18 @@ export function keyValueFrom(stored: StoredKeyValue): KeyValue {
     modRevision: safeInteger(stored.modRevision),
     version: safeInteger(stored.version),
     lease: stored.lease,
+  };
+}
+
+export function keyValueToWire(kv: KeyValue): storageProto.StoredKeyValue {
+  return {
+    key: bytesFrom(kv.key),
+    value: bytesFrom(kv.value),
+    createRevision: BigInt(kv.createRevision),
+    modRevision: BigInt(kv.modRevision),
+    version: BigInt(kv.version),
+    lease: kv.lease,
+    tombstone: false,
+    deleteCause: storageProto.DeleteCause.UNSPECIFIED,
   };
 }

@@ -6,7 +6,6 @@ import { safeInteger } from '../../lib/integers.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
 import type {
-  KeyValue,
   SessionClock,
   SessionInfo,
   SessionOutcome,
@@ -15,7 +14,7 @@ import type {
   TxnOpResult,
 } from '../../state/model/result.js';
 import { queryFromWire, queryToWire } from './query-codec.js';
-import { keyValueFrom } from './revision-codec.js';
+import { keyValueFrom, keyValueToWire } from './revision-codec.js';
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 
@@ -194,17 +193,4 @@ function opFromWire({ revision: stored, result }: wire.StoredOpResult): TxnOpRes
     case undefined:
       throw new RangeError('the operation has no result');
   }
-}
-
-function keyValueToWire(kv: KeyValue): wire.StoredKeyValue {
-  return {
-    key: bytesFrom(kv.key),
-    value: bytesFrom(kv.value),
-    createRevision: BigInt(kv.createRevision),
-    modRevision: BigInt(kv.modRevision),
-    version: BigInt(kv.version),
-    lease: kv.lease,
-    tombstone: false,
-    deleteCause: wire.DeleteCause.UNSPECIFIED,
-  };
 }

@@ -9,7 +9,7 @@ import { WireWriter } from '../../lib/wire-writer.js';
 import type { Right, RoleRecord, UserRecord } from '../../state/model/auth-records.js';
 import type { LeaseInfo, Revision } from '../../state/model/result.js';
 import { CRC_BYTES } from '../codec/record.js';
-import { causeCodes, decodeDeleteCause, keyValueFrom } from '../codec/revision-codec.js';
+import { causeCodes, decodeDeleteCause, keyValueFrom, keyValueToWire } from '../codec/revision-codec.js';
 import type { StoredRevision } from '../member-store.js';
 import { type PackedRevision, unpacked } from '../state-scan.js';
 import type { LeafElement } from './bolt-page.js';
@@ -25,21 +25,12 @@ const permissionTypes: Readonly<Record<Right, Permission_Type>> = {
 };
 
 export function revisionElement({ revision, tombstone, kv, cause }: StoredRevision): LeafElement {
-  const key = bytesFrom(kv.key);
   if (tombstone) {
     const code = cause === undefined ? DeleteCause.UNSPECIFIED : causeCodes[cause];
-    const value = EtcdDeletion.encode({ key, cause: code }).finish();
+    const value = EtcdDeletion.encode({ key: bytesFrom(kv.key), cause: code }).finish();
     return { key: Buffer.concat([revisionKey(revision), Buffer.from([TOMBSTONE])]), value };
   }
-  const value = KeyValue.encode({
-    key,
-    createRevision: BigInt(kv.createRevision),
-    modRevision: BigInt(kv.modRevision),
-    version: BigInt(kv.version),
-    value: bytesFrom(kv.value),
-    lease: kv.lease,
-  }).finish();
-  return { key: revisionKey(revision), value };
+  return { key: revisionKey(revision), value: KeyValue.encode(keyValueToWire(kv)).finish() };
 }
 
 /** The protobuf tags of the same fields in Quorate's revision record and in etcd's KeyValue. */
