@@ -2,6 +2,7 @@
 import { type OptionName, optionNames } from '../server/config/config-options.js';
 import { discoveryOptions, listFlags, renamedOptions } from '../server/config/etcd-options.js';
 import { consequentialOptions, harmlessOptions, type IgnoredOptions } from '../server/config/ignored-options.js';
+import { markdownTable } from './markdown-table.js';
 
 const INTRODUCTION = `# etcd flags
 
@@ -80,13 +81,14 @@ ${table(ignored(harmlessOptions))}`;
 
 type Flag = readonly [name: string, note: string];
 
-/** Flags with the same note share a row. The cells are not padded, because one row can be very long. */
+/** Flags with the same note share a row. */
 function table(flags: readonly Flag[]): string {
   const names = new Map<string, readonly string[]>();
   for (const [name, note] of flags.toSorted(([a], [b]) => (a < b ? -1 : 1)))
     names.set(note, [...(names.get(note) ?? []), `\`--${name}\``]);
-  const rows = [...names].map(
-    ([note, group]) => `| ${group.join(', ')} | ${note.replace(/--[a-z-]+|\S*[_/][^\s.]*/g, '`$&`')}. |\n`,
-  );
-  return `| Flags | Notes |\n| --- | --- |\n${rows.join('')}`;
+  const rows = [...names].map(([note, group]) => [
+    group.join(', '),
+    `${note.replace(/--[a-z-]+|\S*[_/][^\s.]*/g, '`$&`')}.`,
+  ]);
+  return markdownTable(['Flags', 'Notes'], rows);
 }
