@@ -2,6 +2,7 @@
  * Keeps a client with its cluster. A response of another cluster is refused and starts a survey of all addresses, from
  * which `nextCluster` decides. The client's own traffic triggers the probes, so no timer keeps an idle process alive.
  */
+import { formatId } from '#common/format.js';
 import { nextCluster, servingClusters, type Sighting } from '../../core/cluster-rule.js';
 import type { DiscoveredMembers } from '../../core/member-rotation.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -244,5 +245,5 @@ export class ClusterGuard {
 }
 
 function nameOf(clusterId: bigint): string {
-  return `cluster ${clusterId.toString(16).padStart(16, '0')}`;
+  return `cluster ${formatId(clusterId)}`;
 }

@@ -1,6 +1,7 @@
 /** Queries all members concurrently. One endpoint is enough, because the member list provides the other addresses. */
 import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quorate/client';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { formatId } from '#common/format.js';
 import type { ClusterAccess } from '../cluster.js';
 import { addressesOf, nonVoterIds } from '../members.js';
 import { Failure, toFailure, ignore, ignoreUnimplemented } from '../../core/failure.js';
@@ -70,7 +71,8 @@ async function queryEndpoint(cluster: ClusterAccess, address: string): Promise<Q
   const status = await rpc
     .read(AuthDefinition, 'authStatus', {}, { endpoint: address, timeout })
     .catch(() => undefined);
-  return { ...result, clusterId: status?.response.header?.clusterId.toString(16).padStart(16, '0') };
+  const header = status?.response.header;
+  return { ...result, clusterId: header && formatId(header.clusterId) };
 }
 
 async function queryMember(admin: Admin, address: string, timeoutMs: number): Promise<QueryResult> {

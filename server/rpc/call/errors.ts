@@ -5,6 +5,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import { Outcome } from '@quorate/proto/quorate/v1/session.js';
+import { formatId } from '#common/format.js';
 import { InvariantError } from '#common/assert.js';
 import { QuorateError, type ErrorCode } from '../../lib/quorate-error.js';
 import type { Refusal } from '../../state/model/refusal.js';
@@ -216,7 +217,7 @@ const CODES_WITH_LEASE_ID: ReadonlySet<ErrorCode> = new Set([
  */
 export function displayDetail({ code, detail }: QuorateError): string {
   if (!CODES_WITH_LEASE_ID.has(code)) return detail;
-  return detail.replace(/(?<=\blease )-?\d+/, (id) => BigInt.asUintN(64, BigInt(id)).toString(16).padStart(16, '0'));
+  return detail.replace(/(?<=\blease )-?\d+/, (id) => formatId(BigInt(id)));
 }
 
 function knownStatus(error: QuorateError): WireStatus {

@@ -2,6 +2,7 @@
  * Exports the replicated state in the format of `etcdctl snapshot save`, which etcd can restore. The file is written in
  * two passes, so the export reads two iterators over the same snapshot of the state.
  */
+import { formatId } from '#common/format.js';
 import { assert } from '#common/assert.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
@@ -173,7 +174,7 @@ function metaElements({ applied, compactedRevision }: StateRecords, clusterId: b
       ? [settingElement('finishedCompactRev', compacted), settingElement('scheduledCompactRev', compacted)]
       : []),
     settingElement('term', number64(applied.term)),
-    settingElement(CLUSTER_ID_KEY, Buffer.from(clusterId.toString(16).padStart(16, '0'))),
+    settingElement(CLUSTER_ID_KEY, Buffer.from(formatId(clusterId))),
   ].toSorted(byKey);
 }
 
