@@ -14,7 +14,7 @@ import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
 const HISTORY_MULTIPLE_MIN = 10;
 /** The test kills a worker that holds locks, and this alert exists to report that. */
 const PROVOKED_ALERT = 'QuorateGrantsLost';
-/** This alert asks for more CPU, which is correct if the members and the application saturate the machine. */
+/** This alert reports a lack of CPU time, which is correct if the members and the application saturate the machine. */
 const CPU_ALERT = 'QuorateProcessBusy';
 const SATURATED_CPU_SHARE = 0.85;
 const GROWTH_MAX = 0.25;
