@@ -52,7 +52,7 @@ import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-er
 import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
-import { type Random, randomId, systemRandom } from './lib/random.js';
+import { clientRandom, randomId } from './lib/random.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import type { MemberConnection, Transport } from './transport/transport.js';
@@ -261,12 +261,11 @@ export function createCheckedDeps(target: unknown, options: ConnectOptions): Sha
 
 function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: Promise<unknown>): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS, auth, strictOptions } = options;
-  const { clock = systemClock, random: jitter = systemRandom, logger = createWarningLogger() } = options;
+  const { clock = systemClock, logger = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
   checkMs('connectTimeout', connectTimeout);
   checkTypes({ ...options, logger });
-  // Tests pass a constant `random`, with which two clients would choose the same IDs.
-  const random: Random = { below: (bound) => jitter.below(bound), ids: jitter.ids ?? { below: randomInt } };
+  const random = clientRandom(options.random, { below: randomInt });
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
   const policy: OptionPolicy = { logger, strictOptions };

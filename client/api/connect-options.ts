@@ -51,7 +51,7 @@ export interface ConnectOptions {
   readonly name?: string;
   /** Replaces the system clock and timers, for tests and simulations. */
   readonly clock?: Clock;
-  /** Replaces the random source for backoff jitter and member selection, for tests and simulations. */
+  /** Replaces the random source for backoff jitter, member selection and IDs, for tests and simulations. */
   readonly random?: Random;
   /** Replaces the gRPC transport, for example to observe or delay calls. It overrides `tls` and `proxy`. */
   readonly transport?: Transport;

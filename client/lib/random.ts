@@ -2,14 +2,30 @@
 export interface Random {
   /** Returns a uniformly distributed integer in [0, bound). `bound` is at least 1. */
   below(bound: number): number;
-  /**
-   * The source of the IDs of leases, lock requests, jobs and other records. No two clients may draw the same sequence
-   * from it. Default: a secure generator, so only a deterministic simulation sets this.
-   */
+  /** Determines all IDs, also those of leases, in a simulation. No two clients may draw the same sequence from it. */
   readonly ids?: Random;
+  /** @internal The source of lease IDs. Default: `ids`. */
+  readonly leaseIds?: Random;
 }
 
 export const systemRandom: Random = { below: (bound) => Math.floor(Math.random() * bound) };
+
+/**
+ * Returns a client's sources for its `random` option. Two clients with the same lease ID and request ID would hold a lock
+ * together. So lease IDs come from `secure`, and so do the other IDs if the option returns a constant.
+ */
+export function clientRandom(option: Random | undefined, secure: Random): Random {
+  if (option === undefined) return { ...systemRandom, ids: secure };
+  if (option.ids !== undefined) return option;
+  let previous: number | undefined;
+  const unlessRepeated = (bound: number): number => {
+    const drawn = option.below(bound);
+    if (drawn === previous) return secure.below(bound);
+    previous = drawn;
+    return drawn;
+  };
+  return { below: (bound) => option.below(bound), ids: { below: unlessRepeated }, leaseIds: secure };
+}
 
 const WORD_BYTES = 4;
 

@@ -25,7 +25,7 @@ export interface Granted extends Renewed {
 
 /** Returns a positive lease ID. A client that chooses the ID can use the lease without waiting for the grant. */
 export function randomLeaseId(random: Random): LeaseId {
-  return leaseIdFrom(BigInt(`0x${randomId(random, 2)}`) >> 1n || 1n);
+  return leaseIdFrom(BigInt(`0x${randomId(random.leaseIds ?? random, 2)}`) >> 1n || 1n);
 }
 
 /** Returns a LeaseGrant request. The TTL is rounded up to whole seconds. Without `id`, the server chooses one. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
+import { seededRandom } from '../../server/lib/random.js';
 import type { TestCluster } from '../../testing/index.js';
 import { startCluster, startWithClients } from './fixture.js';
 import { connectSettings } from './fixture-internals.js';
@@ -33,6 +34,27 @@ describe('two clients with a constant random source and their own clock and tran
     const { cluster, a, b } = await startWithConstantRandom();
     const entered = Promise.all([a, b].map((client) => client.barrier('b').enter({ count: 2 })));
     await expect(cluster.advanceUntil(entered)).resolves.toHaveLength(2);
+  });
+});
+
+describe('a seeded random option without ids', () => {
+  const lockWithSeed = async (seed: number) => {
+    const cluster = await startCluster();
+    const { endpoints, clock, transport } = await connectSettings(cluster, 'a');
+    const client = await cluster.advanceUntil(connect(endpoints, { clock, transport, random: seededRandom(seed) }));
+    const { attempt } = await client.mutex('m').acquire();
+    await client.kv.put('k', 'v', { ttl: 5_000 });
+    return { attempt, lease: (await client.kv.get('k'))?.lease };
+  };
+
+  it('determines the IDs of lock requests', async () => {
+    const { attempt } = await lockWithSeed(1);
+    expect((await lockWithSeed(1)).attempt).toBe(attempt);
+    expect((await lockWithSeed(2)).attempt).not.toBe(attempt);
+  });
+
+  it('gives clients with the same seed different leases', async () => {
+    expect((await lockWithSeed(1)).lease).not.toBe((await lockWithSeed(1)).lease);
   });
 });
 
