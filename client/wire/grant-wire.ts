@@ -1,5 +1,4 @@
 /** Encodes the requests for grants (locks, permits and leadership) and decodes their responses. */
-import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import {
   GrantAcquireRequest,
   GrantAcquireResponse,
@@ -156,9 +155,9 @@ export function readNotice(reader: ResponseReader): Notice {
   return { attempt, until, state: state && { ...stateOf(state), entries }, isLost: lost };
 }
 
-/** Converts the values of a grant. Records their revision in the reader, because it can be later than the grant's. */
-function readEntries(values: RangeResponse, reader: ResponseReader): readonly KeyValue[] {
-  const { entries, revision } = readRange(new ResponseReader(encoded(RangeResponse, values), reader.namespaceLength));
+/** Decodes the values of a grant. Records their revision in the reader, because it can be later than the grant's. */
+function readEntries(values: Uint8Array, reader: ResponseReader): readonly KeyValue[] {
+  const { entries, revision } = readRange(new ResponseReader(Buffer.from(values), reader.namespaceLength));
   reader.revision = revision;
   return entries;
 }

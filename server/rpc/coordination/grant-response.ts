@@ -26,11 +26,11 @@ import { headerToWire } from '../kv/kv-response.js';
 import { encodeWith } from '../framing/codec.js';
 
 export function acquireToWire(reply: AcquireReply): GrantAcquireResponse {
-  return { place: BigInt(reply.place), values: undefined, ...grantToWire(reply) };
+  return { place: BigInt(reply.place), ...grantToWire(reply) };
 }
 
 export function awaitToWire(reply: AwaitReply): GrantAwaitResponse {
-  return { wanted: reply.isWanted, values: undefined, ...grantToWire(reply) };
+  return { wanted: reply.isWanted, ...grantToWire(reply) };
 }
 
 function grantToWire({ header, token, slots, change, holder = '' }: GrantReply) {

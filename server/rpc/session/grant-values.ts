@@ -1,7 +1,8 @@
 /** Adds the values of keys to a reply or notice that reports a grant. */
-import type { RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { GrantMember, GrantRead } from '../../member/grant-member.js';
 import type { Caller } from '../../state/model/caller.js';
+import { encodeMessage } from '../framing/codec.js';
 import { rangeToWire } from '../kv/kv-response.js';
 import { estimateKvBytes } from '../kv/large-response.js';
 import { type Content, listing, PLAIN_BYTES, small, type SmallReply } from './reply-content.js';
@@ -14,14 +15,14 @@ export function withGrantValues(
   grants: Pick<GrantMember, 'values'>,
   read: GrantRead,
   caller: Caller,
-  reply: (values?: RangeResponse) => SmallReply,
+  reply: (values?: Buffer) => SmallReply,
 ): Content {
   if (read.keys.length === 0) return small(reply());
   const build = (): Content => {
     const values = grants.values(read, caller);
     // Keys without an entry count too, because their lookup takes time.
     const bytes = PLAIN_BYTES * read.keys.length + estimateKvBytes(values?.kvs ?? []);
-    return listing(() => reply(values && rangeToWire(values)), bytes);
+    return listing(() => reply(values && encodeMessage(RangeResponse, rangeToWire(values))), bytes);
   };
   return { kind: 'deferred', bytes: PLAIN_BYTES, build };
 }

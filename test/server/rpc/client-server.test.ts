@@ -315,19 +315,11 @@ describe('gRPC server reflection', () => {
       }
       return first;
     };
-    // The registry needs each file after its imports, and its own resolver does not order shared imports that way.
-    const withImports = (file: FileDescriptorProto): FileDescriptorProto[] => [
-      ...file.dependency.flatMap((needed) => withImports(files.get(needed) ?? expect.fail(`${needed} is missing`))),
-      file,
-    ];
     for (const name of listed) {
       const file = await learn(request.fileContainingSymbol, name);
       if (file === undefined) throw new Error(`nothing is told about ${name}`);
       // Throws when a type is not in the file or in one that it imports.
-      const registry = createFileRegistry({
-        $typeName: 'google.protobuf.FileDescriptorSet',
-        file: [...new Set(withImports(file))],
-      });
+      const registry = createFileRegistry(file, (needed) => files.get(needed));
       expect(registry.getService(name)?.methods).not.toHaveLength(0);
     }
   });

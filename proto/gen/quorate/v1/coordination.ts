@@ -18,7 +18,6 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { ResponseHeader } from "../../etcd/header.js";
-import { RangeResponse } from "../../etcd/kv.js";
 
 export const protobufPackage = "quorate.v1";
 
@@ -168,10 +167,11 @@ export interface GrantAcquireResponse {
     | boolean
     | undefined;
   /**
-   * The existing keys of `read`, at one revision at which the request held the lock. If it is absent, the client must
-   * read them itself: they exceed 64 KiB, permission is missing, the lock is gone, or the member is older than 0.4.0.
+   * An encoded etcdserverpb.RangeResponse with the existing keys of `read`, at one revision at which the request held the
+   * lock. If it is absent, the client must read them itself: they exceed 64 KiB, permission is missing, the lock is gone,
+   * or the member is older than 0.4.0.
    */
-  values: RangeResponse | undefined;
+  values?: Buffer | undefined;
 }
 
 /** Waits until a queued acquire request is granted. Only available on a session stream. */
@@ -221,7 +221,7 @@ export interface GrantAwaitResponse {
     | boolean
     | undefined;
   /** Only in a GrantNotice. See `GrantAcquireResponse.values`. */
-  values: RangeResponse | undefined;
+  values?: Buffer | undefined;
 }
 
 /**
@@ -716,7 +716,7 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
       writer.uint32(56).bool(message.subscribed);
     }
     if (message.values !== undefined) {
-      RangeResponse.encode(message.values, writer.uint32(66).fork()).join();
+      writer.uint32(66).bytes(message.values);
     }
     return writer;
   },
@@ -805,7 +805,7 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
               break;
             }
 
-            message.values = RangeResponse.decode(reader, reader.uint32());
+            message.values = Buffer.from(reader.bytes());
             continue;
           }
         }
@@ -834,9 +834,7 @@ export const GrantAcquireResponse: MessageFns<GrantAcquireResponse> = {
     message.change = (object.change !== undefined && object.change !== null) ? BigInt(object.change) : 0n;
     message.holder = object.holder ?? "";
     message.subscribed = object.subscribed ?? undefined;
-    message.values = (object.values !== undefined && object.values !== null)
-      ? RangeResponse.fromPartial(object.values)
-      : undefined;
+    message.values = object.values ?? undefined;
     return message;
   },
 };
@@ -1026,7 +1024,7 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
       writer.uint32(56).bool(message.subscribed);
     }
     if (message.values !== undefined) {
-      RangeResponse.encode(message.values, writer.uint32(66).fork()).join();
+      writer.uint32(66).bytes(message.values);
     }
     return writer;
   },
@@ -1115,7 +1113,7 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
               break;
             }
 
-            message.values = RangeResponse.decode(reader, reader.uint32());
+            message.values = Buffer.from(reader.bytes());
             continue;
           }
         }
@@ -1144,9 +1142,7 @@ export const GrantAwaitResponse: MessageFns<GrantAwaitResponse> = {
     message.wanted = object.wanted ?? false;
     message.holder = object.holder ?? "";
     message.subscribed = object.subscribed ?? undefined;
-    message.values = (object.values !== undefined && object.values !== null)
-      ? RangeResponse.fromPartial(object.values)
-      : undefined;
+    message.values = object.values ?? undefined;
     return message;
   },
 };

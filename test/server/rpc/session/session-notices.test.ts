@@ -76,7 +76,7 @@ it('a subscription counts its keys, and its notice has no values once the lock i
     return content?.kind === 'small' && content.reply().value;
   };
   await member.release('a');
-  expect(written()).toMatchObject({ state: { token: 2n, values: { kvs: [] } } });
+  expect(written()).toMatchObject({ state: { token: 2n, values: expect.any(Buffer) } });
   await member.release('b');
   expect(written()).toMatchObject({ state: { token: 2n, values: undefined } });
 });
