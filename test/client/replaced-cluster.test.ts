@@ -51,6 +51,16 @@ describe('a client whose cluster is replaced by an empty one', () => {
     await server.stop();
   });
 
+  it('gets the values of the new cluster with a lock, and runs once again', async () => {
+    const client = await connected();
+    const stock = () => client.mutex('m').run((lock) => lock.entry('stock')?.text(), { read: ['stock'] });
+    await client.kv.put('stock', 'old');
+    expect([await stock(), await client.once('k', () => 'old')]).toEqual(['old', 'old']);
+    await replaceWith(await startServer({ dataDir: ':memory:' }));
+    await (await connected()).kv.put('stock', 'new');
+    expect([await stock(), await client.once('k', () => 'new')]).toEqual(['new', 'new']);
+  });
+
   it('restarts its watches, reads from the new cluster, and reports the event historyReplaced', async () => {
     const client = await connected();
     for (let count = 0; count < KEYS; count += 1) await client.kv.put(`old/${count}`, '1');

@@ -1,3 +1,4 @@
+import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
@@ -105,8 +106,15 @@ export class Mutex {
     const copy = { ...options };
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);
     const take = async (own: AcquireOptions): Promise<Result | Grant> => {
-      const left = this.#cache === undefined || own.read === undefined ? undefined : this.#timeLeft(own);
-      return (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, left?.() ?? own);
+      if (this.#cache === undefined || own.read === undefined)
+        return (await this.#cache?.take(own)) ?? acquire(this.#deps, this.#spec, own);
+      // The read of a cached lock uses some of the timeout.
+      checkMs('timeout', own.timeout ?? Infinity);
+      const left = timeLeft(this.#deps.clock, own, 1);
+      return (
+        (await this.#cache.take(own)) ??
+        acquire(this.#deps, this.#spec, { ...own, timeout: left().timeout ?? Infinity })
+      );
     };
     if (this.#waitsForOwn) {
       const acquiring =
@@ -115,14 +123,6 @@ export class Mutex {
     }
     assertNotHeld(this.#deps, this.#spec);
     return this.#queue?.take(take, copy) ?? this.#reentrancy.take('exclusive', () => take(copy));
-  }
-
-  /** Returns a function that yields the options with the rest of their timeout, of which a cached lock's read uses some. */
-  #timeLeft({ timeout = Infinity, ...options }: AcquireOptions): () => AcquireOptions {
-    const { clock } = this.#deps;
-    checkMs('timeout', timeout);
-    const deadlineAt = clock.now() + timeout;
-    return () => ({ ...options, timeout: Math.max(1, deadlineAt - clock.now()) });
   }
 
   /** @internal */

@@ -20,6 +20,28 @@ async function withBacklog(jobs: number) {
 }
 
 describe('during a NOSPACE alarm', () => {
+  it('the first lock of a client arrives with its values, and once returns a stored result', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await client.kv.put('stock', '7');
+    await client.once('paid', () => 'first');
+    await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
+    expect(await other.mutex('m').run((lock) => lock.entry('stock')?.text(), { read: ['stock'] })).toBe('7');
+    expect(await other.once('paid', () => 'second')).toBe('first');
+  });
+
+  it('once leaves no lock behind if it cannot store its result', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await changeAlarm(cluster, 'ACTIVATE', 'NOSPACE');
+    await expect(cluster.advanceUntil(client.once('paid', () => 'first'))).rejects.toMatchObject(NO_SPACE);
+    await changeAlarm(cluster, 'DEACTIVATE', 'NOSPACE');
+    expect(
+      await cluster.advanceUntil(
+        other.once('paid', () => 'second'),
+        { timeLimit: 1_000 },
+      ),
+    ).toBe('second');
+  });
+
   it('a schedule pauses, and resumes within seconds after a long alarm has cleared', async () => {
     const { cluster, client } = await startWithClients();
     let runs = 0;
