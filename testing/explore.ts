@@ -53,12 +53,14 @@ export async function runSeeds(
     const dependsOnEarlierSeeds = !covered.isEmpty;
     const run = await runSeed(seed, covered);
     first ??= { seed, run };
-    if (run.failure !== undefined)
-      throw await explain(setup, seed, run, shrinks && replay === undefined, dependsOnEarlierSeeds);
+    if (run.failure !== undefined) {
+      const how = { shrinks: shrinks && replay === undefined, needsReplay: dependsOnEarlierSeeds };
+      throw await explain(setup, seed, run, first.run, how);
+    }
     builder.add(run);
     const hits = new Set(run.hits.map(formatFault));
-    const missed = replay?.find((fault) => !hits.has(formatFault(fault)));
-    if (missed !== undefined) builder.addMissed(seed, missed);
+    const missed = replay?.filter((fault) => !hits.has(formatFault(fault))) ?? [];
+    if (missed.length > 0) builder.addMissed(seed, missed);
   }
   // Without virtual globals, a scenario is not expected to be deterministic.
   if (first !== undefined && list.length > 1 && options.virtualGlobals === true)
@@ -119,8 +121,8 @@ async function explain(
   setup: Setup,
   seed: number,
   failed: Run,
-  shrinks: boolean,
-  needsReplay: boolean,
+  first: Run,
+  { shrinks, needsReplay }: { readonly shrinks: boolean; readonly needsReplay: boolean },
 ): Promise<ScenarioError> {
   const error = failed.failure?.error;
   // A stall takes real time in every run.
@@ -128,8 +130,10 @@ async function explain(
     shrinks && failed.faults.length > 0 && !(error instanceof TestClusterError && error.code === 'STALLED');
   const smallest = isShrunk ? await shrink(failed, (faults) => runScenario(setup, seed, replayPlan(faults))) : failed;
   const run = smallest ?? failed;
+  // Untracked I/O of an earlier seed can leave a shared connection stuck.
+  const warnings = new Map([...first.warnings, ...run.warnings]);
   const advice = [
-    ...[...run.warnings.values()].map((warning) => `Warning: ${warning}.`),
+    ...[...warnings.values()].map((warning) => `Warning: ${warning}.`),
     ...(smallest === undefined ? [NOT_REPEATED] : []),
     howToRepeat(seed, run.faults, failed.faults.length, needsReplay),
   ];

@@ -31,6 +31,10 @@ export class InstanceWarnings {
     );
   }
 
+  closeFailed(error: unknown): void {
+    this.#add('close', `closing a dependency of trackCalls failed, so its connection may be open: ${messageOf(error)}`);
+  }
+
   /** Receives what a client logs besides the message, such as the error of a cron job. */
   logged(client: string, detail: unknown): void {
     // Jest's errors have no name of their own.

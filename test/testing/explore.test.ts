@@ -279,11 +279,10 @@ describe('the warnings of explore', () => {
     expect(warnings).toContainEqual(expect.stringContaining('did not handle DEADLINE_EXCEEDED'));
   });
 
-  it('report a replayed fault that no longer hits', async () => {
-    const { report } = await replayed([{ kind: 'pauseClient', targets: ['gone'], duration: 1, at: 0 }], onePut);
-    expect(report.warnings).toEqual([
-      expect.stringContaining("had no effect: { kind: 'pauseClient', targets: ['gone']"),
-    ]);
+  it('report every replayed fault that no longer hits', async () => {
+    const pause = (name: string) => ({ kind: 'pauseClient', targets: [name], duration: 1, at: 0 }) as const;
+    const { report } = await replayed(['gone', 'too'].map(pause), onePut);
+    expect(report.warnings).toEqual([expect.stringMatching(/had no effect: \{ kind: 'pauseClient'.*'gone'.*'too'/)]);
   });
 
   it('name the instance and the line that set a real timer, also in a failure', async () => {

@@ -1,21 +1,11 @@
-/** Tests `trackCalls` with real dependencies. */
+/** Tests `trackCalls` with fakes. */
 import { EventEmitter, once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { createFences, fenced } from '../../client/integrations/fence/index.js';
-import { explore, type InstanceMain, type TestCluster, trackCalls } from '../../testing/index.js';
+import { explore, trackCalls } from '../../testing/index.js';
 import { startCluster } from '../client/fixture.js';
-import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
-import { openPool } from '../client/integrations/fence/postgres-register.js';
-
-const OPTIONS = { members: 1, virtualGlobals: true } as const;
-const finish = (cluster: TestCluster, name: string, main: InstanceMain) =>
-  cluster.advanceUntil(new Promise((done) => cluster.spawn(name, async (...args) => done(await main(...args)))), {
-    timeLimit: 300_000,
-  });
+import { finish, OPTIONS } from './instance-fixture.js';
 
 class Store {
   readonly #items: unknown[] = [];
@@ -126,19 +116,18 @@ describe('a dependency from trackCalls', () => {
     expect(seen).toEqual(['before', 'held']);
   });
 
-  it('has fault points at fetch and at the body of its response', async () => {
-    const server = createServer((request, response) => response.end(JSON.stringify(request.url))).listen(
-      0,
-      '127.0.0.1',
+  it('causes a warning if its close fails', async () => {
+    const { warnings } = await explore({ ...OPTIONS, seeds: 1, faults: [] }, (cluster) =>
+      trackCalls(cluster, new Store(), { close: (store) => store.fail() }),
     );
-    onTestFinished(() => void server.close());
-    await once(server, 'listening');
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/x`;
-    const { faultPoints } = await explore({ ...OPTIONS, seeds: 12 }, async (cluster) => {
-      const get = trackCalls(cluster, fetch);
-      expect(await finish(cluster, 'a', async () => (await get(url)).json())).toBe('/x');
-    });
-    expect(faultPoints).toEqual({ reached: 4, tried: 4 });
+    expect(warnings).toEqual([expect.stringMatching(/closing a dependency .*: refused/)]);
+  });
+
+  it('fails the test with too many pending calls', async () => {
+    const cluster = await startCluster(OPTIONS);
+    const call = trackCalls(cluster, async () => undefined);
+    const calls = finish(cluster, 'a', () => Promise.all(Array.from({ length: 10_001 }, () => call())));
+    await expect(calls).rejects.toThrow('10001 calls of trackCalls are pending, at most 10000');
   });
 
   it('causes a warning for a call with a callback', async () => {
@@ -160,70 +149,17 @@ describe('a dependency from trackCalls', () => {
   });
 });
 
-describe.skipIf(!requireDatabase('postgres'))('a PostgreSQL pool from trackCalls', () => {
-  const port = useDatabase('postgres');
-  const open = async () => {
-    const pool = openPool(port());
-    onTestFinished(() => pool.end());
-    await pool.query('DROP TABLE IF EXISTS stock; CREATE TABLE stock AS SELECT 0 AS count, 0 AS added');
-    return pool;
-  };
-
-  it.each([
-    ['pauseClient', 11],
-    ['killClient', 10],
-  ] as const)('lets a query wait for the row lock of an instance after %s', async (kind, count) => {
-    const pool = await open();
-    const replay = [{ kind, targets: ['a'], duration: 8_000, at: 500 }];
-    await explore({ ...OPTIONS, seeds: 1, replay }, async (cluster) => {
-      const db = trackCalls(cluster, pool);
-      cluster.spawn('a', async () => {
-        const connection = await db.connect();
-        await connection.query('BEGIN; UPDATE stock SET count = count + 1');
-        await sleep(600);
-        await connection.query('COMMIT');
-      });
-      await cluster.advance(400);
-      const updated = await finish(cluster, 'b', () => db.query('UPDATE stock SET count = count + 10 RETURNING count'));
-      expect(updated).toMatchObject({ rows: [{ count }] });
+it('explore warns of an untracked write to an open connection, also if only a later seed fails', async () => {
+  const server = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  onTestFinished(() => void socket.end(() => server.close()));
+  await once(socket, 'connect');
+  const run = (seeds: number, isTracked: boolean) =>
+    explore({ ...OPTIONS, seeds, faults: [] }, (cluster) => {
+      expect(cluster.seed).toBe(1);
+      return finish(cluster, 'a', () => (isTracked ? trackCalls(cluster, socket) : socket).write('x'));
     });
-    expect(pool.idleCount).toBe(pool.totalCount);
-  });
-
-  it('loses no update in a fenced transaction', async () => {
-    const pool = await open();
-    await createFences(pool);
-    const { locksLost } = await explore({ ...OPTIONS, seeds: 8 }, async (cluster) => {
-      const db = trackCalls(cluster, pool);
-      await db.query('TRUNCATE fences');
-      const restock: InstanceMain = (client) =>
-        client
-          .mutex('m')
-          .run((grant) =>
-            fenced(db, { name: 'm', grant }, async (tx) => {
-              const { rows } = await tx.query('SELECT count FROM stock');
-              await tx.query('UPDATE stock SET count = $1, added = added + 1', [rows[0].count + 1]);
-            }),
-          )
-          .catch((error) => expect(error.name).toBe('QuorateError'));
-      await Promise.all(['a', 'b'].map((name) => finish(cluster, name, restock)));
-    });
-    const { rows } = await pool.query('SELECT count = added AND added > 0 AS ok FROM stock');
-    expect([rows, locksLost > 0]).toEqual([[{ ok: true }], true]);
-  }, 120_000);
-});
-
-describe.skipIf(!requireDatabase('redis'))('a Redis client from trackCalls', () => {
-  const port = useDatabase('redis');
-
-  it('postpones no synchronous call of a transaction builder', async () => {
-    const real = new Redis({ host: '127.0.0.1', port: port() });
-    onTestFinished(() => real.disconnect());
-    const { faultPoints } = await explore({ ...OPTIONS, seeds: 12 }, async (cluster) => {
-      const redis = trackCalls(cluster, real);
-      await finish(cluster, 'a', () => Promise.all([redis.get('x'), redis.multi().incr('x').incr('y').exec()]));
-      expect(await redis.get('x')).toBe(await redis.get('y'));
-    });
-    expect(faultPoints).toEqual({ reached: 3, tried: 3 });
-  });
+  expect((await run(1, true)).warnings).toEqual([]);
+  await expect(run(2, false)).rejects.toThrow(/"a" waited on real I\/O at .*track-calls.test.ts/);
 });

@@ -51,8 +51,9 @@ export class ReportBuilder {
     );
   }
 
-  addMissed(seed: number, fault: Fault): void {
-    this.#warn('missed', `in seed ${seed}, this fault of replay had no effect: ${formatFault(fault)}`);
+  addMissed(seed: number, faults: readonly Fault[]): void {
+    const subject = faults.length === 1 ? 'this fault' : 'these faults';
+    this.#warn('missed', `in seed ${seed}, ${subject} of replay had no effect: ${faults.map(formatFault).join(', ')}`);
   }
 
   /** `kinds` are the kinds of random faults that the runs had. */

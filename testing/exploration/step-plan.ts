@@ -117,9 +117,9 @@ class StepPlanner {
     const pair = pick(this.#random, due);
     // A later fault counts less, because the other instances may have finished, so that none takes over. A reply counts
     // less because it stands for several places.
-    pair.tries += this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5;
+    const weight = this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5;
     // No process can take over from the only instance, so its kills are repeated more often than its pauses.
-    if (pair.kind === 'pauseClient' && cluster.instances.size === 1) pair.tries *= 3;
+    pair.tries += pair.kind === 'pauseClient' && cluster.instances.size === 1 ? weight * 3 : weight;
     this.#faults += 1;
     this.#lowestCost = coverage.lowestCost();
     this.#repetitions.clear();

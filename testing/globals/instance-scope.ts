@@ -15,12 +15,17 @@ export class InstanceScope {
 
   constructor(
     readonly isVirtual: boolean,
-    onRealWait: RealWaitDeps['onRealWait'],
+    readonly onRealWait: RealWaitDeps['onRealWait'],
   ) {
     openScopes.add(this);
-    if (isVirtual) restoreGlobals ??= replaceGlobals();
+    if (isVirtual) restoreGlobals ??= replaceGlobals(InstanceScope.#reportWrite);
     this.#stopWatching = watchRealWaits({ isOwn: (instance) => this.#instances.has(instance), onRealWait });
   }
+
+  static readonly #reportWrite = (instance: Instance, stack: string): void => {
+    const scope = [...openScopes].find((open) => open.#instances.has(instance));
+    scope?.onRealWait(instance, 'real I/O', stack);
+  };
 
   /** Runs `callback`, and all async work that it starts, as code of `instance`. */
   enter(instance: Instance, callback: () => void): void {

@@ -3,6 +3,7 @@
  * process, and passes every other call on to the function that it replaced, which may be a test runner's fake.
  */
 import { syncBuiltinESMExports } from 'node:module';
+import { Socket } from 'node:net';
 import { performance as nodePerformance } from 'node:perf_hooks';
 import timers, { type TimerOptions } from 'node:timers';
 import timerPromises from 'node:timers/promises';
@@ -15,14 +16,15 @@ type AnyFunction = (...args: unknown[]) => unknown;
 /** Returns the result of a call by `instance`, or REAL to pass the call on. */
 type Virtual = (instance: Instance, ...args: never[]) => unknown;
 type Replacement = readonly [owner: object, name: string, handler: ProxyHandler<AnyFunction>];
+type WriteListener = (instance: Instance, stack: string) => void;
 
 const REAL = Symbol('real');
 
-/** Installs the proxies. Returns a function that restores the previous values. */
-export function replaceGlobals(): () => void {
+/** Installs the proxies, and reports the instances' writes to TCP sockets. Returns a function that undoes this. */
+export function replaceGlobals(onSocketWrite: WriteListener): () => void {
   // A function with two names gets one proxy, so that `date.constructor === Date` still holds.
   const proxies = new Map<unknown, AnyFunction>();
-  const all = [...timerReplacements(), ...clockReplacements(), ...otherReplacements()];
+  const all = [...timerReplacements(), ...clockReplacements(), ...otherReplacements(), socketWrite(onSocketWrite)];
   const restores = all.map((replacement) => replace(replacement, proxies));
   syncBuiltinESMExports();
   return () => {
@@ -150,4 +152,19 @@ function otherReplacements(): readonly Replacement[] {
     // In Jest, the global `process` is a copy that receives no events.
     [runInThisContext('process') as object, 'emit', emit],
   ];
+}
+
+/** A write to an open connection creates no async resource, so `watchRealWaits` misses it. */
+function socketWrite(onWrite: WriteListener): Replacement {
+  const apply = (original: AnyFunction, socket: Socket, args: unknown[]): unknown => {
+    const instance = virtualInstance();
+    // The standard output can be a socket too, but has no port.
+    if (instance !== undefined && socket.remotePort !== undefined) {
+      const trace = { stack: '' };
+      Error.captureStackTrace(trace, apply);
+      onWrite(instance, trace.stack);
+    }
+    return Reflect.apply(original, socket, args);
+  };
+  return [Socket.prototype, 'write', { apply }];
 }

@@ -7,6 +7,7 @@ import * as timers from 'node:timers';
 import type { Timer } from '../../client/index.js';
 import { TestClusterError } from '../errors.js';
 import { currentInstance } from '../globals/instance.js';
+import type { InstanceWarnings } from '../instance-warnings.js';
 import type { Scheduler } from '../scheduler.js';
 import type { SimProcess } from '../virtual/process.js';
 
@@ -22,6 +23,7 @@ const GRACE_MS = 25;
 /** The stride while a process is paused. Otherwise it is GRACE_MS, so that a slow call takes its real time. */
 const PAUSE_STRIDE_MS = 1_000;
 const BLOCKED_MS_MAX = 30_000;
+const PENDING_CALLS_MAX = 10_000;
 
 /** The process that made a call or holds a connection. Undefined stands for the scenario. */
 export type Owner = SimProcess | undefined;
@@ -38,14 +40,16 @@ export class RealCalls {
   /** The connections that end with their owner, as a real process's sockets do. */
   readonly connections = new Map<object, { readonly owner: Owner; readonly close: () => unknown }>();
   readonly #scheduler: Scheduler;
+  readonly #warnings: InstanceWarnings;
   readonly #isAnyPaused: () => boolean;
   #calls: Call[] = [];
   #waiting: Promise<void> | undefined;
   #onFinished: (() => void) | undefined;
   #stride: Timer | undefined;
 
-  constructor(scheduler: Scheduler, isAnyPaused: () => boolean) {
+  constructor(scheduler: Scheduler, warnings: InstanceWarnings, isAnyPaused: () => boolean) {
     this.#scheduler = scheduler;
+    this.#warnings = warnings;
     this.#isAnyPaused = isAnyPaused;
   }
 
@@ -58,7 +62,10 @@ export class RealCalls {
       this.#onFinished?.();
       this.#hold();
     };
-    this.#calls.push(call);
+    if (this.#calls.push(call) > PENDING_CALLS_MAX) {
+      const message = `${this.#calls.length} calls of trackCalls are pending, at most ${PENDING_CALLS_MAX}`;
+      this.#scheduler.fail(new TestClusterError('STALLED', message));
+    }
     work.then(finish, finish);
     this.#hold();
   }
@@ -69,6 +76,7 @@ export class RealCalls {
       if (!isAll && owner?.isEnded !== true) continue;
       this.connections.delete(connection);
       const closing = currentInstance.run(undefined, async () => close());
+      closing.catch((error: unknown) => this.#warnings.closeFailed(error));
       this.add(closing, owner, () => undefined);
     }
   }

@@ -1,0 +1,9 @@
+import type { InstanceMain, TestCluster } from '../../testing/index.js';
+
+export const OPTIONS = { members: 1, virtualGlobals: true } as const;
+
+/** Spawns an instance, and advances the time until its `main` has returned once. */
+export const finish = (cluster: TestCluster, name: string, main: InstanceMain) =>
+  cluster.advanceUntil(new Promise((done) => cluster.spawn(name, async (...args) => done(await main(...args)))), {
+    timeLimit: 300_000,
+  });
