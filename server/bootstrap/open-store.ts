@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { createDeferred } from '#common/deferred.js';
 import { openThreadedBackup } from '../backup/open-backup.js';
 import type { ServerConfig } from '../config/config.js';
-import { type Clock, systemClock } from '../lib/clock.js';
+import { type Clock, systemClock, yieldToEventLoop } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';
@@ -45,7 +45,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
     identity,
     name: config.name,
     bootstrap,
-    pause: () => new Promise((resolve) => systemClock.defer(resolve)),
+    pause: () => yieldToEventLoop(systemClock),
     onCorruption: corruption.resolve,
     snapshotOpened: () => stats.snapshotOpened(),
     openBackup: (source) => openThreadedBackup(source, logger, corruption.resolve),
@@ -59,7 +59,7 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
  */
 function memoryDisk(clock: Clock): OpenedDisk {
   return {
-    engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => new Promise((resolve) => clock.defer(resolve)) })),
+    engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => yieldToEventLoop(clock) })),
     identityFile: new MemoryIdentityFile(),
     discardData: () => Promise.resolve(),
   };

@@ -7,6 +7,11 @@ export function wallTimeOf(then: number, clock: Pick<Clock, 'now' | 'wallTime'>)
   return clock.wallTime() - (clock.now() - then);
 }
 
+/** Resolves in a later iteration of the event loop, so that other requests run between the slices of long work. */
+export function yieldToEventLoop(clock: Pick<Clock, 'defer'>): Promise<void> {
+  return new Promise((resolve) => clock.defer(resolve));
+}
+
 /** Resolves when `work` settles, or after `ms`. Never rejects. */
 export function waitAtMost(clock: Pick<Clock, 'setTimer'>, ms: number, work: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {

@@ -1,6 +1,6 @@
 /** Sorts locks by hold time or number of waiters. That scans all locks, so it yields to the event loop regularly. */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import type { KeyRange } from '../state/model/key-range.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
@@ -52,7 +52,7 @@ export async function rankedNames(
   for (;;) {
     const sorted = sort.step(SLICE_ITEMS);
     if (sorted !== undefined) return sorted;
-    await new Promise<void>((resolve) => clock.defer(resolve));
+    await yieldToEventLoop(clock);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Serves the Keyspace service: directories, the bytes per prefix, the history of a key, and the objects of the recipes. */
 import { assert } from '#common/assert.js';
 import type { ByteString } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Action } from '../state/auth/authorize.js';
@@ -115,7 +115,7 @@ export class KeyspaceMember {
         scan.nextKey !== undefined && (slices < USAGE_CALL_SLICES || scan.isWithinKey);
         slices += 1
       ) {
-        await new Promise<void>((resolve) => clock.defer(resolve));
+        await yieldToEventLoop(clock);
         this.#assertCurrent(machine);
         scan.step(USAGE_SLICE_VERSIONS);
       }

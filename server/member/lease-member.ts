@@ -3,6 +3,7 @@
  * error is OUTCOME_UNKNOWN.
  */
 import { type ByteString, compareBigints } from '../lib/bytes.js';
+import { yieldToEventLoop } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Random } from '../lib/random.js';
 import type { LogIndex } from '../raft/types.js';
@@ -220,7 +221,7 @@ export class NodeLeaseMember {
     for (;;) {
       const sorted = sort.step(LIMITS.leaseSlice);
       if (sorted !== undefined) return { header, ids: sorted.map(({ id }) => id) };
-      await new Promise<void>((resolve) => clock.defer(resolve));
+      await yieldToEventLoop(clock);
     }
   }
 

@@ -2,7 +2,7 @@
  * Runs a range cursor to completion. A small in-memory read completes synchronously. Other reads run in slices that
  * yield to the event loop, and load the values of old revisions from the store.
  */
-import type { Clock } from '../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../lib/clock.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { RequestMemory } from '../lib/request-memory.js';
@@ -83,7 +83,7 @@ export class RangeReader {
       if (earlier instanceof Promise) await earlier;
       while (cursor.progress !== 'done') {
         if (cursor.progress === 'missing') await this.#supply(cursor, machine, memory, count);
-        else await new Promise<void>((resolve) => this.#clock.defer(resolve));
+        else await yieldToEventLoop(this.#clock);
         this.#assertCurrent(machine);
         if (cursor.progress === 'more') cursor.step(RANGE_SLICE_KEYS);
         checkKeys(cursor.held);

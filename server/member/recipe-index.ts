@@ -4,7 +4,7 @@
  */
 import { layoutPattern, RECIPE_LAYOUTS } from '#common/recipes/layouts.js';
 import type { ByteString } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../lib/clock.js';
 import type { RaftNode } from '../node/raft-node.js';
 
 /** The most objects of one recipe, and the longest prefix of an object's keys. */
@@ -136,7 +136,7 @@ export class RecipeIndex {
   async #scan(): Promise<void> {
     while (this.#nextKey !== undefined) {
       this.#nextKey = this.#node.machine.visitKeys(this.#nextKey, SLICE_KEYS, ({ key }) => this.#add(key));
-      if (this.#nextKey !== undefined) await new Promise<void>((resolve) => this.#clock.defer(resolve));
+      if (this.#nextKey !== undefined) await yieldToEventLoop(this.#clock);
     }
   }
 }

@@ -1,6 +1,6 @@
 /** Scans all locks or leases in slices, and yields to the event loop after each slice. */
 import type { ByteString } from '../lib/bytes.js';
-import type { Clock } from '../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { exclusiveEnd, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 
@@ -30,5 +30,5 @@ export async function visitInSlices<Item>(
     }
     return true;
   };
-  while (visitSlice()) await new Promise<void>((resolve) => clock.defer(resolve));
+  while (visitSlice()) await yieldToEventLoop(clock);
 }

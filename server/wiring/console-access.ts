@@ -25,6 +25,7 @@ import type { Caller } from '../state/model/caller.js';
 import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
 import { leasesRenewedBy, locksOfClient, mayReadLock, searchLeases, searchLocks } from './console-search.js';
 import { clientOfSession } from '#common/client-name.js';
+import * as layouts from '#common/recipes/layouts.js';
 
 export interface ConsoleSources {
   readonly name: string;
@@ -146,11 +147,11 @@ function stateReaders({ node, clock, member: { recipes } }: ConsoleSources, call
         locks: grants.nameCount,
         leases: leases.size,
         clients: sessions.openCount,
-        schedules: recipes.count('cron/'),
-        services: recipes.count('registry/'),
-        feeds: recipes.count('feed/'),
-        partitions: recipes.count('partitions/'),
-        queues: recipes.count('queue/'),
+        schedules: recipes.count(layouts.SCHEDULE_LAYOUT.directory),
+        services: recipes.count(layouts.REGISTRY_LAYOUT.directory),
+        feeds: recipes.count(layouts.FEED_LAYOUT.directory),
+        partitions: recipes.count(layouts.PARTITIONS_LAYOUT.directory),
+        queues: recipes.count(layouts.QUEUE_LAYOUT.directory),
       };
     },
     mayWrite: ({ key, rangeEnd }) =>

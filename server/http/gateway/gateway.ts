@@ -2,6 +2,7 @@
  * etcd's JSON gateway, which offers the gRPC API over plain HTTP. Each request becomes an in-process call, so it gets
  * the same authorization, limits and audit logging as a gRPC call.
  */
+import { yieldToEventLoop } from '../../lib/clock.js';
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { createDeferred } from '#common/deferred.js';
@@ -113,7 +114,7 @@ export class Gateway {
     response.write(first);
     for (; next !== undefined && !response.destroyed; next = nextPiece()) {
       if (!response.write(next)) await drained(response);
-      else await new Promise<void>((resolve) => this.#deps.clock.defer(resolve));
+      else await yieldToEventLoop(this.#deps.clock);
     }
     response.end();
   }

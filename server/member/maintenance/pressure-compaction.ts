@@ -2,7 +2,7 @@
  * Compacts the oldest history before it fills the heap, the disk or the quota. The leader proposes the compaction. So does
  * a follower that has less room than the leader, because only that follower knows its own heap and disk.
  */
-import type { Clock } from '../../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -151,7 +151,7 @@ export class PressureCompaction {
     const isOutdated = (): boolean =>
       !node.isServing || node.machine !== machine || machine.compactedRevision !== compactedRevision;
     const profile = machine.openHistoryProfile();
-    while (!isOutdated() && profile.step(SLICE_VERSIONS)) await new Promise<void>((resolve) => clock.defer(resolve));
+    while (!isOutdated() && profile.step(SLICE_VERSIONS)) await yieldToEventLoop(clock);
     const gains = profile.gains();
     const all = gains.at(-1);
     if (all === undefined || isOutdated()) return undefined;

@@ -6,7 +6,7 @@ import { cursorKey } from '#common/recipes/feed.js';
 import { FEED_LAYOUT, PARTITIONS_LAYOUT, QUEUE_LAYOUT, SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
 import { JOB_STATES, type JobState, queueKeys } from '#common/recipes/queue.js';
 import type { ByteString } from '../../lib/bytes.js';
-import type { Clock } from '../../lib/clock.js';
+import { type Clock, yieldToEventLoop } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { AuthView } from '../../state/auth/auth-table.js';
@@ -102,7 +102,7 @@ export class WorkMonitor {
       isComplete &&= listed.isComplete;
       for (const object of listed.objects) {
         if (clock.now() > sliceEnd) {
-          await new Promise<void>((resolve) => clock.defer(resolve));
+          await yieldToEventLoop(clock);
           if (clock.now() > deadline) return { stuck, jobs, isComplete: false };
           sliceEnd = clock.now() + SLICE_MS;
         }
