@@ -1,7 +1,8 @@
 /**
  * The test projects. All of them import the sources; `integration` and `long` also start the build in `dist/`.
  *
- *   unit          `npm test`: fast tests of single modules, and one smoke test of a cluster. Budget: one minute.
+ *   unit          `npm test`: fast tests of single modules and of the SDK's locks, leases and watches, and one smoke
+ *                 test of a cluster. Budget: one minute.
  *   integration   Every other `*.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
  *   long          `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
  *   grpc-js       The conformance suite again, on members that run with `--grpc-server=grpc-js`.
@@ -32,7 +33,8 @@ const isGate = process.env['QUORATE_GATE'] === '1';
 
 const unitFolders = [
   /^server\/(config|lib|member|metrics|node|raft|rpc\/framing|state|stats|storage|testing|watch|wiring)\//,
-  /^client\/(calls|core|lib|wire)\//,
+  /^client\/(api|calls|core|lib|recipes\/locks|recipes\/runtime|wire)\//,
+  /^client\/in-process\./,
   /^testing\/virtual\//,
   /^smoke\./,
 ];
@@ -40,7 +42,9 @@ const unitFolders = [
 const slowFiles = [
   /\.long\./,
   /\.(property|fuzz)\./,
-  /^client\/calls\/renewer\//,
+  /^client\/calls\/(renewer\/|own-cluster\.)/,
+  /^client\/recipes\/locks\/(named-recipes|notices|web-locks)/,
+  /^server\/member\/maintenance\/pressure-compaction\./,
   /^server\/node\/(power-cut|persist\/snapshots)\./,
   /^server\/state\/heap-bytes\./,
   /^server\/storage\/(corruption\/|engine\/files\/|on-disk\.)/,
