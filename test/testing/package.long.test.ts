@@ -41,6 +41,7 @@ async function node(args: readonly string[], program = process.execPath) {
 it('the first example of the testing guide prints its timeline, and passes with its fix', async () => {
   const guide = await readFile(join(root, 'docs/guides/testing.md'), 'utf8');
   const [program = '', printed = '', fix = ''] = [...guide.matchAll(/```\w+\n([^]*?)```/g)].map(([, text]) => text);
+  expect(await readFile(join(root, 'README.md'), 'utf8')).toContain(printed);
   await writeFile(join(project, 'stock.js'), program);
   expect(await node(['stock.js'])).toEqual({ code: 1, output: expect.stringContaining(printed.trimEnd()) });
   await writeFile(join(project, 'stock.js'), program.replace(/ {2}const stock = [^]*?\n(?=\})/, fix));
