@@ -17,9 +17,15 @@ const SPACE_ADVICE =
   'delete keys (`quoratectl du`), drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
   'With a quota but no --auto-compaction-retention, or with --pressure-compaction=false, also compact the history';
 
-function spaceAdvice(report: Report | undefined): string {
+function fullestResource(uses: Report['space'] = []): string | undefined {
+  return uses.toSorted((a, b) => b.usedRatio - a.usedRatio)[0]?.resource;
+}
+
+function spaceAdvice(report: Report | undefined, resource = fullestResource(report?.space)): string {
+  if (resource === 'disk' && report !== undefined && report.dataBytes < (report.diskBytes - report.diskFreeBytes) / 10)
+    return `delete other files from the disk, or add space: the member's files take only ${formatSize(report.dataBytes)}`;
   const fillers = memoryFillers(report).map(({ count, resource }) => `${count} ${resource}`);
-  return fillers.length === 0
+  return resource !== 'memory' || fillers.length === 0
     ? SPACE_ADVICE
     : `reduce the ${fillers.join(' and the ')}. If they are needed, ${SPACE_ADVICE}`;
 }
@@ -89,7 +95,7 @@ function space({ name, report }: MemberView): readonly Finding[] {
     subjects: [STORE, ...memberSubjects(name)],
     what: `the ${resource} of ${name} ${state}`,
     effect: 'when it is full, the cluster refuses puts',
-    advice: resource === 'memory' ? spaceAdvice(report) : SPACE_ADVICE,
+    advice: spaceAdvice(report, resource),
   }));
 }
 
@@ -137,7 +143,7 @@ function shortHistory(members: readonly MemberView[]): Finding | undefined {
   const { historyMs = 0, retentionMs = 0 } = retentionOf(members) ?? {};
   const isPressed = members.some(({ report }) => (report?.pressureCompactions ?? 0) > 0);
   if (!isPressed || (retentionMs > 0 && historyMs >= retentionMs)) return undefined;
-  const [fullest] = members.flatMap(({ report }) => report?.space ?? []).toSorted((a, b) => b.usedRatio - a.usedRatio);
+  const fullest = fullestResource(members.flatMap(({ report }) => report?.space ?? []));
   return {
     level: retentionMs > 0 ? 'warning' : 'hint',
     code: 'short-history',
@@ -145,7 +151,7 @@ function shortHistory(members: readonly MemberView[]): Finding | undefined {
     subjects: [STORE],
     what: `history is compacted to free space: it reaches back ${retentionText(members)}`,
     effect: 'a watch or feed that is further behind must load its keys again',
-    advice: `to keep more history, give the members more ${fullest?.resource ?? 'space'}`,
+    advice: `to keep more history, give the members more ${fullest ?? 'space'}`,
   };
 }
 
