@@ -60,7 +60,7 @@ describe('the fault injection test of the example application', () => {
   });
 
   it('passes if no deliberate bug is enabled', async () => {
-    const seeds = runs({ always: 3, exploring: 1_000 });
+    const seeds = runs({ always: 6, exploring: 1_000 });
     expect(await node(['shop-failover.js', String(seeds)])).toEqual({
       code: 0,
       output: expect.stringMatching(`^${seeds} seeds passed, in which [1-9]\\d* locks were lost\n$`),
@@ -82,10 +82,12 @@ describe('the fault injection test of the example application', () => {
         console.log(createHash('sha256').update(cluster.timeline.join()).digest('hex'));
       });`;
       await writeFile(join(project, 'timelines.js'), program);
-      const first = await node(['timelines.js']);
+      // The warning of untried fault points contains the process ID.
+      const args = ['--no-warnings', 'timelines.js'];
+      const first = await node(args);
       expect(new Set(first.output.match(/^[\da-f]{64}$/gm)).size).toBe(seeds);
-      expect(await node(['timelines.js'])).toEqual(first);
-      expect(await node(['timelines.js'], join(node24 ?? '', 'node'))).toEqual(first);
+      expect(await node(args)).toEqual(first);
+      expect(await node(args, join(node24 ?? '', 'node'))).toEqual(first);
     },
   );
 });

@@ -122,10 +122,13 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('Mainten
     },
   );
 
-  it.each([undefined, newerEtcdFolder])(
+  it.each([
+    ['3.4', undefined],
+    ['3.5', newerEtcdFolder],
+  ])(
     'etcdctl %s lists and disarms an alarm with the same output as against etcd',
     { timeout: 60_000 },
-    async (folder) => {
+    async (_release, folder) => {
       const run = async (members: Members): Promise<unknown> => {
         const { client } = connectTo(members);
         const request = { action: AlarmAction.ACTIVATE, memberID: MEMBER, alarm: AlarmType.NOSPACE };

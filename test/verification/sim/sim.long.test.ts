@@ -29,7 +29,7 @@ const FAULTY_SEEDS = [12, 15, 23, 33, 36, 40, 44, 54, 55, 60, 61, 76, 78].map((o
 /** These plans have few faults and many kinds of clients, which complete enough operations to reach FLOORS. */
 const BUSY_SEEDS = [
   2_000_000_809, 2_000_002_734, 2_000_010_140, 2_000_011_038, 2_000_013_329, 2_000_016_128, 2_000_023_487,
-  2_000_024_107, 2_000_024_454, 100_131, 875_000_334,
+  2_000_024_107, 2_000_024_454, 100_131, 875_008_211,
 ];
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
