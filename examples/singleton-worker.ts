@@ -14,16 +14,17 @@ try {
   await client.election('app/worker').lead(
     async (term) => {
       console.log(`${me} works, term ${term.token}`);
-      const over = AbortSignal.any([term.signal, ending.signal]);
-      while (!over.aborted) {
-        const done = Number((await client.kv.get('app/done'))?.text() ?? 0);
+      // In an outage, these calls wait until the term ends.
+      const whileLeading = { signal: term.signal, timeout: Infinity };
+      while (!term.stopSignal.aborted) {
+        const done = Number((await client.kv.get('app/done', whileLeading))?.text() ?? 0);
         // If this process was paused and lost the leadership, require() makes the commit fail instead of writing.
         await client
           .txn()
           .require(term)
           .then(put('app/done', String(done + 1)))
-          .commit();
-        await delay(100, undefined, { signal: over }).catch(() => undefined);
+          .commit(whileLeading);
+        await delay(100, undefined, { signal: term.stopSignal }).catch(() => undefined);
       }
     },
     { ttl: 3_000, signal: ending.signal },

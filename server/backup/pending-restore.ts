@@ -64,6 +64,6 @@ export function pendingSummary({ name, others, restoreId, waitsFor }: PendingRes
     waitsFor === 'majority'
       ? `"${name}" serves once a majority of ${names} runs with this backup, or all others run with empty data directories`
       : `warning: without --wait-for-majority, "${name}" may serve alone. Its cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster`,
-    `the members keep only their founder's cluster ID. The following ID must be equal on all members that restore: ${restoreId}`,
+    `the cluster ID and revision above differ between members until they start. Only this ID must be equal on all members that restore: ${restoreId}`,
   ];
 }
