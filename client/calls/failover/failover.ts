@@ -95,6 +95,8 @@ export class Failover<Owner extends LinkOwner> {
   readonly #backoff: ReconnectBackoff;
   readonly #pace: SearchPace;
   readonly #searchTimer: PatientTimer;
+  /** The addresses that the current round of the search has dialed. */
+  readonly #dialed = new Set<string>();
   #reconnectTimer: Timer | undefined;
   /** The open links, oldest first. */
   #all: readonly Owner[] = [];
@@ -172,6 +174,7 @@ export class Failover<Owner extends LinkOwner> {
     const { method, metadata } = this.#hooks;
     this.#cancelReconnect();
     this.#makeRoom();
+    this.#dialed.add(member);
     const openedAt = clock.now();
     const credentials = tokens.metadata();
     const rounds = Math.floor(this.#openTimeouts / rotation.addresses.length);
@@ -303,6 +306,7 @@ export class Failover<Owner extends LinkOwner> {
   /** Ends a search, because the current link is serving. */
   #settle(current: Owner): void {
     this.#openTimeouts = 0;
+    this.#dialed.clear();
     this.#cancelReconnect();
     if (this.#wanted === undefined) this.#options.rotation.select(current.link.member);
     current.link.connection.pooled?.prefer();
@@ -346,12 +350,22 @@ export class Failover<Owner extends LinkOwner> {
     if (tried !== undefined && rotation.isInterleaved !== true)
       rotation.failed(tried.member, isHopeless ? PROBLEMS[tried.state] : undefined, isHopeless);
     for (const { link } of this.#all) link.connection.pooled?.retire();
-    if (this.#logins > 0) connectionTo(rotation.current).pooled?.retire();
-    const mayBorrow = this.#pace.dials === 0 && rotation.current !== tried?.member;
-    const borrowed = mayBorrow ? this.#options.borrowConnectionTo?.(rotation.current) : undefined;
+    const member = this.#nextAddress();
+    if (this.#logins > 0) connectionTo(member).pooled?.retire();
+    const mayBorrow = this.#pace.dials === 0 && member !== tried?.member;
+    const borrowed = mayBorrow ? this.#options.borrowConnectionTo?.(member) : undefined;
     this.#waitingSince = clock.now();
     this.#pace.dialed(this.#waitingSince, isOutage);
-    this.#open(rotation.current, { connection: (borrowed?.bytesReceived ?? 0) > 0 ? borrowed : undefined });
+    this.#open(member, { connection: (borrowed?.bytesReceived ?? 0) > 0 ? borrowed : undefined });
+  }
+
+  /** Each new link to a leaderless member resets the rotation, which alone would never pass that member's neighbor. */
+  #nextAddress(): string {
+    const { current, addresses } = this.#options.rotation;
+    if (this.#current?.link.state !== 'leaderless') return current;
+    const untried = [current, ...addresses].find((address) => !this.#dialed.has(address));
+    if (untried === undefined) this.#dialed.clear();
+    return untried ?? current;
   }
 
   /** Opens a link after the backoff, unless a link is serving. */

@@ -146,6 +146,30 @@ it('a client keeps trying its balancer if one connection is refused while its me
   await cluster.run(client.kv.put('own', 'value'), 1_500);
 });
 
+it.each(['leaderless', 'down'])(
+  'after a long outage, a client on a leaderless member finds the majority behind an endpoint that is %s',
+  async (neighbor) => {
+    const cluster = new SdkCluster(5);
+    await cluster.startAll();
+    const { nodes, clock } = cluster;
+    const jitter = seededRandom(1);
+    const client = await cluster.connect({ random: { below: (bound) => (bound === 5 ? 0 : jitter.below(bound)) } });
+    const watched = (async () => {
+      for await (const batch of client.watch('key')) if (batch.kind === 'events') return batch.events;
+      return [];
+    })();
+    await clock.advance(1_000);
+    for (const id of [1n, 2n]) nodes.isolate(id);
+    for (const id of [3n, 4n, 5n]) cluster.crash(id);
+    if (neighbor === 'down') cluster.crash(2n);
+    await clock.advance(60_000);
+    for (const id of [3n, 4n, 5n]) await cluster.start(id);
+    await nodes.until(() => client.state === 'connected', 25_000);
+    await cluster.run(client.kv.put('key', 'value'));
+    expect(await cluster.run(watched)).toHaveLength(1);
+  },
+);
+
 it('a client leaves a stream that delivers heartbeats but drops its requests', async () => {
   const { cluster, gateway, client } = await start('HTTP/2 balancer', 'leader');
   for (const stream of gateway.streams) stream.dropsRequests = true;

@@ -176,6 +176,13 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     ],
   },
   {
+    name: 'failover dials only the neighbor of a leaderless member',
+    focus: failoverWith('freeze', 'follower'),
+    test: { file: BAD_MEMBER_TEST, title: 'finds the majority behind an endpoint' },
+    hazard: 'A client stays with a minority after a long outage.',
+    replacements: [{ file: FAILOVER, find: 'return untried ?? current;', replace: 'return current;' }],
+  },
+  {
     name: 'failover herd: keepalives borrow no connection',
     focus: failoverWith('freeze', 'follower'),
     test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
