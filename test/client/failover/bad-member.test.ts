@@ -164,7 +164,8 @@ it.each(['leaderless', 'down'])(
     if (neighbor === 'down') cluster.crash(2n);
     await clock.advance(60_000);
     for (const id of [3n, 4n, 5n]) await cluster.start(id);
-    await nodes.until(() => client.state === 'connected', 25_000);
+    await clock.advance(25_000);
+    expect(client.state).toBe('connected');
     await cluster.run(client.kv.put('key', 'value'));
     expect(await cluster.run(watched)).toHaveLength(1);
   },
