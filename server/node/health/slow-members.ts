@@ -20,10 +20,15 @@ const GAP_LIMITS = { disk: 25, eventLoop: 5 } as const;
 /** Election timeouts between attempts to transfer leadership. A failed attempt blocks writes for one timeout. */
 const RETRY_ELECTIONS = 10;
 /**
- * The successor of a slow leader keeps its leadership until it has not been slow for this many election timeouts. If it
- * is slow sooner, the cause is probably the load, which would slow down any leader.
+ * The successor of a slow leader keeps its leadership for this many election timeouts, because the cause may be the
+ * load, which would slow down any leader.
  */
 const PROBATION_ELECTIONS = 15;
+/**
+ * Leadership circles if it returns to a member that transferred it `within` this many election timeouts. That member's
+ * probation then continues while it is slow, for up to `probation` election timeouts.
+ */
+const CIRCLING_ELECTIONS = { within: 3_600, probation: 300 } as const;
 /** After this many election timeouts in one disk write, a leader steps down even if other voters are slow too. */
 const HUNG_ELECTIONS_MAX = 10;
 
@@ -54,6 +59,7 @@ export class SlowMembers {
   #writeMs = 0;
   #transferAt = -Infinity;
   #probationSince = -Infinity;
+  #probationEndsAt = -Infinity;
 
   constructor(deps: SlowMembersDeps) {
     this.#deps = deps;
@@ -90,7 +96,7 @@ export class SlowMembers {
 
   received(message: Message): void {
     if (message.type === 'heartbeatResponse') this.#reports.set(message.from, message.delays);
-    else if (message.type === 'timeoutNow' && message.isSlow === true) this.#probationSince = this.#tickAt;
+    else if (message.type === 'timeoutNow' && message.isSlow === true) this.#startProbation();
   }
 
   /** Records a completed disk write. A fast write without a sync does not show that the disk is healthy. */
@@ -116,6 +122,13 @@ export class SlowMembers {
     else this.#checkOwnDelays(now);
   }
 
+  #startProbation(): void {
+    const { within, probation } = CIRCLING_ELECTIONS;
+    const elections = this.#isWithin(within, this.#transferAt) ? probation : PROBATION_ELECTIONS;
+    this.#probationSince = this.#tickAt;
+    this.#probationEndsAt = this.#tickAt + elections * this.#deps.options.electionMs;
+  }
+
   #forgetReports(): void {
     if (this.#reports.size > 0) this.#reports.clear();
   }
@@ -124,7 +137,8 @@ export class SlowMembers {
     const syncMs = this.#disk.sustainedMs(now);
     const stallMs = this.#eventLoop.sustainedMs(now);
     if (syncMs === 0 && stallMs === 0) return;
-    if (this.#isWithin(PROBATION_ELECTIONS, this.#probationSince)) this.#probationSince = now;
+    if (this.#isWithin(PROBATION_ELECTIONS, this.#probationSince) && now < this.#probationEndsAt)
+      this.#probationSince = now;
     else this.#transfer(syncMs > stallMs ? 'slowDisk' : 'eventLoop', Math.max(syncMs, stallMs));
   }
 

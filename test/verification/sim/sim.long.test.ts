@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment, installNode } from '../../harness/node-release.js';
-import { FAILOVER_SEEDS, FAILURES } from './plan/draw-failover.js';
+import { FAILOVER_SEEDS, FAILURES, TWO_SLOW_LEADERS_SEEDS_FROM } from './plan/draw-failover.js';
 import { LOCK_DRILL_CYCLE, LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
@@ -34,7 +34,7 @@ const BUSY_SEEDS = [
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
-const FAILOVER_RUNS = FAILURES.map((_, offset) => FAILOVER_SEEDS.from + offset);
+const FAILOVER_RUNS = [...FAILURES.map((_, offset) => FAILOVER_SEEDS.from + offset), TWO_SLOW_LEADERS_SEEDS_FROM];
 const LOCK_RUNS = Array.from({ length: LOCK_DRILL_CYCLE }, (_, offset) => LOCK_DRILL_SEEDS.from + offset);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */

@@ -82,11 +82,33 @@ describe('a slow leader', () => {
     expect(elections()).toBe(0);
   });
 
-  it('is replaced only once if the load makes every leader slow', async () => {
+  it('is replaced only every five minutes once the load has slowed down the same leader twice', async () => {
     const { cluster, clock, stall, elections } = await busyCluster();
     stall(() => [cluster.leader()]);
-    await clock.advance(70_000);
+    const counts = [];
+    for (const ms of [15_000, 10_000, 280_000, 30_000]) {
+      await clock.advance(ms);
+      counts.push(elections());
+    }
+    expect(counts).toEqual([1, 2, 2, 3]);
+  });
+
+  it.each([
+    ['stays slow', 600],
+    ['has recovered', 0],
+  ])('is replaced 15 s after it took over from a slow leader that %s', async (_, firstSyncMs) => {
+    const { cluster, clock, leader, setSyncMs, elections } = await busyCluster(5);
+    setSyncMs(leader, 600);
+    await clock.advance(5000);
+    const second = await cluster.untilLeader();
+    setSyncMs(leader, firstSyncMs);
+    setSyncMs(second, 600);
+    await clock.advance(10_000);
     expect(elections()).toBe(1);
+    await clock.advance(3000);
+    expect([elections(), cluster.leader() === second]).toEqual([2, false]);
+    await clock.advance(20_000);
+    expect(elections()).toBe(2);
   });
 
   it('is replaced again after its successor was healthy for a while, but not by the first slow member', async () => {

@@ -20,7 +20,7 @@ const ELECTION_AFTER_MS = 2_000;
 /** How long a stalling process runs between two stalls. */
 const RUN_MS = { member: 2, client: 300 } as const;
 
-/** Resolves when the failure has been repaired, after FAILURE_MS. A failure without a role ignores `bad`. */
+/** Resolves when the failure has been repaired. A failure without a role ignores `bad`. */
 export async function injectFailure(world: World, { kind }: Failure, bad: Incarnation, random: Random): Promise<void> {
   const { id } = bad.host;
   const ids = [...world.hosts.keys()];
@@ -58,6 +58,14 @@ export async function injectFailure(world: World, { kind }: Failure, bad: Incarn
     case 'overload':
       // The load slows down whichever member leads.
       return delaySyncs(world, ids, (one) => (one === world.leader?.host.id ? slowMs : 0));
+    case 'two slow leaders': {
+      const slow = new Set<NodeId>();
+      const msOf = (one: NodeId): number => {
+        if (slow.size < 2 && one === world.leader?.host.id) slow.add(one);
+        return slow.has(one) ? slowMs : 0;
+      };
+      return delaySyncs(world, ids, msOf, 2 * FAILURE_MS);
+    }
     case 'lost renewals':
       world.network.losesRenewalsOf = id;
       await world.sleep(FAILURE_MS);
@@ -96,9 +104,14 @@ export async function cut(world: World, isCut: (from: NodeId, to: NodeId) => boo
   for (const link of links) world.network.reconnect(...link);
 }
 
-function delaySyncs(world: World, ids: readonly NodeId[], msOf: (id: NodeId) => number): Promise<void> {
-  const endMs = world.time.nowMs + FAILURE_MS;
+function delaySyncs(
+  world: World,
+  ids: readonly NodeId[],
+  msOf: (id: NodeId) => number,
+  ms = FAILURE_MS,
+): Promise<void> {
+  const endMs = world.time.nowMs + ms;
   for (const id of ids)
     world.conditions.delaySyncs(id, () => Math.max(0, Math.min(msOf(id), endMs - world.time.nowMs)));
-  return world.sleep(FAILURE_MS);
+  return world.sleep(ms);
 }

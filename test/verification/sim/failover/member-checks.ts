@@ -6,6 +6,8 @@ import type { World } from '../world/world.js';
 
 /** How long a bad member may lead, report that it is ready, or keep the watch of an etcd client. */
 const STEP_ASIDE_MS_MAX = 10_000;
+/** How long two slow members in a row may lead. The second one waits for the end of its probation. */
+const TWO_HANDOVERS_MS_MAX = 25_000;
 /** A healthy member stays ready for at least this long after its leader fails. */
 const READY_MS_MIN = 3_000;
 const nothing = (): void => undefined;
@@ -31,8 +33,10 @@ export class MemberChecks {
 
   /** Checks the members when the failure has lasted for `elapsedMs`. */
   sample(elapsedMs: number): void {
-    if (this.#bad === undefined) return;
     const { kind } = this.#failure;
+    if (kind === 'two slow leaders' && elapsedMs > TWO_HANDOVERS_MS_MAX && this.#elections < 2)
+      this.#report('handover', 'a slow member still leads');
+    if (this.#bad === undefined) return;
     const unready = this.#world.running.find((one) => one !== this.#bad && !one.running.kv.isReady);
     if (unready !== undefined && (!this.#needsElection || elapsedMs < READY_MS_MIN))
       this.#report('ready', `the healthy member m${unready.host.id} is not ready`);
@@ -53,11 +57,15 @@ export class MemberChecks {
     return this.#failure.role === 'leader' || this.#failure.kind === 'election beside a hung disk';
   }
 
+  get #elections(): number {
+    return this.#world.checks.elections - this.#electionsBefore;
+  }
+
   finish(): void {
     const { kind } = this.#failure;
-    const elections = this.#world.checks.elections - this.#electionsBefore;
+    const elections = this.#elections;
     // A late candidate can depose the first successor of a bad leader.
-    const electionsMax = this.#needsElection ? 2 : Number(kind === 'overload');
+    const electionsMax = this.#needsElection || kind === 'two slow leaders' ? 2 : Number(kind === 'overload');
     if (!isOutage(this.#failure) && elections > electionsMax)
       this.#report('leader-circles', `the leader has changed ${elections} times`);
   }

@@ -1,4 +1,5 @@
 /** Mutants of the rules by which a member reports its health and steps aside. */
+import { TWO_SLOW_LEADERS_SEEDS_FROM } from '../plan/draw-failover.js';
 import { failoverWith } from './focus.js';
 import type { FocusedMutant } from './mutant.js';
 
@@ -91,6 +92,12 @@ export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
     focus: failoverWith('overload'),
     hazard: 'Leadership circles under a load that slows down any leader.',
     replacements: [{ file: SLOW, find: 'PROBATION_ELECTIONS = 15', replace: 'PROBATION_ELECTIONS = 0' }],
+  },
+  {
+    name: 'health: probation of a slow successor never ends',
+    focus: { from: TWO_SLOW_LEADERS_SEEDS_FROM, isNarrow: true },
+    hazard: 'A second slow disk delays all writes, although a majority is fast.',
+    replacements: [{ file: SLOW, find: ' && now < this.#probationEndsAt', replace: '' }],
   },
   {
     name: 'health: member with a hung disk campaigns',

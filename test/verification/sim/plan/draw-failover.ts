@@ -4,6 +4,8 @@ import { isLockDrillSeed } from './draw-lock-drill.js';
 import type { Plan } from './plan-types.js';
 
 export const FAILOVER_SEEDS = { from: 4_290_000_000, to: 4_291_000_000 } as const;
+/** The drills from this seed on have one failure, `two slow leaders`. It needs five members. */
+export const TWO_SLOW_LEADERS_SEEDS_FROM = 4_290_900_000;
 
 const MEMBER_FAILURES = [
   'crash',
@@ -26,7 +28,9 @@ const GENERAL_FAILURES = [
 ] as const;
 
 export interface Failure {
-  readonly kind: (typeof MEMBER_FAILURES | typeof GENERAL_FAILURES | typeof FOLLOWER_FAILURES)[number];
+  readonly kind:
+    | (typeof MEMBER_FAILURES | typeof GENERAL_FAILURES | typeof FOLLOWER_FAILURES)[number]
+    | 'two slow leaders';
   /** The role of the bad member. Undefined if the failure affects all members or all clients alike. */
   readonly role?: 'leader' | 'follower';
 }
@@ -48,9 +52,13 @@ export function isDrillSeed(seed: number): boolean {
 
 /** Returns the failures of a run, in order. Consecutive seeds begin with each failure in turn. */
 export function drawFailures(seed: number): readonly [Failure, ...Failure[]] {
+  if (hasTwoSlowLeaders(seed)) return [{ kind: 'two slow leaders' }];
   const first = FAILURES[(seed - FAILOVER_SEEDS.from) % FAILURES.length] as Failure;
-  // After an overload, the leader is on probation and would rightly not hand over.
-  return first.kind === 'overload' ? [first] : [first, pick(streamOf(seed, 'failures'), FAILURES)];
+  return [first, pick(streamOf(seed, 'failures'), FAILURES)];
+}
+
+function hasTwoSlowLeaders(seed: number): boolean {
+  return isFailoverSeed(seed) && seed >= TWO_SLOW_LEADERS_SEEDS_FROM;
 }
 
 export function isOutage({ kind }: Failure): boolean {
@@ -65,7 +73,7 @@ export function withDrill(plan: Plan): Plan {
   if (!isDrillSeed(plan.seed)) return plan;
   return {
     ...plan,
-    voters: plan.voters === 5 && isFailoverSeed(plan.seed) ? 5 : 3,
+    voters: (plan.voters === 5 && isFailoverSeed(plan.seed)) || hasTwoSlowLeaders(plan.seed) ? 5 : 3,
     spares: 0,
     recipeClients: 3,
     faultyMs: 0,
