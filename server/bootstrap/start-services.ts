@@ -2,9 +2,11 @@
 import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import type { RunningServer } from '../host/running-server.js';
+import { systemClock } from '../lib/clock.js';
 import { systemRandom } from '../lib/system-random.js';
 import { TransportTap } from '../member/diagnosis/transport-tap.js';
 import type { InitialRoot } from '../member/auth/initial-root.js';
+import { MemberHealth } from '../member/health.js';
 import { KvMember } from '../member/kv-member.js';
 import { WorkMonitor } from '../member/work/work-monitor.js';
 import { FirstElection } from '../membership/first-election.js';
@@ -38,6 +40,7 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   readonly scaleDown: ScaleDown;
   readonly missing: MissingMembers;
   readonly guard: SplitGuard;
+  readonly health: MemberHealth;
   /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
   readonly gate: InitialRoot | undefined;
 }
@@ -49,7 +52,7 @@ export async function buildServices(
   config: ServerConfig,
   context: StartContext,
 ): Promise<Services> {
-  const { certificates, peerPort, readScale, stats, page, heap, clock, logger } = context;
+  const { certificates, peerPort, readScale, stats, page, heap, diskCalls, clock, logger } = context;
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
   const { clusterId } = loaded;
   const random = systemRandom();
@@ -106,13 +109,17 @@ export async function buildServices(
   const maintenance = await maintenanceOf(context, parts, spaceAt);
   const { space, times, tasksEnded } = maintenance;
   let gate: InitialRoot | undefined;
-  const diagnosis = createDiagnosis(context, parts, maintenance, () => gate?.isOpen === false);
+  let health: MemberHealth | undefined;
+  const failedChecks = async () => health?.failedChecks() ?? [];
+  const diagnosis = createDiagnosis(context, parts, maintenance, () => gate?.isOpen === false, failedChecks);
   const build = { version: ownVersion(), node: process.versions.node, store: engine };
   const work = new WorkMonitor({ node, recipes: member.recipes, times, clock });
   page.attach({ guard, node, member, space, times, work, store, transport, heartbeatMs, quotaBytes, build });
+  const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
   let clients: ClientServer;
   try {
     gate = createInitialRoot(context, parts);
+    health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate, missing);
     clients = await openClientPort(context, parts, diagnosis, work, gate);
   } catch (error) {
     await transport.stop();
@@ -123,10 +130,10 @@ export async function buildServices(
   const promotions = new LearnerPromotion(node, member.admin, clock);
   const tasks = [stats.loopDelays, firstElection, promotions, ...maintenance.tasks, diagnosis];
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
-  const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
   const clientUrls = clients.addresses.map(({ url }) => url);
   const peerUrls = transport.listening.map(({ url }) => url);
-  return { node, member, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing, guard };
+  const urls = { clientUrls, peerUrls };
+  return { node, member, clients, ...urls, removed, tasks, tasksEnded, scaleDown, gate, missing, guard, health };
 }
 
 export async function startServices(services: Services, config: ServerConfig, context: StartContext): Promise<void> {

@@ -2,9 +2,7 @@
 import { createDeferred } from '#common/deferred.js';
 import type { ExitReason } from '../host/exit-codes.js';
 import type { RunningServer } from '../host/running-server.js';
-import { systemClock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
-import { MemberHealth } from '../member/health.js';
 import type { Fatal } from '../node/fatal.js';
 import type { IdentityFile } from '../storage/data-dir/identity.js';
 import { Scrubber } from '../storage/scrubber.js';
@@ -18,13 +16,25 @@ import type { Services } from './start-services.js';
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
-  { node, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing, guard }: Services,
+  {
+    node,
+    clients,
+    clientUrls,
+    peerUrls,
+    removed,
+    tasks,
+    tasksEnded,
+    scaleDown,
+    gate,
+    missing,
+    guard,
+    health,
+  }: Services,
   { store, corruption, identityFile }: OpenedStore,
-  { certificates, probes, page, diskCalls, clock, logger }: StartContext,
+  { certificates, probes, page, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
   const done = createDeferred<ExitReason>();
-  const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate, missing);
   probes.serve(page.measured(health));
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   let stopping: Promise<void> | undefined;

@@ -1,5 +1,5 @@
 /** A member's health checks. It probes the quorum in the background, so frequent polling adds no cluster load. */
-import type { Clock, Timer } from '../lib/clock.js';
+import { type Clock, type Timer, waitAtMost } from '../lib/clock.js';
 import { memberName } from '../lib/member-name.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -13,6 +13,8 @@ export interface Check {
   /** Information that is shown if the check passes. */
   readonly note?: string;
 }
+
+export type FailedCheck = Check & { readonly problem: string };
 
 export interface Health {
   /** Returns the readiness checks, from local data only. The member is ready for clients if all of them pass. */
@@ -32,6 +34,8 @@ const FRESH_MS = 5_000;
 /** If no client read has confirmed the quorum for this long, the member issues a read itself. */
 const PROBE_AFTER_MS = 2_000;
 const CHECK_INTERVAL_MS = 500;
+/** How long a diagnosis waits for a read that may show that the member is ready after all. */
+const RECHECK_MS = 300;
 /** A disk operation pending for this long is reported as the reason why the member lags. */
 const DISK_SLOW_MS = 1_000;
 
@@ -93,6 +97,13 @@ export class MemberHealth implements Health {
     const members = this.#members?.readiness(own.every(({ problem }) => problem === undefined));
     const corruption = { name: 'data_corruption', problem: this.#corruptionProblem() };
     return members === undefined ? [...own, corruption] : [...own, corruption, members];
+  }
+
+  /** Returns the checks that fail even after a read. The periodic probe can lag behind a start or a recovery. */
+  async failedChecks(): Promise<readonly FailedCheck[]> {
+    const failed = () => this.checks().filter((check): check is FailedCheck => check.problem !== undefined);
+    if (failed().length > 0) await waitAtMost(this.#clock, RECHECK_MS, this.readProblem(false, [alarmNames.noSpace]));
+    return failed();
   }
 
   readProblem(isSerializable: boolean, excluded: readonly string[] = []): Promise<string | undefined> {

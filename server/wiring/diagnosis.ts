@@ -3,7 +3,7 @@ import { ownVersion } from '#common/platform/package-root.js';
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
-import { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
+import { NodeDiagnosis, type NodeDiagnosisDeps } from '../member/diagnosis/node-diagnosis.js';
 import type { PortCertificates } from './certificates.js';
 import type { NodeParts, ProcessParts } from './parts.js';
 import type { Maintenance } from './maintenance.js';
@@ -15,6 +15,7 @@ export function createDiagnosis(
   { config, clusterId, store, engine, guard, transport, transportTap, node, member }: NodeParts,
   { space, times }: Maintenance,
   isEnablingAuth: () => boolean,
+  failedChecks: NodeDiagnosisDeps['failedChecks'],
 ): NodeDiagnosis {
   const diagnosis = new NodeDiagnosis({
     node,
@@ -41,6 +42,7 @@ export function createDiagnosis(
     lockWaiters: () => page.grants.lockWaiters,
     hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => transport.problemOf(peer),
+    failedChecks,
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || isEnablingAuth();
       const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;

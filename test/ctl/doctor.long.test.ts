@@ -114,6 +114,7 @@ describe.skipIf(!requirePeer('quorate')).concurrent('quoratectl doctor (cluster 
     at(2).process.signal('SIGKILL');
     await at(2).process.exited;
     await expect.poll(() => findings()).toContain('critical no-leader');
+    await expect.poll(() => doctorOutput()).toMatch(/m1 is not ready: no majority for \d+ s/);
     const { output, code } = await runCtl(['status'], optionsFor(0));
     expect(output).toMatch(/1 of 3 voters reachable, and an election needs 2\. Missing: m2 \(.*\); m3 \(/);
     expect(code).toBe(1);

@@ -24,6 +24,11 @@ const noLeader = {
   warnings: ['there has been no leader for 40 s: b is silent'],
 };
 
+const behind = (time: string) => ({
+  name: 'state',
+  problem: `this member has not applied what was committed in the last ${time}`,
+});
+
 export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
   'one member is down': three({ b: { isDown: true } }),
   'a new member has not started yet': [
@@ -96,6 +101,18 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
       },
     },
   }),
+  'members are not ready': [
+    ...three({
+      b: { look: { failedChecks: [behind('9 s: its disk has not responded for 9 s')], diskWaitMs: 9_000n } },
+      c: { look: { failedChecks: [behind('6 s'), { name: 'shutdown', problem: 'this member is stopping' }] } },
+    }),
+    {
+      id: 0xdn,
+      name: 'd',
+      isLearner: true,
+      look: { role: MemberRole.LEARNER, failedChecks: [{ name: 'voter', problem: 'this member does not vote' }] },
+    },
+  ],
   'a slow disk': three({ a: { look: { syncs: slow } } }),
   'a disk that stands still': three({ a: { look: { syncs: { count: 60n, p50Ms: 900, p99Ms: 3_000, maxMs: 9_000 } } } }),
   'a process with too little CPU, which makes its disk look slow': three({

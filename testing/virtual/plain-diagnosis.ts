@@ -25,6 +25,7 @@ export function plainDiagnosis({ kv, ...deps }: PlainDiagnosisDeps): NodeDiagnos
     hotPrefixes: () => kv.hotPrefixes,
     problemOf: () => undefined,
     warnings: () => [],
+    failedChecks: () => Promise.resolve([]),
     ...deps,
   });
 }

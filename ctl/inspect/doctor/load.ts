@@ -10,7 +10,7 @@ export const SYNC_MS = 10;
 /** The highest acceptable event loop delay or peer round trip: half of the default heartbeat interval. */
 const DELAY_MS = 50;
 /** The default election timeout. */
-const ELECTION_MS = 1_000;
+export const ELECTION_MS = 1_000;
 const ELECTIONS_MAX = 3;
 const HOUR_MS = 3_600_000;
 /** How many log entries a follower may lag. A busy cluster writes a few thousand per second. */

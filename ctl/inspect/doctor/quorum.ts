@@ -1,10 +1,11 @@
-/** Availability checks: a missing leader, unreachable members and broken peer links. */
+/** Availability checks: a missing leader, unreachable or unready members, and broken peer links. */
 import type { PeerReport } from '@quorate/client';
 import { parseFinding } from '#common/member-findings.js';
 import { formatDuration } from '../../core/duration.js';
 import { pluralize } from '../../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE, memberSubjects, shortName } from './finding.js';
 import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { ELECTION_MS } from './load.js';
 import { SILENCE_MS } from './relay.js';
 
 /** The code of the finding that lists the running members whose client URLs cannot be dialed. */
@@ -17,6 +18,7 @@ export function quorumFindings({ members }: ClusterView): readonly Finding[] {
     ...(leader === undefined ? [leaderless(members)] : silent.map((member) => missing(member, members))),
     ...members.flatMap((member) => (member.report?.peers ?? []).map((peer) => brokenLink(member, peer, members))),
     ...(leader === undefined ? [] : members.map(cutOff)),
+    ...members.map(notReady),
     undialable(members),
   ].filter((finding) => finding !== undefined);
 }
@@ -139,6 +141,23 @@ function cutOff({ name, report }: MemberView): Finding | undefined {
     what: `${name} has no leader, although the other members have one${words === undefined ? '' : `. It reports: ${words}`}`,
     effect: 'clients of this member wait, or fail over to another member',
     advice: 'check the network between this member and its peers',
+  };
+}
+
+/** Reports a member that fails `/readyz`. A hung disk is critical, as is one whose syncs complete that slowly. */
+function notReady({ name, report }: MemberView): Finding | undefined {
+  const { failedChecks = [], diskWaitMs = 0 } = report ?? {};
+  if (failedChecks.length === 0) return undefined;
+  const isOnlyLearner = failedChecks.every((check) => check.name === 'voter');
+  const isHung = !isOnlyLearner && diskWaitMs > ELECTION_MS;
+  return {
+    level: isOnlyLearner ? 'hint' : isHung ? 'critical' : 'warning',
+    code: 'member-not-ready',
+    headline: `${shortName(name)} is not ready`,
+    subjects: memberSubjects(name),
+    what: `${name} is not ready: ${[...new Set(failedChecks.map(({ problem }) => problem))].join('; ')}`,
+    effect: 'load balancers avoid this member, and the cluster may tolerate fewer failures',
+    advice: isHung ? 'check the disk of this member' : 'if this persists, check the log of this member',
   };
 }
 

@@ -11,6 +11,7 @@ import type { LoadPeriod } from './load-history.js';
 import type { SlowRequest } from './slow-requests.js';
 import type { ClientLoad } from './client-activity.js';
 import type { OwnedLeases, ResourceUse } from './resource-owners.js';
+import type { FailedCheck } from '../health.js';
 
 export type { ClusterEvent } from './cluster-events.js';
 export type { SlowRequest } from './slow-requests.js';
@@ -91,6 +92,9 @@ export interface MemberReport extends MemberIdentity, SpaceReport {
   readonly clients: readonly ClientLoad[];
   /** The limited resources that are in use. Their `owner` is empty unless the requester is an administrator. */
   readonly resources: readonly ResourceUse[];
+  readonly failedChecks: readonly FailedCheck[];
+  /** How long the current disk operation has been pending, or 0 if the disk is idle. */
+  readonly diskWaitMs: number;
 }
 
 export interface Renewal {

@@ -61,6 +61,7 @@ export interface NodeDiagnosisDeps extends MemberDeps {
   readonly problemOf: (peer: NodeId) => string | undefined;
   /** Returns the warnings of the member's other components. */
   readonly warnings: () => readonly string[];
+  readonly failedChecks: () => Promise<MemberReport['failedChecks']>;
 }
 
 /** Disk syncs and event loop delays shorter than this are not considered as causes of slow requests. */
@@ -154,7 +155,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   async report(caller: Caller): Promise<MemberReport> {
     const { node, clock, stats, facts, quotaBytes } = this.#deps;
-    const dataBytes = await this.#stored();
+    const [dataBytes, failedChecks] = await Promise.all([this.#stored(), this.#deps.failedChecks()]);
     const { machine } = node;
     const { role, vote, leader, lastIndex, lastTerm, commitIndex, appliedIndex, conf } = node.status();
     const isRoot = this.isRoot(caller);
@@ -185,6 +186,8 @@ export class NodeDiagnosis implements Diagnosis {
       sessionsUsedRatio: machine.sessions.size / SESSIONS_MAX,
       watchersBehind: this.#deps.watchersBehind(),
       warnings: this.warnings(),
+      failedChecks,
+      diskWaitMs: this.#deps.diskCallMs(),
       compactRevision: machine.compactedRevision,
       requests: stats.calls.totals(),
       folders: isRoot ? this.#deps.hotPrefixes() : [],

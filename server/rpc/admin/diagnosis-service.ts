@@ -162,6 +162,8 @@ function reportToWire({ disk, header, usedBytes, warnings, ...report }: MemberRe
     retentionMs: wholeMs(report.retentionMs),
     pressureCompactions: BigInt(report.pressureCompactions),
     warnings: [...warnings],
+    failedChecks: [...report.failedChecks],
+    diskWaitMs: wholeMs(report.diskWaitMs),
     compactRevision: BigInt(Math.max(0, report.compactRevision)),
     requests: report.requests.map(totalsToWire),
     folders: report.folders.map(folderToWire),

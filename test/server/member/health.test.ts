@@ -33,6 +33,15 @@ describe('readiness in an idle three-member cluster', () => {
     expect(healths.map(failing)).toEqual(Array(3).fill(['shutdown']));
   });
 
+  it('is confirmed for a diagnosis without waiting for the periodic probe', async () => {
+    const { node, process } = await cluster.untilLeader();
+    const health = new MemberHealth(node, process);
+    expect(await cluster.run(health.failedChecks())).toEqual([]);
+    cluster.isolate(node.id);
+    await cluster.clock.advance(6_000);
+    expect(await cluster.run(health.failedChecks())).toEqual([{ name: 'quorum', problem: expect.any(String) }]);
+  });
+
   it('is lost 5 s after a member loses the quorum, and returns when the partition heals', async () => {
     const { node, process } = await cluster.untilLeader();
     const health = new MemberHealth(node, process);

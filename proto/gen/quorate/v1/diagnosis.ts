@@ -145,6 +145,18 @@ export interface LookResponse {
   resources: ResourceUse[];
   /** Up to 20 of the busiest clients of the last minute, busiest first. With authentication, only root sees them. */
   clients: ClientLoad[];
+  /** The checks of `/readyz` that fail. Empty if the member is ready, and from releases up to 0.4.0. */
+  failedChecks: FailedCheck[];
+  /** How long the oldest disk operation in progress has been pending. 0 if there is none, and from releases up to 0.4.0. */
+  diskWaitMs: bigint;
+}
+
+/** A readiness check that fails. */
+export interface FailedCheck {
+  /** The name of the check, such as `state` or `voter`. */
+  name: string;
+  /** A human-readable reason. */
+  problem: string;
 }
 
 /** The use of one limited resource, and its largest owner. */
@@ -559,6 +571,8 @@ function createBaseLookResponse(): LookResponse {
     sessionsUsedRatio: 0,
     resources: [],
     clients: [],
+    failedChecks: [],
+    diskWaitMs: 0n,
   };
 }
 
@@ -734,6 +748,15 @@ export const LookResponse: MessageFns<LookResponse> = {
     }
     for (const v of message.clients) {
       ClientLoad.encode(v!, writer.uint32(330).fork()).join();
+    }
+    for (const v of message.failedChecks) {
+      FailedCheck.encode(v!, writer.uint32(338).fork()).join();
+    }
+    if (message.diskWaitMs !== 0n) {
+      if (BigInt.asUintN(64, message.diskWaitMs) !== message.diskWaitMs) {
+        throw new globalThis.Error("value provided for field message.diskWaitMs of type uint64 too large");
+      }
+      writer.uint32(344).uint64(message.diskWaitMs);
     }
     return writer;
   },
@@ -1055,6 +1078,22 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.clients.push(ClientLoad.decode(reader, reader.uint32()));
             continue;
           }
+          case 42: {
+            if (tag !== 338) {
+              break;
+            }
+
+            message.failedChecks.push(FailedCheck.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 43: {
+            if (tag !== 344) {
+              break;
+            }
+
+            message.diskWaitMs = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1138,6 +1177,77 @@ export const LookResponse: MessageFns<LookResponse> = {
     message.sessionsUsedRatio = object.sessionsUsedRatio ?? 0;
     message.resources = object.resources?.map((e) => ResourceUse.fromPartial(e)) || [];
     message.clients = object.clients?.map((e) => ClientLoad.fromPartial(e)) || [];
+    message.failedChecks = object.failedChecks?.map((e) => FailedCheck.fromPartial(e)) || [];
+    message.diskWaitMs = (object.diskWaitMs !== undefined && object.diskWaitMs !== null)
+      ? BigInt(object.diskWaitMs)
+      : 0n;
+    return message;
+  },
+};
+
+function createBaseFailedCheck(): FailedCheck {
+  return { name: "", problem: "" };
+}
+
+export const FailedCheck: MessageFns<FailedCheck> = {
+  encode(message: FailedCheck, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.problem !== "") {
+      writer.uint32(18).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FailedCheck {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFailedCheck();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FailedCheck>): FailedCheck {
+    return FailedCheck.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FailedCheck>): FailedCheck {
+    const message = createBaseFailedCheck();
+    message.name = object.name ?? "";
+    message.problem = object.problem ?? "";
     return message;
   },
 };
