@@ -17,6 +17,7 @@ import { ScaleDown } from '../membership/scale-down.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
+import { openPeerLevels } from '../storage/data-dir/peer-levels-file.js';
 import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
 import { createDiagnosis } from '../wiring/diagnosis.js';
@@ -70,6 +71,7 @@ export async function buildServices(
     clock,
     logger,
   });
+  const peerLevels = config.dataDir === ':memory:' ? undefined : await openPeerLevels(config.dataDir, loaded, logger);
   const { transport, removed } = peers;
   peerPort.close();
   await transport.listen();
@@ -81,6 +83,7 @@ export async function buildServices(
     machine,
     rebuild: () => loadState(store, heap),
     transport: transportTap,
+    peerLevels,
     observer: page.observer,
     heap,
     clock,

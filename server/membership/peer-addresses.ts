@@ -7,12 +7,12 @@
  * peer. A member therefore uses a stored address only if its own DNS assigns that address to a pod of its Service.
  */
 import { randomBytes } from 'node:crypto';
-import { readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { ServerConfig } from '../config/config.js';
 import type { Logger } from '../lib/logger.js';
 import type { AddressHint } from '../rpc/peer/address-hints.js';
+import { CacheFile } from '../storage/data-dir/cache-file.js';
 import { isServicePod } from './service-pods.js';
 
 const FILE_NAME = 'peer-addresses';
@@ -22,15 +22,11 @@ const LINE = /^([0-9a-f]{1,16}) ([0-9a-f.:]+) ([1-9a-f][0-9a-f]{0,15})\n/gim;
 export class PeerAddresses {
   /** This member's directory ID is not stored, so that a copy of the data directory never has the same one. */
   readonly directoryId: bigint = randomBytes(8).readBigUInt64BE();
-  readonly #path: string;
-  readonly #logger: Logger;
+  readonly #file: CacheFile;
   readonly #addresses = new Map<bigint, AddressHint>();
-  #isSaveQueued = false;
-  #saving = Promise.resolve();
 
   private constructor(path: string, logger: Logger) {
-    this.#path = path;
-    this.#logger = logger;
+    this.#file = new CacheFile(path, 'the addresses of the peers', logger);
   }
 
   /** Returns undefined for a member that stores no addresses: one without `--peer-service` or without a disk. */
@@ -38,7 +34,7 @@ export class PeerAddresses {
     const [own] = config.initialAdvertisePeerUrls;
     if (!config.joinsByItself || config.dataDir === ':memory:' || own === undefined) return undefined;
     const loaded = new PeerAddresses(join(config.dataDir, FILE_NAME), logger);
-    const text = await readFile(loaded.#path, 'utf8').catch(() => '');
+    const text = await loaded.#file.read();
     const checks = [...text.matchAll(LINE)].map(async ([, id = '', ip = '', directory = '']) => {
       if (isIP(ip) === 0) return;
       const peer = BigInt(`0x${id}`);
@@ -58,28 +54,17 @@ export class PeerAddresses {
     const known = this.#addresses.get(peer);
     if (known?.ip === address.ip && known.directoryId === address.directoryId) return;
     this.#addresses.set(peer, address);
-    this.#queueSave();
+    this.#save();
   }
 
   delete(peer: bigint): void {
-    if (this.#addresses.delete(peer)) this.#queueSave();
+    if (this.#addresses.delete(peer)) this.#save();
   }
 
-  /** At most one write runs and one waits, however often the addresses change. */
-  #queueSave(): void {
-    if (this.#isSaveQueued) return;
-    this.#isSaveQueued = true;
-    this.#saving = this.#saving
-      .then(() => this.#save())
-      .catch((error: unknown) => this.#logger.warn('cannot save the addresses of the peers', { error }));
-  }
-
-  async #save(): Promise<void> {
-    this.#isSaveQueued = false;
+  #save(): void {
     const lines = [...this.#addresses].map(
       ([id, { ip, directoryId }]) => `${id.toString(16)} ${ip} ${directoryId.toString(16)}\n`,
     );
-    await writeFile(`${this.#path}.tmp`, lines.join(''), { mode: 0o600 });
-    await rename(`${this.#path}.tmp`, this.#path);
+    void this.#file.save(lines.join(''));
   }
 }

@@ -102,8 +102,8 @@ export interface ForwardResult {
 }
 
 /**
- * Why a forwarded proposal was rejected. `oldMembers`: some member is disconnected or does not support the command.
- * `refused`: the error is in the `refusal` field.
+ * Why a forwarded proposal was rejected. `refused`: the error is in the `refusal` field. `oldMembers`, from leaders up
+ * to 0.4.0: some member is disconnected or does not support the command.
  */
 export type ForwardRefusal = 'retry' | 'tooManyRequests' | 'oldMembers' | 'refused';
 

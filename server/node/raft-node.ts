@@ -123,7 +123,8 @@ export class RaftNode implements PeerReceiver {
     // Retry reads only after a full election timeout. A follower's read takes two round trips, so with a shorter
     // timeout, a distant leader's response would always arrive too late.
     this.#reads = new Reads(raft, options.electionMs);
-    this.#level = new ClusterLevel({ raft, transport, features: this.#features, state, encode, logger });
+    const { peerLevels = new Map<NodeId, number>() } = deps;
+    this.#level = new ClusterLevel({ raft, transport, peerLevels, features: this.#features, state, encode, logger });
     this.admission = heap && new WriteAdmission({ raft, transport, heap, state });
     this.#router = new ProposalRouter({
       admission: this.admission,
@@ -486,6 +487,7 @@ export class RaftNode implements PeerReceiver {
     for (let tick = ticks; tick > 0; tick -= 1) this.#raft.tick();
     this.health.tick(ticks, now, lateMs);
     this.#proposals.expire(now);
+    this.#level.recordPeers();
     this.#router.tick(now);
     this.admission?.tick(now);
     this.#reads.tick(now);

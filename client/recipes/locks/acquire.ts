@@ -321,7 +321,9 @@ async function queued(
 function throwAsUnsupportedSteal(cause: unknown): never {
   const isUnknownMode = isQuorateError(cause, 'INVALID_GRANT') && cause.detail.includes('mode 2');
   if (!isUnknownMode && !isQuorateError(cause, 'UNIMPLEMENTED')) throw cause;
-  const detail = `steal needs release 0.4.0 on every member${isUnknownMode ? '' : `: ${messageOf(cause)}`}`;
+  const detail = isUnknownMode
+    ? 'steal needs release 0.4.0 on every member'
+    : `the cluster cannot use steal yet: ${messageOf(cause)}`;
   throw new QuorateError('UNSUPPORTED', { detail, cause });
 }
 

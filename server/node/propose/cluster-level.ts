@@ -5,16 +5,24 @@
  */
 import type { Logger } from '../../lib/logger.js';
 import { memberName } from '../../lib/member-name.js';
+import { isQuorum } from '../../raft/quorum.js';
 import type { Raft } from '../../raft/raft.js';
-import type { EntryId, Term } from '../../raft/types.js';
+import type { EntryId, NodeId, Term } from '../../raft/types.js';
 import type { Command } from '../../state/model/command.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { Features } from '../options.js';
 import type { PeerTransport } from '../ports.js';
 
+/** The feature level that each peer supported when it was last connected to this member. */
+export interface PeerLevels {
+  get(peer: NodeId): number | undefined;
+  set(peer: NodeId, level: number): unknown;
+}
+
 export interface ClusterLevelDeps {
   readonly raft: Pick<Raft, 'id' | 'term' | 'conf' | 'proposeOwn'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
+  readonly peerLevels: PeerLevels;
   readonly features: Pick<Features, 'known'>;
   readonly state: () => { readonly machine: Pick<StateMachine, 'level'>; readonly applied: EntryId };
   readonly encode: (command: Command) => Uint8Array;
@@ -39,13 +47,22 @@ export class ClusterLevel {
     this.#deps = deps;
   }
 
+  /** Records the levels of the connected peers. Followers call it too, because they may lead when a peer is down. */
+  recordPeers(): void {
+    const { raft, transport, peerLevels } = this.#deps;
+    for (const id of raft.conf.voters.concat(raft.conf.learners)) {
+      const level = id === raft.id ? undefined : transport.levelOf(id);
+      if (level !== undefined && level !== peerLevels.get(id)) peerLevels.set(id, level);
+    }
+  }
+
   /**
    * On the leader, raises the cluster's feature level (the version of the command set) to `level` if needed, and
-   * returns whether a command that needs it may be appended next. All members must be known to support `level`. With
-   * `isRepair`, disconnected members are not checked; if one returns with an older release, it stops with an error.
+   * returns whether a command that needs it may be appended next. All members must support `level`. A disconnected
+   * member is judged by its last release, or with `isRepair` not at all. If it returns with an older one, it stops.
    */
   reach(level: number, isRepair = false): LevelResult {
-    const { raft, state, encode, logger } = this.#deps;
+    const { raft, transport, state, encode, logger } = this.#deps;
     const { machine, applied } = state();
     if (level <= machine.level) return 'reached';
     // An unapplied entry of an earlier leader may raise the feature level, so wait until one of this term is applied.
@@ -53,6 +70,9 @@ export class ClusterLevel {
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
     const refusal = this.#whyNot(level, isRepair);
     if (refusal !== undefined) return { refusal };
+    // Disconnected members may be restarting with an older release, so the others must be able to do without them.
+    const isConnected = (id: NodeId): boolean => id === raft.id || transport.levelOf(id) !== undefined;
+    if (!isRepair && !isQuorum(raft.conf.voters, isConnected)) return 'later';
     if (!raft.proposeOwn(encode({ kind: 'raiseLevel', level })).ok) return 'later';
     this.#raised = { term: raft.term, level };
     logger.info(LEVEL_RAISED, { featureLevel: level });
@@ -61,12 +81,15 @@ export class ClusterLevel {
 
   /** Returns why not all members, learners included, are known to support `level`, or undefined if all do. */
   #whyNot(level: number, isRepair: boolean): string | undefined {
-    const { raft, transport, features } = this.#deps;
+    const { raft, transport, peerLevels, features } = this.#deps;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {
       const knows = id === raft.id ? features.known : transport.levelOf(id);
-      if (knows === undefined && isRepair) continue;
-      if (knows === undefined) return `${memberName(id)} is not connected, and may run an older release`;
-      if (knows < level) return `${memberName(id)} runs an older release`;
+      if (knows !== undefined && knows < level) return `${memberName(id)} runs an older release`;
+      if (knows !== undefined || isRepair) continue;
+      const last = peerLevels.get(id);
+      const absent = `${memberName(id)} is not connected, and`;
+      if (last === undefined) return `${absent} the leader does not know its release: start or remove that member`;
+      if (last < level) return `${absent} last ran an older release`;
     }
     return undefined;
   }

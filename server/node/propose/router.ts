@@ -102,7 +102,8 @@ export class ProposalRouter {
       const levelResult =
         forward.level === 0 ? 'reached' : level.reach(forward.level, this.#changes.isRepair(data, forward.level));
       if (levelResult !== 'reached') {
-        refused.push({ attempt, reason: levelResult === 'later' ? 'retry' : 'oldMembers' });
+        if (levelResult === 'later') refused.push({ attempt, reason: 'retry' });
+        else refused.push({ attempt, reason: 'refused', refusal: unsupported(levelResult.refusal) });
         continue;
       }
       const result = this.#append(data, forward.level);
@@ -194,7 +195,11 @@ function refusalToError({ code, detail }: Refusal): QuorateError {
 }
 
 function oldMembers(why: string): QuorateError {
-  return new QuorateError('UNIMPLEMENTED', `every member must support this request, but ${why}`);
+  return refusalToError(unsupported(why));
+}
+
+function unsupported(why: string): Refusal {
+  return { code: 'UNIMPLEMENTED', detail: `every member must support this request, but ${why}` };
 }
 
 function tooManyUncommitted(): QuorateError {

@@ -75,6 +75,8 @@ describe('the records of closed client sessions', () => {
   it('are deleted even while a member is down, once their number reaches twice the usual limit', async () => {
     const leader = await start(6);
     cluster.crash(3n);
+    // With a known release, the member would not delay the deletion at all.
+    for (const known of cluster.peerLevels.values()) known.delete(3n);
     await connectAndClose(leader, 2 * closedSessionsMax - 1);
     expect(levels()).toEqual([0, 0]);
     await connectAndClose(leader, 1);

@@ -68,14 +68,14 @@ describe('a command that only a newer release supports', () => {
     },
   );
 
-  it('is rejected until every member is upgraded and connected', async () => {
+  it('is rejected until every member has been seen with the newer release', async () => {
     const both = await mixed([3n]);
     const { cluster } = both;
     await lead(cluster, 1n);
     expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
-    expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*older release/);
+    expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*member 3 runs an older release/);
     await cluster.stop(3n);
-    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 is not connected/);
+    expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 3 is not connected, and last ran an older release/);
     expect(levels(cluster)).toEqual([0, 0]);
     both.releases.delete(3n);
     await cluster.start(3n);
@@ -98,6 +98,79 @@ describe('a command that only a newer release supports', () => {
     leader.node.proposeConfChange({ kind: 'addLearner', id: 2n });
     await cluster.until(() => cluster.member(2n).node.status().conf.learners.length === 1);
     expect(await use(cluster, 1n)).toMatch(/UNIMPLEMENTED.*member 2 runs an older release/);
+  });
+});
+
+describe('the first use of a feature while a member is down', () => {
+  async function withoutThird(): Promise<Mixed> {
+    const both = await mixed([]);
+    await lead(both.cluster, 1n);
+    both.cluster.crash(3n);
+    return both;
+  }
+
+  async function restartAll({ cluster }: Mixed): Promise<void> {
+    for (const id of [1n, 2n]) cluster.crash(id);
+    for (const id of [1n, 2n]) await cluster.start(id);
+    await cluster.untilLeader();
+  }
+
+  it.each([
+    ['under the same leader', async () => undefined],
+    ['after a leadership transfer', ({ cluster }: Mixed) => lead(cluster, 2n)],
+    ['after a restart of the other members', restartAll],
+  ])('succeeds %s if that member was last seen with the release', async (_, meanwhile) => {
+    const both = await withoutThird();
+    const { cluster } = both;
+    await meanwhile(both);
+    expect(await use(cluster, 2n)).toBe('done');
+    await cluster.start(3n);
+    await cluster.quiet();
+    expect([levels(cluster), cluster.fatals]).toEqual([[1, 1, 1], []]);
+  });
+
+  it('is rejected without a request to upgrade if the leader has never seen that member', async () => {
+    const both = await withoutThird();
+    both.cluster.peerLevels.clear();
+    await restartAll(both);
+    for (const id of [1n, 2n]) {
+      expect(await use(both.cluster, id)).toMatch(
+        /UNIMPLEMENTED.*member 3 is not connected, and the leader does not know its release: start or remove that member$/,
+      );
+    }
+  });
+
+  it('is rejected if that member was last seen after its downgrade', async () => {
+    const { cluster, releases } = await withoutThird();
+    releases.set(3n, OLD);
+    await cluster.start(3n);
+    await cluster.quiet();
+    cluster.crash(3n);
+    await lead(cluster, 2n);
+    expect(await use(cluster, 2n)).toMatch(/UNIMPLEMENTED.*last ran an older release/);
+  });
+
+  it('stops only that member if it returns with an older release', async () => {
+    const { cluster, releases } = await withoutThird();
+    expect(await use(cluster, 1n)).toBe('done');
+    releases.set(3n, OLD);
+    await cluster.start(3n);
+    await cluster.until(() => cluster.fatals.length > 0);
+    expect(cluster.fatals).toMatchObject([{ id: 3n, cause: 'newerRelease' }]);
+    expect(await use(cluster, 2n)).toBe('done');
+  });
+
+  it('waits while a majority is down, because that majority may return with an older release', async () => {
+    const { cluster, releases } = await withoutThird();
+    const { kv } = cluster.member(1n);
+    const { header } = await cluster.run(kv.put(put('k', 'v')));
+    cluster.crash(2n);
+    const outcome = kv.compact(compact(header.revision), false).catch(String);
+    await cluster.clock.advance(10);
+    releases.set(2n, OLD);
+    await cluster.start(2n);
+    expect(await cluster.run(outcome)).toMatch(/UNIMPLEMENTED.*member 2 runs an older release/);
+    expect([levels(cluster), cluster.fatals]).toEqual([[0, 0], []]);
   });
 });
 

@@ -236,7 +236,8 @@ describe('a command that needs a newer cluster version (feature level)', () => {
     raft.lead(5);
     levels.answer = { refusal: 'a member is old' };
     router.take(9n, forwarded([1], { level: 1 }));
-    expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'oldMembers' }]);
+    const refusal = { code: 'UNIMPLEMENTED', detail: 'every member must support this request, but a member is old' };
+    expect(lastResult()?.refused).toEqual([{ attempt: 1, reason: 'refused', refusal }]);
     levels.answer = 'later';
     router.take(9n, forwarded([2], { level: 1 }));
     expect(lastResult()?.refused).toEqual([{ attempt: 2, reason: 'retry' }]);

@@ -1,5 +1,15 @@
 /** Mutants of the feature level negotiation between members of different releases. */
+import { PEER_LEVEL_SEEDS } from '../world/releases.js';
+import { strong } from './conditions.js';
+import type { Focus } from './focus.js';
 import type { Mutant } from './mutant.js';
+
+const LEVEL = 'node/propose/cluster-level.ts';
+const PEER_LEVELS: Focus = {
+  from: PEER_LEVEL_SEEDS.from,
+  isNarrow: true,
+  needs: (plan) => plan.voters === 3 && strong('releaseChange', 'crash', 'partitionSymmetric')(plan),
+};
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
@@ -13,7 +23,7 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     hazard: 'The feature level rises while a learner, which also applies the log, runs the older release.',
     replacements: [
       {
-        file: 'node/propose/cluster-level.ts',
+        file: LEVEL,
         find: '[...raft.conf.voters, ...raft.conf.learners]',
         replace: 'raft.conf.voters',
       },
@@ -22,13 +32,19 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'feature level ignores disconnected members',
     hazard: 'The feature level rises while a member is down, although it may come back with the older release.',
-    replacements: [
-      {
-        file: 'node/propose/cluster-level.ts',
-        find: 'if (knows === undefined) return `${memberName(id)} is not connected, and may run an older release`;',
-        replace: 'if (knows === undefined) continue;',
-      },
-    ],
+    replacements: [{ file: LEVEL, find: 'peerLevels.get(id);', replace: 'peerLevels.get(id) ?? level;' }],
+  },
+  {
+    name: 'feature level ignores the last release of a member',
+    focus: PEER_LEVELS,
+    hazard: 'The feature level rises while a member is down that was last seen with the older release.',
+    replacements: [{ file: LEVEL, find: 'if (last < level)', replace: 'if (last < 0)' }],
+  },
+  {
+    name: 'feature level rises without a connected majority',
+    focus: PEER_LEVELS,
+    hazard: 'A majority returns with the older release and stops, which stops the cluster.',
+    replacements: [{ file: LEVEL, find: '!isRepair && !isQuorum', replace: 'level < 0 && !isQuorum' }],
   },
   {
     name: 'forwarded command skips the level check',

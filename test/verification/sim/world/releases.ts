@@ -4,8 +4,9 @@
  * the release operation of transactions, for which the SDK has a fallback.
  */
 import type { Random } from '../../../../server/lib/random.js';
-import { LEVEL_RAISED } from '../../../../server/node/propose/cluster-level.js';
+import { LEVEL_RAISED, type PeerLevels } from '../../../../server/node/propose/cluster-level.js';
 import { type Features, FEATURES } from '../../../../server/node/options.js';
+import type { RaftNode } from '../../../../server/node/raft-node.js';
 import type { NodeId } from '../../../../server/raft/types.js';
 import type { Command, TxnOp } from '../../../../server/state/model/command.js';
 import type { Report } from '../checks/check-report.js';
@@ -16,14 +17,19 @@ import type { Plan } from '../plan/plan-types.js';
 import type { ReferenceState } from '../checks/reference-state.js';
 import type { Trace } from './trace.js';
 
+/** In other seeds, members forget the level of a disconnected peer, so that recorded seeds still reproduce. */
+export const PEER_LEVEL_SEEDS = { from: 850_000_000, to: 860_000_000 } as const;
+
 const OLD_LEVEL = 0;
 const NEW_LEVEL = 1;
+const USE_INTERVAL_MS = 100;
 
 /** The parts of `World` that `Releases` uses. */
 export interface ReleasesWorld {
   readonly plan: Plan;
   readonly hosts: ReadonlyMap<NodeId, Host>;
   readonly checks: { readonly reference: ReferenceState };
+  readonly network: { isCut(from: NodeId, to: NodeId): boolean };
   readonly faults: FaultCounts;
   readonly trace: Trace;
   readonly report: Report;
@@ -34,9 +40,13 @@ export interface ReleasesWorld {
 export class Releases {
   readonly #world: ReleasesWorld;
   readonly #strength: number | undefined;
+  readonly #remembers: boolean;
+  /** The level that the transport last reported, by `member peer`. */
+  readonly #announced = new Map<string, number>();
 
   constructor(world: ReleasesWorld) {
     this.#world = world;
+    this.#remembers = world.plan.seed >= PEER_LEVEL_SEEDS.from && world.plan.seed < PEER_LEVEL_SEEDS.to;
     this.#strength = world.plan.faults.releaseChange;
     if (this.#strength === undefined) return;
     const { report } = world;
@@ -64,7 +74,39 @@ export class Releases {
     }
     const { level } = host;
     this.#world.trace.event(() => `m${host.id} has the release of level ${level}`, Number(host.id), 11, level);
-    return { known: level, levelOf };
+    return { known: level, levelOf: (command) => (command.kind === 'raiseLevel' ? command.level : levelOf(command)) };
+  }
+
+  peerLevelsOf({ host }: Incarnation): PeerLevels {
+    return this.#remembers ? host.peerLevels : { get: () => undefined, set: () => undefined };
+  }
+
+  /** Makes a leader request the newer level whenever it misses a voter. Clients compact too rarely for that. */
+  useWhileMissing(incarnation: Incarnation, node: RaftNode): void {
+    const { process, features } = incarnation;
+    if (!this.#remembers || this.#strength === undefined || features.known !== NEW_LEVEL) return;
+    process.setTimer(() => {
+      if (!this.#world.isFaulty || !node.isServing || node.machine.level === NEW_LEVEL) return;
+      this.useWhileMissing(incarnation, node);
+      if (node.core.role !== 'leader' || node.core.conf.voters.every((id) => this.#reachesNewer(node.id, id))) return;
+      const waiter = { applied: () => undefined, failed: () => undefined };
+      try {
+        node.propose({ kind: 'raiseLevel', level: NEW_LEVEL }, process.now() + USE_INTERVAL_MS, waiter);
+      } catch {
+        // The member is stopping or overloaded.
+      }
+    }, USE_INTERVAL_MS);
+  }
+
+  #reachesNewer(from: NodeId, to: NodeId): boolean {
+    const { hosts, network } = this.#world;
+    return hosts.get(to)?.incarnation?.features.known === NEW_LEVEL && (from === to || !network.isCut(from, to));
+  }
+
+  /** Returns the level that `peer` announces to the member `id`. */
+  announced(id: NodeId, peer: Incarnation): number {
+    if (this.#remembers) this.#announced.set(`${id} ${peer.host.id}`, peer.features.known);
+    return peer.features.known;
   }
 
   /**
@@ -77,16 +119,22 @@ export class Releases {
     return true;
   }
 
-  /** Inspects a member's log message. When a leader raises the feature level, checks that every member supports it. */
+  /**
+   * Inspects a member's log message. When a leader raises the feature level, checks that it reaches a majority
+   * with the newer release, and that every other member has last announced that release to the leader.
+   */
   logged(id: NodeId, message: string): void {
     if (this.#strength === undefined || message !== LEVEL_RAISED) return;
     const { hosts, report } = this.#world;
     const conf = hosts.get(id)?.incarnation?.running?.node.core.conf;
+    const runsNewer = (member: NodeId): boolean => this.#reachesNewer(id, member);
     for (const member of [...(conf?.voters ?? []), ...(conf?.learners ?? [])]) {
-      const known = hosts.get(member)?.incarnation?.features.known;
-      if (known !== NEW_LEVEL)
-        report('level-known', `m${id} raises the feature level, but m${member} supports ${known ?? 'nothing'}`);
+      const known = this.#announced.get(`${id} ${member}`);
+      if (!runsNewer(member) && known !== NEW_LEVEL)
+        report('level-known', `m${id} raises the feature level, but m${member} has announced ${known ?? 'none'}`);
     }
+    if (conf !== undefined && 2 * conf.voters.filter(runsNewer).length <= conf.voters.length)
+      report('level-majority', `m${id} raises the feature level, but reaches no majority with the newer release`);
   }
 }
 

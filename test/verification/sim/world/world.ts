@@ -215,6 +215,7 @@ export class World {
       incarnation: undefined,
       crashAt: undefined,
       level: this.releases.firstLevel(id),
+      peerLevels: new Map(),
       isGone: false,
     };
     this.hosts.set(id, host);
@@ -439,12 +440,14 @@ export class World {
       machine: await rebuild(),
       rebuild,
       transport,
+      peerLevels: this.releases.peerLevelsOf(incarnation),
       clock: process,
       random: streamOf(this.plan.seed, `member ${id} ${loaded.boot}`),
       logger: this.#logger(id),
       options: { ...this.nodeOptions(), features: incarnation.features, usesOwnClock: !hasQuorumClock(this.plan.seed) },
     });
     if (process.isEnded) return;
+    this.releases.useWhileMissing(incarnation, node);
     const limits = drawWatchLimits(this.plan.seed);
     const kv = new KvMember(node, store, process, CLUSTER_ID, { watchLimits: limits });
     const deps = {
@@ -606,7 +609,7 @@ export class World {
       levelOf: (to) => {
         const peer = this.hosts.get(to)?.incarnation;
         const isConnected = peer?.receiver !== undefined && !this.network.isCut(host.id, to);
-        return isConnected ? peer.features.known : undefined;
+        return isConnected ? this.releases.announced(host.id, peer) : undefined;
       },
       sendSnapshot: (to, snapshot) => {
         this.trace.event(() => `m${host.id} sends a snapshot to m${to}`, Number(host.id), Number(to), 3);

@@ -1,0 +1,35 @@
+/** A small file that a member can do without. It is replaced atomically, but not synced. */
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import type { Logger } from '../../lib/logger.js';
+
+export class CacheFile {
+  #next: string | undefined;
+  #saving = Promise.resolve();
+
+  /** `subject` names the content in the warning about a failed write. */
+  constructor(
+    private readonly path: string,
+    private readonly subject: string,
+    private readonly logger: Logger,
+  ) {}
+
+  /** Returns an empty string if the file cannot be read. */
+  read(): Promise<string> {
+    return readFile(this.path, 'utf8').catch(() => '');
+  }
+
+  /** Never rejects. At most one write runs and one waits, however often the content changes. */
+  save(text: string): Promise<void> {
+    if (this.#next === undefined) this.#saving = this.#saving.then(() => this.#write());
+    this.#next = text;
+    return this.#saving;
+  }
+
+  async #write(): Promise<void> {
+    const text = this.#next ?? '';
+    this.#next = undefined;
+    await writeFile(`${this.path}.tmp`, text, { mode: 0o600 })
+      .then(() => rename(`${this.path}.tmp`, this.path))
+      .catch((error: unknown) => this.logger.warn(`cannot save ${this.subject}`, { error }));
+  }
+}
