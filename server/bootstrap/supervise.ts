@@ -16,20 +16,7 @@ import type { Services } from './start-services.js';
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
-  {
-    node,
-    clients,
-    clientUrls,
-    peerUrls,
-    removed,
-    tasks,
-    tasksEnded,
-    scaleDown,
-    gate,
-    missing,
-    guard,
-    health,
-  }: Services,
+  { node, clients, removed, tasks, tasksEnded, scaleDown, gate, missing, guard, health, ...urls }: Services,
   { store, corruption, identityFile }: OpenedStore,
   { certificates, probes, page, clock, logger }: StartContext,
 ): RunningServer {
@@ -89,8 +76,8 @@ export function supervise(
     return end('removed');
   });
   return {
-    clientUrls,
-    peerUrls,
+    clientUrls: urls.clientUrls,
+    peerUrls: urls.peerUrls,
     metricsUrls: probes.urls,
     sessions: clients.sessions,
     inProcess: clients.inProcess,
