@@ -3,6 +3,8 @@
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
  * npm run bench -- lock [--part plain,guarded,release-op,handover,delayed,loopback] [--rounds 5] [SYSTEMS]
  *                       [--seconds 0.5, for delayed and loopback 1] [--warm-up 60, only for delayed and loopback]
+ * npm run bench -- overload [--operation lock,semaphore,once,put,add] [--processes 1,4] [--part full,throttled]
+ *                           [--load 0.5,1.5,3] [--seconds 8] [--timeout 500] [--only rocksdb,etcd] [--baseline CHECKOUT]
  * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
@@ -64,6 +66,8 @@ import { runLeases } from './lease.js';
 import { compareLockLatency } from './lock-latency.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
+import { OPERATIONS } from './overload-load.js';
+import { runOverload } from './overload.js';
 import { runPartitions } from './partitions.js';
 import { runQueue, runQueueDepths } from './queue.js';
 import { leaseTableOf, watchTablesOf } from './report.js';
@@ -87,6 +91,9 @@ const { positionals, values } = parseArgs({
     only: { type: 'string' },
     operation: { type: 'string' },
     'in-flight': { type: 'string' },
+    processes: { type: 'string' },
+    load: { type: 'string' },
+    timeout: { type: 'string' },
     keys: { type: 'string' },
     heap: { type: 'string' },
     part: { type: 'string' },
@@ -125,6 +132,24 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     const replicated = systems.filter((system) => system !== 'redis');
     if (parts.includes('delayed')) await runLockLatency(replicated, new DelayedNetwork());
     if (parts.includes('loopback')) await runLockLatency(replicated);
+  },
+  async overload() {
+    const known = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
+    const factors = (values.load ?? '0.5,1.5,3').split(',').map((text) => positive('load', text));
+    const timeoutMs = positive('timeout', values.timeout ?? '500');
+    for (const part of chosen('part', values.part, ['full', 'throttled'])) {
+      const settings = { factors, timeoutMs, nodeArgs, ...schedule(8, 1), isThrottled: part === 'throttled' };
+      for (const operation of chosen('operation', values.operation, OPERATIONS)) {
+        const systems = known.filter((system) => system !== 'etcd' || operation === 'put');
+        for (const processes of chosen('processes', values.processes, ['1', '4']).map(Number)) {
+          // Each load gets a new cluster, because jobs and the results of `once` accumulate.
+          for (const start of startersOf({ systems, baseline, nodeArgs }))
+            await withContenders([start], ([one]) =>
+              runOverload(one as Contender, { ...settings, operation, processes }),
+            );
+        }
+      }
+    }
   },
   async failover() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd', 'zookeeper']));
