@@ -33,7 +33,7 @@ const methods: Readonly<Record<RequestKind, string | undefined>> = {
   grantAwait: undefined,
 };
 
-/** The timeout for one attempt of a read, after which the read is retried on the next member. */
+/** The timeout for the first attempt of a read. It doubles for each round over the members, in case the read is slow. */
 const READ_ATTEMPT_MS = 2_000;
 
 /** A pending unary call, with the state of its current attempt. */
@@ -109,7 +109,8 @@ export class UnaryCaller implements Caller {
     this.#stats.frames += 1;
     if (call.attempts > 1) this.#stats.retries += 1;
     const remainingMs = Math.max(1, call.deadlineAt - this.#clock.now());
-    const attemptMs = call.isWrite ? remainingMs : Math.min(remainingMs, READ_ATTEMPT_MS);
+    const readMs = READ_ATTEMPT_MS * 2 ** Math.floor((call.attempts - 1) / rotation.addresses.length);
+    const attemptMs = call.isWrite ? remainingMs : Math.min(remainingMs, readMs);
     const { traceparent } = call;
     const metadata = traceparent === undefined ? tokens.metadata() : { ...tokens.metadata(), traceparent };
     const options = { timeoutMs: Math.min(attemptMs, 2 ** 31), metadata };

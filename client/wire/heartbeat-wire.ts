@@ -7,6 +7,8 @@ export interface Heartbeat {
   readonly state: 'serving' | 'leaderless' | 'lagging';
   /** The longest time between two messages on the stream. */
   readonly intervalMs: number;
+  /** How much of the stream's requests the member has received. Undefined before release 0.5.0. */
+  readonly receivedBytes?: bigint | undefined;
 }
 
 /** The two bytes of the tag of `HeartbeatFrame.heartbeat`. */

@@ -175,7 +175,9 @@ export class Requests {
       return query();
     };
     return new Promise((resolve, reject) => {
-      const ready = (): void => settle(resolve, reject, () => this.within(deadline, 'TIMEOUT', allowed()));
+      // The member's own limit is for a missing leader. A retry of a query that is running would only take as long again.
+      const queryDeadline = options?.deadline ?? deadline;
+      const ready = (): void => settle(resolve, reject, () => this.within(queryDeadline, 'TIMEOUT', allowed()));
       const revision = consistency.kind === 'session' ? consistency.seenRevision : undefined;
       if (this.#isFresh(consistency)) ready();
       else this.#node.read({ deadline, ready, failed: reject }, revision);

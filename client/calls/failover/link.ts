@@ -20,7 +20,7 @@ const WITH_HEARTBEATS = { checkMs: 150, probeAt: Infinity, silentAt: 3, failAt: 
 const WITHOUT_HEARTBEATS = { checkMs: 1_000, probeAt: 2, silentAt: Infinity, failAt: 4 } as const;
 /** The default time for the member's first message, including the connection's handshakes. */
 export const OPEN_TIMEOUT_MS = 3_000;
-/** How long only heartbeats may arrive while a response is pending, as when a proxy stalls the requests. */
+/** How long a response may be pending while the member does not confirm the requests, as when a proxy stalls them. */
 const RESPONSE_MS_MAX = 3_500;
 /** Up to this many bytes count as control frames, such as pings, and not as a part of a large message. */
 const CONTROL_BYTES_MAX = 1_024;
@@ -75,6 +75,7 @@ export class Link {
   #heartbeat: Heartbeat | undefined;
   #hasResponded = false;
   #hasSentSinceMessage = false;
+  #sentBytes = 0;
   #silentChecks = 0;
   /** The connection's bytes outside complete messages at the last check. Undefined if a message has arrived since. */
   #partialBytes: number | undefined;
@@ -145,6 +146,7 @@ export class Link {
   send(bytes: Uint8Array, done?: () => void): void {
     if (!this.#hasSentSinceMessage && !this.#isClosed) this.#expectMessageAfter(bytes);
     this.#hasSentSinceMessage = true;
+    this.#sentBytes += bytes.length;
     this.#stream.send(bytes, done && (() => this.#isClosed || done()));
   }
 
@@ -185,7 +187,8 @@ export class Link {
 
   #recordMessage(heartbeat: Heartbeat | undefined): void {
     const now = this.#options.clock.now();
-    const isUnanswered = heartbeat?.state === 'serving' && this.reader?.expectsReply() === true;
+    const isUnanswered =
+      heartbeat?.state === 'serving' && this.reader?.expectsReply() === true && !this.#isAtWork(heartbeat);
     // A gap between two heartbeats counts only up to their interval, because this process may have stalled.
     const gapMs = Math.min(now - this.#unansweredAt, heartbeat?.intervalMs ?? 0);
     this.#unansweredMs = isUnanswered ? this.#unansweredMs + Math.max(0, gapMs) : 0;
@@ -196,6 +199,12 @@ export class Link {
     this.#silentChecks = 0;
     this.#partialBytes = undefined;
     this.#checkTimer.set(now + (this.#heartbeat?.intervalMs ?? 0) + this.#rule.checkMs, 0);
+  }
+
+  /** Returns whether the member has all requests or is receiving them. A handshake is never slow on a healthy member. */
+  #isAtWork({ receivedBytes }: Heartbeat): boolean {
+    if (receivedBytes === undefined || !this.#isReady) return false;
+    return receivedBytes >= this.#sentBytes || receivedBytes > (this.#heartbeat?.receivedBytes ?? 0n);
   }
 
   #onMessage(bytes: Uint8Array): void {

@@ -58,6 +58,7 @@ export class ReadStream {
       onWelcome: (welcome) => {
         this.#isOpen = true;
         this.#ledger.begin(welcome);
+        this.#link.markReady();
       },
       onReplies: (bytes) => this.#onReplies(bytes),
       expectsReply: () => this.#ledger.inFlightCount > 0,

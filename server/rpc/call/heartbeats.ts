@@ -34,6 +34,8 @@ interface Subscriber {
   /** The interval that the last heartbeat announced. */
   intervalMs: number;
   dueAt: number;
+  /** The total size of the complete request messages. */
+  receivedBytes: number;
   /** True while the client does not read. Heartbeats are skipped, so that they cannot pile up. */
   isFull: boolean;
   /** True until the stream has been sent the current state. */
@@ -63,7 +65,14 @@ export class Heartbeats {
   /** Serves `stream` with `serve`, and adds heartbeats if its client requests them. `stream` must be a plain object. */
   serve(stream: MessageStream, serve: ServeStream): StreamReader {
     if (stream.credentials.wantsHeartbeats !== true || this.#isStopped) return serve(stream);
-    const subscriber: Subscriber = { stream, intervalMs: 0, dueAt: 0, isFull: false, isOutdated: true };
+    const subscriber: Subscriber = {
+      stream,
+      intervalMs: 0,
+      dueAt: 0,
+      receivedBytes: 0,
+      isFull: false,
+      isOutdated: true,
+    };
     this.#subscribers.add(subscriber);
     if (this.#timer === undefined) this.#scheduleTick();
     const observed: MessageStream = {
@@ -86,6 +95,7 @@ export class Heartbeats {
     return {
       message(bytes) {
         subscriber.dueAt = -Infinity;
+        subscriber.receivedBytes += bytes.length;
         reader.message(bytes);
       },
       halfClosed: () => {
@@ -161,11 +171,11 @@ export class Heartbeats {
     const { member, memberId } = this.#deps;
     const ticks = Math.ceil((this.#subscribers.size * 1_000) / HEARTBEATS_PER_SECOND_MAX / HEARTBEAT_MS);
     const intervalMs = ticks * HEARTBEAT_MS;
-    let frame: Buffer | undefined;
     for (const subscriber of subscribers) {
       if (subscriber.isFull) continue;
-      frame ??= encodeMessage(HeartbeatFrame, {
-        heartbeat: { memberId, state: WIRE_STATES[member.servingState], intervalMs },
+      const receivedBytes = BigInt(subscriber.receivedBytes + (subscriber.stream.partialBytes?.() ?? 0));
+      const frame = encodeMessage(HeartbeatFrame, {
+        heartbeat: { memberId, state: WIRE_STATES[member.servingState], intervalMs, receivedBytes },
       });
       subscriber.intervalMs = intervalMs;
       subscriber.dueAt = this.#tickedAt + intervalMs;

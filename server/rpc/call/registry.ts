@@ -109,6 +109,7 @@ function counted(stream: MessageStream, serve: ServeStream, method: MethodStats,
     resume: () => stream.resume(),
     reset: () => stream.reset?.(),
     readProgress: () => stream.readProgress?.() ?? 0,
+    partialBytes: stream.partialBytes?.bind(stream),
     isDisconnected: stream.isDisconnected?.bind(stream),
     end(failure) {
       if (code !== undefined) return;

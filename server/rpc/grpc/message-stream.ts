@@ -9,7 +9,7 @@ import type { MessageStream, ServeStream, StreamReader } from '../call/message-s
 import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import type { CallInfo } from '../call/unary-call.js';
 import { MessageBundle } from '../framing/message-bundle.js';
-import { writeFramed } from '../framing/message-frame.js';
+import { FRAME_HEADER_BYTES, writeFramed } from '../framing/message-frame.js';
 import { FramingError, MessageSplitter } from '../framing/message-splitter.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { responseHeaders, trailersOf } from './trailers.js';
@@ -88,6 +88,10 @@ export class Http2MessageStream implements MessageStream, DataReader {
 
   readProgress(): number {
     return this.#stream.unsentBytes;
+  }
+
+  partialBytes(): number {
+    return Math.max(0, this.#splitter.bytes - FRAME_HEADER_BYTES);
   }
 
   isDisconnected(): boolean {

@@ -56,6 +56,11 @@ export interface Heartbeat {
    * request, the member sends some message within 250 ms, whatever the interval.
    */
   intervalMs: number;
+  /**
+   * The total size of the request messages that have arrived on this stream, including the received part of an
+   * incomplete one. It distinguishes a slow request from one that a proxy holds back. Members before 0.5.0 omit it.
+   */
+  receivedBytes?: bigint | undefined;
 }
 
 function createBaseHeartbeatFrame(): HeartbeatFrame {
@@ -116,7 +121,7 @@ export const HeartbeatFrame: MessageFns<HeartbeatFrame> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { memberId: 0n, state: 0, intervalMs: 0 };
+  return { memberId: 0n, state: 0, intervalMs: 0, receivedBytes: undefined };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -132,6 +137,12 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.intervalMs !== 0) {
       writer.uint32(24).uint32(message.intervalMs);
+    }
+    if (message.receivedBytes !== undefined) {
+      if (BigInt.asUintN(64, message.receivedBytes) !== message.receivedBytes) {
+        throw new globalThis.Error("value provided for field message.receivedBytes of type uint64 too large");
+      }
+      writer.uint32(32).uint64(message.receivedBytes);
     }
     return writer;
   },
@@ -173,6 +184,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.intervalMs = reader.uint32();
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.receivedBytes = reader.uint64() as bigint;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -193,6 +212,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     message.memberId = (object.memberId !== undefined && object.memberId !== null) ? BigInt(object.memberId) : 0n;
     message.state = object.state ?? 0;
     message.intervalMs = object.intervalMs ?? 0;
+    message.receivedBytes = (object.receivedBytes !== undefined && object.receivedBytes !== null)
+      ? BigInt(object.receivedBytes)
+      : undefined;
     return message;
   },
 };
