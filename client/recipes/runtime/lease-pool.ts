@@ -1,7 +1,7 @@
 /**
  * Shares leases between the locks of a client, so that acquiring a lock does not also cost a lease request. Up to 900
- * locks with the same TTL and grace period share one lease. A lease that stays unused for its TTL is revoked, and so
- * is a lost lease. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
+ * locks with the same TTL and grace period share one lease. An unused lease is revoked after a while, and a lost
+ * lease at once. Locks with a lock-delay get leases of their own, because the delay can postpone a revocation.
  */
 import { CHOSEN_ID, type Lease, type Leases } from '../../api/lease.js';
 import { withTimeout } from '../../calls/waiting.js';
@@ -18,6 +18,9 @@ const USERS_MAX = 900;
 const NAMES_PER_USER = 16;
 /** The maximum number of calls per client that may wait for a lease, for example during an outage. */
 const WAITING_MAX = 65_536;
+/** An unused lease is kept for its TTL, but at most this long, and only the most recently used ones are kept. */
+const IDLE_MS_MAX = 60_000;
+const IDLE_LEASES_MAX = 8;
 
 /** The settings, besides the TTL, in which the users of one lease agree. */
 export interface LeaseKind {
@@ -53,7 +56,6 @@ interface Shared {
   users: number;
   /** See {@link LeaseUse.isRetired}. */
   isRetired: boolean;
-  idle: Timer | undefined;
   /** True once the lease is given up or left to expire, or if it was never granted. */
   isDropped?: true;
 }
@@ -70,7 +72,10 @@ export interface LeaseUse {
 export class LeasePool {
   readonly #leases: Pick<Leases, 'grant'>;
   readonly #deps: RetryDeps;
-  readonly #byKey = new Map<Shared['key'], Shared>();
+  /** The leases that accept further users. The first one gets them, so that the others become unused. */
+  readonly #byKey = new Map<Shared['key'], Set<Shared>>();
+  /** The unused leases, oldest first, with the timers that revoke them. */
+  readonly #idle = new Map<Shared, Timer>();
   /** The timeout of one lease grant request. */
   readonly #grantMs: number;
   #waiting = 0;
@@ -93,7 +98,8 @@ export class LeasePool {
     const shared = this.#shared(ttl, kind);
     const weight = Math.max(1, Math.ceil((kind.nameCount ?? 1) / NAMES_PER_USER));
     shared.users += weight;
-    shared.idle?.cancel();
+    if (shared.users >= USERS_MAX) this.#forget(shared);
+    this.#endIdle(shared);
     this.#waiting += 1;
     let early: EarlyRequest | undefined;
     try {
@@ -119,9 +125,9 @@ export class LeasePool {
   /** Cancels the idle timers and discards the unused leases. The client revokes the other leases itself. */
   close(): void {
     this.#isClosed = true;
-    for (const shared of [...this.#byKey.values()]) {
-      shared.idle?.cancel();
-      if (shared.users > 0 || shared.lease === undefined) continue;
+    for (const shared of [...this.#idle.keys()]) {
+      this.#endIdle(shared);
+      if (shared.lease === undefined) continue;
       this.#drop(shared);
       shared.lease.discard();
     }
@@ -129,9 +135,10 @@ export class LeasePool {
 
   #shared(ttl: number, { grace, lockDelay = 0, takesOverKeys = false, sendEarly }: TakeOptions): Shared {
     const isPlain = grace === undefined && lockDelay === 0 && !takesOverKeys;
-    const key = isPlain ? ttl : `${ttl} ${grace} ${lockDelay > 0} ${takesOverKeys}`;
-    const known = this.#byKey.get(key);
-    if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
+    // The cluster counts TTLs in whole seconds.
+    const seconds = Math.ceil(ttl / 1_000);
+    const key = isPlain ? seconds : `${seconds} ${grace} ${lockDelay > 0} ${takesOverKeys}`;
+    for (const known of this.#byKey.get(key) ?? []) if (known.lease?.state !== 'lost') return known;
     const pendingId = sendEarly && randomLeaseId(this.#deps.random);
     let isAgain = false;
     const retryIf = (error: QuorateError): boolean => error.code === 'LEASE_EXISTS' || isUnavailable(error);
@@ -142,7 +149,7 @@ export class LeasePool {
         for (const early of shared.early) this.#withdraw(shared, early);
       }
       if (isAgain && shared.users === 0) {
-        this.#forget(shared);
+        this.#drop(shared);
         throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
       }
       const chosen = isAgain ? undefined : pendingId;
@@ -158,9 +165,8 @@ export class LeasePool {
       early: new Set(),
       users: 0,
       isRetired: false,
-      idle: undefined,
     };
-    this.#byKey.set(key, shared);
+    this.#offer(shared);
     granted.then(
       (lease) => {
         shared.lease = lease;
@@ -220,10 +226,22 @@ export class LeasePool {
       shared.isRetired = true;
       this.#forget(shared);
     }
+    const isUsable = !shared.isRetired && !shared.isDropped;
+    if (isUsable && shared.users < USERS_MAX) this.#offer(shared);
     if (shared.users > 0 || this.#isClosed) return;
-    // A lease that the pool no longer hands out cannot be reused, so revoke it without an idle period.
-    if (this.#byKey.get(shared.key) !== shared) this.#revoke(shared);
-    else shared.idle = this.#deps.clock.setTimer(() => this.#revoke(shared), shared.ttl);
+    if (!isUsable) return this.#revoke(shared);
+    const [oldest] = this.#idle.keys();
+    if (oldest !== undefined && this.#idle.size >= IDLE_LEASES_MAX) this.#revoke(oldest);
+    const idleMs = Math.min(shared.ttl, IDLE_MS_MAX);
+    this.#idle.set(
+      shared,
+      this.#deps.clock.setTimer(() => this.#revoke(shared), idleMs),
+    );
+  }
+
+  #endIdle(shared: Shared): void {
+    this.#idle.get(shared)?.cancel();
+    this.#idle.delete(shared);
   }
 
   #revoke(shared: Shared): void {
@@ -234,11 +252,16 @@ export class LeasePool {
 
   #drop(shared: Shared): void {
     shared.isDropped = true;
-    shared.idle?.cancel();
+    this.#endIdle(shared);
     this.#forget(shared);
   }
 
+  #offer(shared: Shared): void {
+    this.#byKey.set(shared.key, (this.#byKey.get(shared.key) ?? new Set<Shared>()).add(shared));
+  }
+
   #forget(shared: Shared): void {
-    if (this.#byKey.get(shared.key) === shared) this.#byKey.delete(shared.key);
+    const offered = this.#byKey.get(shared.key);
+    if (offered?.delete(shared) === true && offered.size === 0) this.#byKey.delete(shared.key);
   }
 }

@@ -123,9 +123,31 @@ describe('LeasePool (shares leases among the locks of a client)', () => {
     for (const [place, { answer }] of requests.entries()) answer(setup.lease(place + 1));
     for (const use of await Promise.all(takings)) use.end(true);
     await clock.advance(0);
-    expect(revoked).toEqual([1]);
     pool.close();
     expect(revoked).toEqual([1, 2]);
     expect(clock.pendingTimers).toBe(0);
+  });
+
+  it('reuses the leases of earlier bursts, although each still has a user', async () => {
+    const setup = new Setup();
+    for (let burst = 0; burst < 10; burst += 1) {
+      const takings = Array.from({ length: 1_000 }, () => setup.pool.take(10_000, 1_000, undefined));
+      for (const [place, { answer }] of setup.requests.entries()) answer(setup.lease(place + 1));
+      for (const use of (await Promise.all(takings)).slice(1, -1)) use.end(true);
+    }
+    expect(setup.requests.length).toBe(2);
+  });
+
+  it('keeps at most 8 unused leases for at most a minute, and shares one among TTLs of the same second', async () => {
+    const setup = new Setup();
+    for (let step = 1; step <= 200; step += 1) {
+      const taking = setup.pool.take(3_600_000 + 100 * step, 1_000, undefined);
+      setup.requests.at(-1)?.answer(setup.lease(setup.requests.length));
+      (await taking).end(true);
+    }
+    await setup.clock.advance(0);
+    expect([setup.requests.length, setup.revoked.length]).toEqual([20, 12]);
+    await setup.clock.advance(60_000);
+    expect(setup.revoked.length).toBe(20);
   });
 });
