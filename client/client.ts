@@ -9,6 +9,7 @@ import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
 import type { CronOptions } from './recipes/cron/spec.js';
+import type { Admission } from './recipes/locks/admission.js';
 import { Barrier } from './recipes/locks/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';
@@ -61,6 +62,7 @@ export interface ClientDeps extends LeaseDeps {
   readonly tokenMonitor: TokenMonitor;
   readonly waitForOwnLocks?: boolean | undefined;
   readonly notices: GrantNotices;
+  readonly admission: Admission;
   readonly openWatch: WatchDeps['open'];
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
@@ -284,7 +286,7 @@ export class Client implements AsyncDisposable {
   once<Result>(key: string, run: OnceFunction<Result>, options?: OnceOptions<Result>): Promise<Result>;
   async once<Result>(key: string, run: OnceFunction<Result>, options: OnceOptions<Result> = {}): Promise<Result> {
     const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
-    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex }, run, options);
+    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex, admission: this.#deps.admission }, run, options);
   }
 
   /**

@@ -43,6 +43,7 @@ import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/wait
 import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
+import { LoadControl } from './core/load-control.js';
 import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.js';
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
@@ -53,6 +54,7 @@ import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
+import { Admission } from './recipes/locks/admission.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import type { MemberConnection, Transport } from './transport/transport.js';
@@ -302,7 +304,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   const board = new StatusEmitter();
   const closing = new AbortController();
   const openStreams = new OpenStreams();
-  const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, reconnects: 0, seenRevision: 0 };
+  const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, dropped: 0, reconnects: 0, seenRevision: 0 };
   const onReplaced = (change: HistoryChange): void => {
     logger.warn(historyWarning(change), change);
     tokenMonitor.historyReplaced(change.revision);
@@ -339,6 +341,8 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
     history: new History({ clock, random, stats, onReplaced }),
     memberTime: new MemberTime(),
     notices: new GrantNotices(),
+    renewals: {},
+    load: new LoadControl(),
     openStreams,
     board,
     renewer: usesWorker(options) ? new WorkerKeeper(renewerData, discovered, clock, logger) : undefined,
@@ -448,6 +452,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
       rotation: deps.leaseRotation,
       connectionTo: deps.leaseConnectionTo,
       borrowConnectionTo: connectionTo,
+      session: deps.renewals,
       tokens,
       identity,
       clock,
@@ -474,6 +479,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     waitForOwnLocks: deps.waitForOwnLocks,
     tokenMonitor: deps.tokenMonitor,
     notices: deps.notices,
+    admission: new Admission(deps),
     memberEnded: deps.memberEnded,
     end: deps.end,
     admin: new Admin(deps),
@@ -498,7 +504,7 @@ export function assembleClient(deps: SharedDeps, caller: ClientCaller, isExactly
     abandon: (detail) => caller.abandon?.(detail),
     stats() {
       caller.count();
-      return { ...stats };
+      return { ...stats, waiting: stats.waiting + deps.load.waitingLocks };
     },
   });
 }

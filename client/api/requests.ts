@@ -117,7 +117,8 @@ export class Requests {
         writeTxnRequest(writer, this.namespace, conditions, success, failure),
       ),
     );
-    return { kind: 'txn', isWrite: true, body, decode: (reader) => readGuardedTxn(reader, success, failure) };
+    const decode: Request<DecodedTxn | undefined>['decode'] = (reader) => readGuardedTxn(reader, success, failure);
+    return { kind: 'txn', isWrite: true, isFenced: true, body, decode };
   }
 
   #written(write: (writer: ByteWriter) => void): Buffer {

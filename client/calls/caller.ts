@@ -81,6 +81,8 @@ export interface CallerStats {
   retries: number;
   /** The total number of messages sent: session frames, which batch requests, or unary calls. */
   frames: number;
+  /** The total number of calls that were rejected without being sent, because the client was overloaded. */
+  dropped: number;
   /** How many times the session stream was lost. */
   reconnects: number;
   /** The highest revision that the client has seen in a response or a watch. */

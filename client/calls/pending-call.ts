@@ -21,6 +21,9 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly isWrite: boolean;
   override readonly isLongPoll: boolean;
   override readonly isLowPriority: boolean;
+  /** Whether the request is a step of a lock call. Its timeout is then not the application's. */
+  readonly isLockStep: boolean;
+  readonly isContinuation: boolean;
   readonly isOptional: boolean;
   frameBytesMax: number;
   decode: Request<unknown>['decode'];
@@ -51,6 +54,8 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.isWrite = request.isWrite;
     this.isLongPoll = request.kind === 'grantAwait';
     this.isLowPriority = request.isLowPriority === true;
+    this.isLockStep = request.kind.startsWith('grant');
+    this.isContinuation = this.isLockStep || request.isFenced === true || request.kind === 'leaseGrant';
     this.isOptional = request.isOptional === true;
     this.body = request.body;
     this.decode = request.decode;
@@ -89,14 +94,12 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   }
 
   /**
-   * Records the member and computes the timeout for the next attempt. A no-op that is sent in place of a canceled write
-   * has no timeout: it must use up the write's sequence number even after the caller's deadline.
+   * Records the member and computes the timeout for the next attempt. Only the client enforces the timeout of a write: if
+   * the member dropped the write, the gap in the sequence numbers would make all later writes fail and be resent.
    */
   markSent(member: string, now: number): void {
     this.member = member;
-    const leftMs = Math.max(1, Math.ceil(this.deadlineAt - now));
-    // A timeout that does not fit in a uint32 is sent as 0, and only the client enforces it.
-    this.timeoutMs = this.isVoid || leftMs > UINT32_MAX ? 0 : leftMs;
+    this.timeoutMs = this.isWrite ? 0 : Math.min(Math.max(1, Math.ceil(this.deadlineAt - now)), UINT32_MAX);
   }
 
   /** Calls `callback` if the signal is aborted before the call settles. */

@@ -1,13 +1,12 @@
-/** Tracks the calls of a Caller from admission until they settle. One timer enforces all their deadlines. */
+/** Tracks the calls of a Caller from admission until they settle. */
 import { createDeferred, type Deferred } from '#common/deferred.js';
-import { DeadlineWheel } from '../core/deadline-wheel.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { QuorateError } from '../core/quorate-error.js';
-import type { Timer } from '../lib/clock.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Request } from '../wire/request.js';
 import type { ResponseReader } from '../wire/response-reader.js';
 import type { CallerOptions } from './caller.js';
+import { Deadlines } from './deadlines.js';
 import type { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
 import { canceled, waitAtMost } from './waiting.js';
@@ -21,16 +20,13 @@ export class PendingCalls<Call extends PendingCall> {
   /** The member's request size limit. A larger request could make the member end the stream that other calls share. */
   requestBytesMax = Infinity;
   readonly #options: CallerOptions;
-  readonly #onExpired: (call: Call) => void;
-  readonly #deadlines = new DeadlineWheel<Call>();
-  #timer: Timer | undefined;
-  #armedFor = Infinity;
+  readonly #deadlines: Deadlines<Call>;
   #count = 0;
   #idle: Deferred<void> | undefined;
 
   constructor(options: CallerOptions, onExpired: (call: Call) => void) {
     this.#options = options;
-    this.#onExpired = onExpired;
+    this.#deadlines = new Deadlines(options.clock, onExpired);
   }
 
   get count(): number {
@@ -53,7 +49,6 @@ export class PendingCalls<Call extends PendingCall> {
     this.#count += 1;
     this.writes.begin(call);
     this.#deadlines.add(call);
-    this.#arm();
   }
 
   /** Counts a keepalive or probe, which has no deadline and is not a user's write. */
@@ -93,28 +88,12 @@ export class PendingCalls<Call extends PendingCall> {
 
   /** Cancels the deadline timer, so that it does not keep the process alive. */
   stop(): void {
-    this.#timer?.cancel();
-    this.#armedFor = Infinity;
+    this.#deadlines.stop();
   }
 
   #remove(call: Call): void {
     this.#deadlines.remove(call);
     this.#count -= 1;
     if (this.#count === 0) this.#idle?.resolve();
-  }
-
-  /** Sets the timer to the earliest deadline, unless it already fires by then. */
-  #arm(): void {
-    if (this.#deadlines.nextAt >= this.#armedFor) return;
-    const { clock } = this.#options;
-    this.#timer?.cancel();
-    this.#armedFor = this.#deadlines.nextAt;
-    this.#timer = clock.setTimer(() => this.#expire(), Math.max(0, this.#armedFor - clock.now()));
-  }
-
-  #expire(): void {
-    this.#armedFor = Infinity;
-    for (const call of this.#deadlines.takeExpired(this.#options.clock.now())) this.#onExpired(call);
-    this.#arm();
   }
 }

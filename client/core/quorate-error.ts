@@ -40,7 +40,7 @@ export class QuorateError extends Error {
   readonly member: string | undefined;
   /**
    * Why a wait for a lock, permit or leadership ended with DEADLINE_EXCEEDED: it was `held` by another request, or the
-   * cluster was `unreachable`, had no leader or did not respond in time. Absent from all other errors.
+   * cluster was `unreachable`, had no leader, or was too slow or too busy to respond in time. Absent from all other errors.
    */
   declare readonly timeoutReason?: 'held' | 'unreachable';
 

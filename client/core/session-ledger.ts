@@ -2,8 +2,8 @@
  * Bookkeeping for a session's requests: which to send next, their numbers, and their outcomes. It does no I/O.
  *
  * A write keeps its sequence number across retries until the state machine reports its result. If the caller cancels a
- * write that was already sent, the ledger sends a no-op (a "void") with the same sequence number. Either the write or
- * the void is applied, never both, so the sequence has no gap.
+ * write that was already sent, a no-op (a "void") with the same sequence number replaces it in any retry. Either the
+ * write or the void is applied, never both, so the sequence has no gap.
  *
  * States of a request: fresh -> inFlight -> over. After a retryable failure or a broken stream, it goes from inFlight
  * to again, and is resent in sequence order.
@@ -12,11 +12,14 @@ import type { Random } from '../lib/random.js';
 import { Queue } from '../lib/queue.js';
 import { backoffMs } from './backoff.js';
 import { WheelEntry } from './deadline-wheel.js';
+import { LoadControl } from './load-control.js';
 import { NOTHING_SENT, type Outcome, outcomeAfter } from './outcome.js';
 import { SequenceWindow } from './sequence-window.js';
 
 /** Canceled requests stay in the send queues until this many have accumulated, and are then removed in one pass. */
 const ABANDONED_MAX = 1_024;
+/** When not all requests fit, reads get one place in this many, so that a flood of writes cannot starve them. */
+const PLACES_PER_READ = 4;
 
 export abstract class LedgerEntry extends WheelEntry {
   abstract readonly isWrite: boolean;
@@ -26,6 +29,7 @@ export abstract class LedgerEntry extends WheelEntry {
   readonly isLongPoll: boolean = false;
   /** Marks a long poll that blocks no caller, such as for the loss of a lock. It is sent after all other requests. */
   readonly isLowPriority: boolean = false;
+  startedAt = 0;
   /** Whether later writes stay queued until this write has finished, because it may be resubmitted. */
   isBarrier = false;
   /** The write's sequence number in the session. 0 for reads and for writes that were never sent. */
@@ -78,6 +82,7 @@ export type Verdict = 'ignored' | 'again' | 'rejected' | 'expired';
 
 export class SessionLedger<Entry extends LedgerEntry> {
   readonly #random: Random;
+  readonly #load: LoadControl;
   readonly #freshWrites = new Queue<Entry>();
   readonly #freshReads = new Queue<Entry>();
   /** Writes to resend, sorted by sequence number. */
@@ -91,6 +96,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
   readonly #queues = [this.#readRetries, this.#longPolls, this.#lowPriorityPolls, this.#freshWrites, this.#freshReads];
   /** Maps request numbers to unanswered requests. A write that a no-op replaced appears under both numbers. */
   readonly #inFlight = new Map<number, Entry>();
+  /** How many of those are not long polls. */
+  #due = 0;
   /** Sent writes without a final result, indexed by sequence number modulo `SessionLimits.windowReplies`. */
   #open: (Entry | undefined)[] = [];
   #window = new SequenceWindow(1);
@@ -102,8 +109,9 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** An upper bound on the number of canceled requests that are still in the send queues. */
   #abandoned = 0;
 
-  constructor(random: Random) {
+  constructor(random: Random, load = new LoadControl()) {
     this.#random = random;
+    this.#load = load;
   }
 
   /** The sequence number up to which all writes are applied or abandoned. */
@@ -117,8 +125,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
 
   /** Whether a request other than a long poll is in flight, so that a reply is expected soon. */
   get isReplyDue(): boolean {
-    for (const { isLongPoll } of this.#inFlight.values()) if (!isLongPoll) return true;
-    return false;
+    return this.#due > 0;
   }
 
   /** The number of requests that are queued to be sent or resent. */
@@ -172,19 +179,40 @@ export class SessionLedger<Entry extends LedgerEntry> {
       if (!entry.isVoid) entry.attempts += 1;
       entry.place = 'inFlight';
       this.#inFlight.set(entry.number, entry);
+      if (!entry.isLongPoll) this.#due += 1;
       taken.push(entry);
     };
     const hasRoom = (): boolean => bytes < bytesMax && this.#inFlight.size < this.#requestsInFlightMax;
     if (now >= this.#backoffUntil) this.#takeRetries(hasRoom, send);
-    while (hasRoom() && this.#mayBeginWrite()) {
+    const isWithinLimit = (): boolean => hasRoom() && this.#due < this.#load.limit;
+    const isShort = this.#freshWrites.length + this.#freshReads.length > this.#room;
+    if (isShort) this.#takeLongPolls(hasRoom, send);
+    while (isWithinLimit() && this.#mayBeginWrite()) {
       const entry = this.#freshWrites.shift() as Entry;
       entry.sequence = this.#window.assign();
       this.#open[entry.sequence % this.#open.length] = entry;
       send(entry);
+      if (isShort && entry.sequence % (PLACES_PER_READ - 1) === 0) this.#takeFrom(this.#freshReads, 1, hasRoom, send);
     }
-    this.#takeFrom(this.#freshReads, Infinity, hasRoom, send);
+    this.#takeFrom(this.#freshReads, Infinity, isWithinLimit, send);
     this.#takeLongPolls(hasRoom, send);
+    this.#load.sent(now, this.#due, this.#freshWrites.length + this.#freshReads.length);
     return taken;
+  }
+
+  /** Measures the load after replies or cancellations, and calls `drop` for the unsent requests that should fail. */
+  shed(now: number, drop: (entry: Entry) => void): void {
+    this.#load.update(now);
+    if (this.#load.limit === Infinity) return;
+    for (const queue of [this.#freshWrites, this.#freshReads]) {
+      while (queue.length > this.#room) {
+        const entry = queue.peek();
+        if (entry === undefined) break;
+        if (entry.place !== 'over' && !this.#load.drops(entry, now)) break;
+        queue.shift();
+        if (entry.place !== 'over') drop(entry);
+      }
+    }
   }
 
   /** Returns and clears the numbers of canceled requests, for which Cancel messages must be sent. */
@@ -218,22 +246,20 @@ export class SessionLedger<Entry extends LedgerEntry> {
     const entry = this.#inFlight.get(number);
     if (entry === undefined) return undefined;
     this.#refusals = 0;
+    const isWanted = entry.place !== 'over';
     this.#finish(entry, true);
-    return entry;
+    return isWanted ? entry : undefined;
   }
 
   /** Handles an error reply. If the verdict is `rejected`, `entry.outcome` is the request's final outcome. */
   refused(number: number, refusal: Refusal, now: number): { readonly verdict: Verdict; readonly entry?: Entry } {
     const entry = this.#inFlight.get(number);
     if (entry === undefined) return { verdict: 'ignored' };
-    this.#inFlight.delete(number);
+    if (refusal.code === 'SESSION_EXPIRED' && entry.isWrite && number === entry.number) return { verdict: 'expired' };
+    this.#land(number);
     // This reply is for a canceled write, and a no-op has taken over its sequence number. Wait for the no-op's reply.
-    if (number !== entry.number) return { verdict: 'ignored' };
+    if (number !== entry.number || entry.place === 'over') return { verdict: 'ignored' };
     if (!entry.isWrite) return { verdict: this.#refusedRead(entry, refusal, now), entry };
-    if (refusal.code === 'SESSION_EXPIRED') {
-      this.#inFlight.set(number, entry);
-      return { verdict: 'expired' };
-    }
     const isUnknown = refusal.outcome === 'unknown';
     const end = isUnknown ? 'lost' : refusal.outcome === 'applied' ? 'provedApplied' : 'refused';
     const before = entry.outcome;
@@ -252,6 +278,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
   streamLost(): void {
     const lost = [...new Set(this.#inFlight.values())];
     this.#inFlight.clear();
+    this.#due = 0;
+    this.#load.reset();
     for (const entry of lost) {
       if (entry.place !== 'inFlight') continue;
       if (entry.isWrite) {
@@ -283,16 +311,17 @@ export class SessionLedger<Entry extends LedgerEntry> {
 
   /**
    * Cancels a request and returns its outcome so far. If a write may have been applied, a no-op with the same sequence
-   * number is resent in its place.
+   * number is resent in its place. With `letsFinish`, a request in flight keeps its place until the member
+   * responds: the member does the work anyway, and a cancellation would add to it.
    */
-  giveUp(entry: Entry): Outcome {
+  giveUp(entry: Entry, letsFinish = false): Outcome {
     if (entry.place === 'over') return entry.outcome;
     entry.refusal = undefined;
     if (entry.sequence === 0) {
       if (entry.place !== 'inFlight') this.#abandoned += 1;
-      else {
+      else if (!letsFinish || entry.isLongPoll) {
         this.#cancels.push(entry.number);
-        this.#inFlight.delete(entry.number);
+        this.#land(entry.number);
       }
       entry.place = 'over';
       if (this.#abandoned > ABANDONED_MAX) this.#sweep();
@@ -304,8 +333,22 @@ export class SessionLedger<Entry extends LedgerEntry> {
       this.#finish(entry, false);
       return 'notApplied';
     }
-    if (!entry.isVoid) this.#replace(entry);
+    if (letsFinish && entry.place === 'inFlight') entry.becomeVoid();
+    else if (!entry.isVoid) this.#replace(entry);
     return entry.outcome;
+  }
+
+  get #room(): number {
+    return Math.min(this.#load.limit - this.#due, this.#requestsInFlightMax - this.#inFlight.size);
+  }
+
+  /** Removes a request number from those in flight. */
+  #land(number: number): void {
+    const entry = this.#inFlight.get(number);
+    this.#inFlight.delete(number);
+    if (entry === undefined || entry.isLongPoll) return;
+    this.#due -= 1;
+    this.#load.ended();
   }
 
   #sweep(): void {
@@ -445,8 +488,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
   #finish(entry: Entry, isApplied: boolean): void {
     if (entry.place === 'again') this.#removeRetry(entry);
     entry.place = 'over';
-    this.#inFlight.delete(entry.number);
-    if (entry.replacedNumber > 0) this.#inFlight.delete(entry.replacedNumber);
+    this.#land(entry.number);
+    if (entry.replacedNumber > 0) this.#land(entry.replacedNumber);
     if (entry.sequence === 0) return;
     this.#open[entry.sequence % this.#open.length] = undefined;
     if (isApplied) this.#window.applied(entry.sequence);

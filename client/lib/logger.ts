@@ -43,3 +43,13 @@ export function warnOnce(logger: Logger, key: string, message: string): void {
   before.add(key);
   logger.warn(message);
 }
+
+const warnedAt = new WeakMap<object, Map<string, number>>();
+
+/** Logs `message` at most once a minute for each logger. `message` must not contain user input, but `detail` may. */
+export function warnEveryMinute(logger: Pick<Logger, 'warn'>, now: number, message: string, detail = ''): void {
+  const times = warnedAt.get(logger) ?? new Map<string, number>();
+  if (now - (times.get(message) ?? -Infinity) < MINUTE_MS) return;
+  warnedAt.set(logger, times.set(message, now));
+  logger.warn(detail === '' ? message : `${message}: ${detail}`);
+}

@@ -12,7 +12,7 @@ const PROTOCOL_VERSION = 1;
 const TRACEPARENT_FIELD = 20;
 
 /** The field number of each request kind in the `Request.request` oneof. */
-export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'keepSession', number>> = {
+export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'keepSession' | 'keepLease', number>> = {
   range: 4,
   put: 5,
   deleteRange: 6,
@@ -20,6 +20,7 @@ export const requestFields: Readonly<Record<RequestKind | 'void' | 'cancel' | 'k
   compact: 8,
   leaseGrant: 9,
   leaseRevoke: 10,
+  keepLease: 11,
   leaseTimeToLive: 12,
   void: 13,
   cancel: 14,

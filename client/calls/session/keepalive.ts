@@ -1,13 +1,26 @@
-/** Sends the session's background requests: no-op writes that keep it from expiring, and liveness probes. */
+/** Sends the session's background requests: no-op writes that keep it from expiring, liveness probes, and renewals. */
+import type { LeaseId } from '../../core/ids.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { requestFields, serializableFreshness } from '../../wire/client-frames.js';
+import { bufferFrom } from '../../wire/bytes.js';
+import { keepAliveMessage, readKeepAliveResponse, type Renewed } from '../../wire/lease-wire.js';
 import type { Request } from '../../wire/request.js';
 import { PendingCall } from '../pending-call.js';
 
 const EMPTY = Buffer.alloc(0);
 /** An encoded RangeRequest `{ key: '\0', count_only: true }`, the cheapest possible read. */
 const PROBE_REQUEST = Buffer.from([0x0a, 1, 0, 0x48, 1]);
+/** With this many background requests pending, further renewals are not sent. */
+const CALLS_MAX = 256;
 const ignore = (): void => undefined;
+
+/** Connects the lease keeper with the session, which each set one function. */
+export interface SessionRenewals {
+  /** Sends a renewal. Returns false if the session cannot do that now. A later failure is not reported. */
+  send?: (lease: LeaseId, onRenewed: (response: Renewed) => void) => boolean;
+  /** Lets renewals join the next frame. A stream sends only one frame per iteration of the event loop. */
+  beforeFrame?: (now: number) => void;
+}
 
 export class SessionKeepalive {
   readonly #clock: Clock;
@@ -39,6 +52,15 @@ export class SessionKeepalive {
   /** Sends a serializable read, which a live member answers immediately even without a leader. */
   probe(): void {
     this.#send({ kind: 'range', isWrite: false, body: PROBE_REQUEST, decode: ignore }, serializableFreshness);
+  }
+
+  renew(lease: LeaseId, onRenewed: (response: Renewed) => void): boolean {
+    if (this.calls.size >= CALLS_MAX) return false;
+    const body = bufferFrom(keepAliveMessage(lease));
+    const decode: Request<void>['decode'] = ({ buffer, at, end }) =>
+      onRenewed(readKeepAliveResponse(buffer.subarray(at, end)));
+    this.#send({ kind: 'leaseTimeToLive', isWrite: false, body, decode }, undefined, requestFields.keepLease);
+    return true;
   }
 
   #send(request: Request<unknown>, freshness: Buffer | undefined, field?: number): void {

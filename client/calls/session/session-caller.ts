@@ -10,7 +10,6 @@ import { deadlineAfter } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
 import { readNotice } from '../../wire/grant-wire.js';
@@ -33,9 +32,10 @@ import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js
 import type { GrantNotices } from './grant-notices.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderMove } from './leader.js';
+import { type OverloadDeps, reportDrop } from '../overload.js';
 import { PendingCall } from '../pending-call.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
-import { SessionKeepalive } from './keepalive.js';
+import { SessionKeepalive, type SessionRenewals } from './keepalive.js';
 import { PendingCalls } from '../pending-calls.js';
 import { warnOfRefusal, warnOfRefusedLink } from '../refusal-warnings.js';
 
@@ -45,13 +45,13 @@ const FRAME_BYTES_MAX = 512 * 1024;
 const DRAIN_MS = 1_000;
 const CLOSED_DETAIL = 'the client was closed before the call finished';
 
-export interface SessionCallerOptions extends CallerOptions {
+export interface SessionCallerOptions extends CallerOptions, Omit<OverloadDeps, 'stats'> {
   /** The metadata that names the client. */
   readonly identity?: Readonly<Record<string, string>>;
-  readonly logger: Logger;
   readonly history: History;
   readonly memberTime: MemberTime;
   readonly notices: GrantNotices;
+  readonly renewals: SessionRenewals;
 }
 
 export class SessionCaller implements Caller {
@@ -85,10 +85,11 @@ export class SessionCaller implements Caller {
     this.#clientName = clientName;
     this.#clock = options.clock;
     this.#stats = options.stats;
-    this.#ledger = new SessionLedger(options.random);
+    this.#ledger = new SessionLedger(options.random, options.load);
     this.#pending = new PendingCalls(options, (call) => {
       const detail =
         this.#current === undefined ? `no member could be reached: ${options.rotation.failureSummary}` : '';
+      if (!call.isLockStep) options.load.missed(call);
       this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     });
     this.writes = this.#pending.writes;
@@ -119,6 +120,7 @@ export class SessionCaller implements Caller {
       this.#pending.addBackground();
       this.#submit(call);
     });
+    options.renewals.send = (lease, done) => this.state === 'connected' && this.#keepalive.renew(lease, done);
   }
 
   /** The session's main stream, or undefined while the client is disconnected. */
@@ -150,9 +152,13 @@ export class SessionCaller implements Caller {
     const refusal = this.#pending.admissionError(request, signal);
     if (refusal !== undefined) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
-      const { seen } = this.#options.history;
+      const { history, load } = this.#options;
+      const { seen } = history;
       const call = new PendingCall(request, freshnessOf(request, seen), resolve as (response: unknown) => void, reject);
-      call.deadlineAt = deadlineAfter(this.#clock.now(), timeout);
+      call.startedAt = this.#clock.now();
+      call.deadlineAt = deadlineAfter(call.startedAt, timeout);
+      // While lock calls wait, most other requests are steps of the admitted calls, and have other timeouts.
+      if (!call.isLockStep && load.waitingLocks === 0) load.called(call);
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
       this.#pending.add(call);
       const main = isLocalRead(request, seen) ? this.#current?.member : undefined;
@@ -161,7 +167,7 @@ export class SessionCaller implements Caller {
   }
 
   #submit(call: PendingCall): void {
-    call.giveUp = () => this.#ledger.giveUp(call);
+    call.giveUp = () => this.#ledger.giveUp(call, this.state === 'connected' && !this.#pending.isClosing);
     this.#ledger.submit(call);
     this.#flushSoon();
   }
@@ -337,7 +343,10 @@ export class SessionCaller implements Caller {
   }
 
   #onLeadership(leadership: Leadership, suspect?: string): void {
-    if (this.#leader.update(leadership)) this.#leaderMove.reset();
+    if (this.#leader.update(leadership)) {
+      this.#leaderMove.reset();
+      this.#options.load.reset();
+    }
     // Returning at once to a leader that the client has just left could move the session back and forth.
     if (suspect !== undefined && suspect === this.#leader.address) this.#leaderMove.missed();
     else this.#leaderMove.start(this.#current?.heartbeat?.intervalMs);
@@ -362,6 +371,8 @@ export class SessionCaller implements Caller {
     // While a frame is being sent, new requests accumulate for the next frame.
     if (this.#current === undefined || this.#successor !== undefined || this.#isSending) return;
     const now = this.#clock.now();
+    this.#options.renewals.beforeFrame?.(now);
+    this.#shed(now);
     // Number the Cancel requests first, because request numbers must increase within a stream.
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
@@ -382,6 +393,10 @@ export class SessionCaller implements Caller {
     });
   }
 
+  #shed(now: number): void {
+    this.#ledger.shed(now, (call) => this.#giveUp(call, 'DEADLINE_EXCEEDED', reportDrop(this.#options, now)));
+  }
+
   #flushWhenAllowed(now: number): void {
     const { backoffUntil } = this.#ledger;
     if (backoffUntil <= now || this.#ledger.waitingCount === 0) return;
@@ -400,6 +415,7 @@ export class SessionCaller implements Caller {
     });
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
     if (isExpired) return this.#leaveSession();
+    this.#shed(now);
     if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }

@@ -1,18 +1,26 @@
 /**
  * Keeps leases alive. Each lease has its own renewal schedule, and all share one dedicated keepalive stream. During a
  * failover, renewals go to the old and the new members, and the first response counts.
+ *
+ * In a process that works in long synchronous slices, a response takes up to two slices, and a new connection about ten.
+ * Such a process renews after every slice, and on the session, which is already open and sends all renewals in one message.
  */
 import type { LeaseId } from '../../core/ids.js';
+import { momentOf } from '../../core/lease-deadline.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
+import type { SessionRenewals } from '../session/keepalive.js';
 import { type GrantedLease, type HeldLease, KeptLease, type LeaseEvents } from './kept-lease.js';
 import type { StreamOptions } from './member-stream.js';
 import type { RenewalStream } from './renewal-stream.js';
 import { RenewalStreams } from './renewal-streams.js';
 
-/** How often to compare the wall clock with the monotonic clock, to detect that the machine was suspended. */
+/** How often to check the clocks for a suspended machine or a stalled event loop. A short TTL shortens the interval. */
 const CHECK_INTERVAL_MS = 1_000;
+const CHECKS_PER_TTL = 10;
+/** A check that follows the previous one after more than this share of a lease's TTL shows a stall. */
+const STALL_SHARE = 1 / 8;
 /** The delay before a renewal that `mayRenew` postponed is tried again. */
 const RETRY_MS = 50;
 /** Replaces the backoff between two members while a grace period runs. */
@@ -36,6 +44,7 @@ export interface LeaseKeeperOptions extends StreamOptions {
   readonly logger?: Pick<Logger, 'warn'>;
   /** Returns whether a due renewal may be sent now. If not, it is called again shortly. Default: always true. */
   readonly mayRenew?: (lease: HeldLease) => boolean;
+  readonly session?: SessionRenewals;
 }
 
 export class LeaseKeeper implements Keeper<KeptLease> {
@@ -52,10 +61,16 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   readonly #former = new Map<RenewalStream, Set<KeptLease>>();
   #nextLoginAt = -Infinity;
   #clockCheckTimer: Timer | undefined;
+  #checkIntervalMs = Infinity;
+  #checkedAt = 0;
+  /** The time between the last two checks. */
+  #gapMs = 0;
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
     this.#clock = options.clock;
+    if (options.session !== undefined)
+      options.session.beforeFrame = (now) => now - this.#checkedAt > 2 * this.#checkIntervalMs && this.#checkClocks();
     this.#streams = new RenewalStreams(options, {
       onOpened: (stream) => this.#onOpened(stream),
       onResponse: (stream, renewal, response) => {
@@ -102,7 +117,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (lease.binding !== undefined) this.#bound.add(lease);
     lease.schedule(() => this.#renew(lease));
     this.#rebind(lease);
-    this.#clockCheckTimer ??= this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
+    if (isStall(this.#clock.now() - granted.sent.now, lease)) this.#renewOnSession(lease);
+    if (checkIntervalOf(lease) < this.#checkIntervalMs) this.#scheduleCheck(checkIntervalOf(lease));
     return lease;
   }
 
@@ -157,6 +173,9 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     lease.isRenewing = true;
     // A new stream renews all leases that are due, including this one.
     if (streams.length === 0) return this.#streams.start();
+    // Renewals would pile up on a stream that sends one message per slice.
+    const isBusy = !isBound && isStall(this.#gapMs, lease) && streams.some((stream) => stream.oldestPending);
+    if (isBusy && this.#renewOnSession(lease)) return lease.renewLater(() => this.#renew(lease), this.#checkIntervalMs);
     const renewalOn = lease.nextRenewal(isBound ? this.#streams.current : []);
     for (const stream of streams) stream.send(renewalOn(stream));
   }
@@ -165,12 +184,35 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (!lease.isRenewing) this.#renew(lease);
   }
 
+  #scheduleCheck(intervalMs: number): void {
+    this.#checkedAt = this.#clock.now();
+    this.#checkIntervalMs = intervalMs;
+    this.#clockCheckTimer?.cancel();
+    this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), intervalMs);
+  }
+
   #checkClocks(): void {
-    for (const lease of this.leases) if (lease.state === 'atRisk') this.verify(lease);
+    this.#gapMs = this.#clock.now() - this.#checkedAt;
+    const isOpening = this.#streams.current.every(({ link }) => link.state === 'opening');
+    let intervalMs = CHECK_INTERVAL_MS;
+    for (const lease of this.leases) {
+      intervalMs = Math.min(intervalMs, checkIntervalOf(lease));
+      const isStalled = isStall(this.#gapMs, lease);
+      // The session is the second choice for `releaseOnDisconnect`, because its renewal suspends the binding.
+      const prefersStream = lease.binding !== undefined && !lease.isRenewing;
+      if (lease.state === 'atRisk' || (isStalled && prefersStream)) this.verify(lease);
+      else if (isStalled || (lease.isRenewing && isOpening && lease.binding === undefined)) this.#renewOnSession(lease);
+    }
     if (![...this.#bound].some(({ binding }) => binding?.allowsPair)) this.#streams.setSpare(false);
     this.#refreshToken();
     if (this.#leases.size === 0) this.#becomeIdle();
-    else this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
+    else this.#scheduleCheck(intervalMs);
+  }
+
+  #renewOnSession(lease: KeptLease): boolean {
+    if (lease.isOver) return false;
+    const renewal = { lease, sent: momentOf(this.#clock), binding: undefined };
+    return this.#options.session?.send?.(lease.id, (response) => lease.answered(this, renewal, response)) === true;
   }
 
   /** Keeps the token valid at every member, because a grace period is too short for the logins of many clients. */
@@ -188,7 +230,15 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #becomeIdle(): void {
     this.#clockCheckTimer?.cancel();
-    this.#clockCheckTimer = undefined;
+    this.#checkIntervalMs = Infinity;
     this.#streams.stop();
   }
+}
+
+function isStall(ms: number, { ttlMs }: HeldLease): boolean {
+  return ms > ttlMs * STALL_SHARE;
+}
+
+function checkIntervalOf({ ttlMs }: HeldLease): number {
+  return Math.min(CHECK_INTERVAL_MS, ttlMs / CHECKS_PER_TTL);
 }

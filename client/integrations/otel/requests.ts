@@ -24,6 +24,12 @@ export function instrumentRequests(instruments: Instruments): () => void {
       advice: { explicitBucketBoundaries: SECONDS },
     }),
   );
+  const dropped = lazyMetric((meter) =>
+    meter.createCounter('quorate.client.calls.dropped', {
+      description: 'Calls that an overloaded client rejected without sending them.',
+      unit: '{call}',
+    }),
+  );
   const begin = (request: RequestTrace): void => {
     if (PARTS_OF_LOCKS.has(request.kind)) return;
     const { operation, target, operations } = request;
@@ -48,7 +54,11 @@ export function instrumentRequests(instruments: Instruments): () => void {
     const seconds = (performance.now() - begun.at) / 1000;
     duration().record(seconds, { ...SYSTEM, 'db.operation.name': operation, ...server, ...errorAttributes(error) });
   };
-  const ends = [subscribe('tracing:quorate:request:start', begin), subscribe('tracing:quorate:request:asyncEnd', end)];
+  const ends = [
+    subscribe('tracing:quorate:request:start', begin),
+    subscribe('tracing:quorate:request:asyncEnd', end),
+    subscribe('quorate:drop', () => dropped().add(1)),
+  ];
   return () => {
     for (const stop of ends) stop();
   };

@@ -14,6 +14,7 @@ import {
   warnOrThrow,
 } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { type Admission, ADMITTED, type Leave } from '../locks/admission.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
@@ -53,7 +54,7 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
 
 export async function runOnce<Result>(
   deps: RecipeDeps & RunDeps,
-  { key, mutex }: { readonly key: string; readonly mutex: Mutex },
+  { key, mutex, admission }: { readonly key: string; readonly mutex: Mutex; readonly admission: Admission },
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
 ): Promise<Result> {
@@ -66,7 +67,16 @@ export async function runOnce<Result>(
   const left = timeLeft(deps.clock, options);
   const read = (limits: CallOptions): Promise<KeyValue | null> =>
     withRetries(deps, limits, (attempt) => deps.kv.get(key, attempt));
-  const firstRead = deps.tasks.untilClosing(signal, (until) => read({ ...left(), signal: until }));
+  // The read and the lock request are admitted together, so that an overloaded client spends no read on a call that it drops.
+  let leave: Leave | undefined;
+  const firstRead = deps.tasks.untilClosing(signal, (until) =>
+    admission.run(deps.clock.now() + (left().timeout ?? Infinity), until, (admitted) => {
+      leave = admitted;
+      const entry = read({ ...left(), signal: until });
+      entry.then((found) => found === null || admitted(), admitted);
+      return entry;
+    }),
+  );
   let stored = (await firstRead.catch(throwWithTimeoutReason))?.value;
   let returned: Result | undefined;
   const body = async (grant: Grant): Promise<void> => {
@@ -95,6 +105,7 @@ export async function runOnce<Result>(
       // The read may have used up the timeout, and a mutex accepts only a positive one.
       timeout: Math.max(1, left().timeout ?? Infinity),
       read: [key],
+      [ADMITTED]: leave,
       ...(signal && { signal }),
       ...(stopTimeout !== undefined && { stopTimeout }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
@@ -102,6 +113,7 @@ export async function runOnce<Result>(
     const call = { keys: mutex.keys, body, options: acquiring };
     if (stored === undefined) await runUnder(deps, call, (own) => mutex.acquire(own));
   } catch (error) {
+    leave?.();
     // The result may have been stored just before the lock was lost, or by the next runner.
     if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read(left()).catch(() => null))?.value;
     if (stored === undefined) throw error;

@@ -9,7 +9,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import type { LeaseId } from '../../core/ids.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
 import { checkOptions, type NamesOf, type OptionPolicy, warnOrThrow } from '../../core/option-names.js';
-import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
+import { invalidArgument, isQuorateError, isUnavailable, messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { TokenMonitor } from '../../core/token-monitor.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
@@ -17,6 +17,7 @@ import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
+import { type Admission, ADMITTED, type Leave } from './admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';
@@ -32,6 +33,7 @@ import { withRetries } from '../runtime/retry.js';
 
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
   readonly state: () => ClientState;
+  readonly admission: Admission;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
@@ -131,10 +133,17 @@ export function tryGrant(
   const keys = keysToRead(options.read);
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const grant = deps.tasks.untilClosing(options.signal, (signal) => {
-    const call = { spec, mayWait, options, keys, signal, deadlineAt: deps.clock.now() + timeout, tracer };
-    return lease === undefined
-      ? attemptWithPool(deps, call, ttl, grace)
-      : attemptOnce(deps, newAttempt(deps, call), { lease, isRetired: false, end: () => undefined });
+    const deadlineAt = deps.clock.now() + timeout;
+    const start = (leave: Leave): Promise<Grant | null> => {
+      const call = { spec, mayWait, options, keys, signal, deadlineAt, tracer, leave };
+      const acquiring =
+        lease === undefined
+          ? attemptWithPool(deps, call, ttl, grace)
+          : attemptOnce(deps, newAttempt(deps, call), { lease, isRetired: false, end: () => undefined });
+      acquiring.catch(leave);
+      return acquiring;
+    };
+    return ADMITTED in options ? start(options[ADMITTED] as Leave) : deps.admission.run(deadlineAt, signal, start);
   });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
@@ -170,6 +179,7 @@ interface AcquireCall {
   readonly signal: AbortSignal;
   readonly deadlineAt: number;
   readonly tracer: GrantTracer | undefined;
+  readonly leave: Leave;
 }
 
 /** One acquire request of a call, with the client's state from before the request was sent. */
@@ -177,11 +187,14 @@ interface Attempt extends AcquireCall {
   readonly id: string;
   readonly unknownOutcomes: number;
   readonly checkToken: (token: number) => void;
+  /** False until the cluster may have the request, which then needs a release. */
+  mayExist: boolean;
 }
 
 function newAttempt({ random, caller, tokenMonitor }: GrantDeps, call: AcquireCall): Attempt {
   const id = tracedAttempt(randomId(random, ATTEMPT_WORDS), call.tracer?.traceparent ?? '');
-  return { id, unknownOutcomes: caller.writes.unknownOutcomes, checkToken: tokenMonitor.expectGrant(), ...call };
+  const { unknownOutcomes } = caller.writes;
+  return { id, unknownOutcomes, checkToken: tokenMonitor.expectGrant(), mayExist: false, ...call };
 }
 
 function attemptWithPool(
@@ -191,11 +204,13 @@ function attemptWithPool(
   grace: number | undefined,
 ): Promise<Grant | null> {
   const { spec, signal } = call;
-  const { lockDelay, timeout } = call.options;
+  const { lockDelay } = call.options;
+  const timeout = call.deadlineAt - deps.clock.now();
   let early: EarlyAcquire<Attempt> | undefined;
   const send = (lease: LeaseId): typeof early => {
     if (signal.aborted || spec.turn?.isNext() === false) return undefined;
     const attempt = newAttempt(deps, call);
+    attempt.mayExist = true;
     early = new EarlyAcquire(deps, attempt, acquireRequest(deps, attempt, lease));
     return early;
   };
@@ -264,7 +279,8 @@ async function attemptOnce(
   } catch (error) {
     spec.turn?.rejoin();
     if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
-      void releaseAbandoned(deps, id, use);
+      if (attempt.mayExist) void releaseAbandoned(deps, id, use);
+      else use.end(true);
       // A closing client ends its leases, and no new lease would follow.
       if (isQuorateError(error, 'LEASE_LOST') && options.lease === undefined) deps.tasks.assertMayStart();
       throw error;
@@ -290,16 +306,24 @@ async function queued(
 ): Promise<Granted | undefined> {
   const { caller, clock } = deps;
   const { id, spec, tracer, deadlineAt } = attempt;
+  // The earlier request may itself wait to be admitted.
+  if (spec.turn?.isNext() === false) attempt.leave();
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
   lease.assertAlive();
   const request = acquireRequest(deps, attempt, lease.id);
+  const retryIf = (error: QuorateError): boolean => {
+    attempt.mayExist ||= error.outcome !== 'notApplied';
+    return isUnavailable(error);
+  };
   const sent = withRetries(
     deps,
-    { signal, timeout: deadlineAt - clock.now() },
+    { signal, timeout: deadlineAt - clock.now(), retryIf },
     (options) => early?.receive(options) ?? caller.call(request, options),
   );
   spec.turn?.pass();
   const place = await (spec.steal === true ? sent.catch(throwAsUnsupportedSteal) : sent);
+  attempt.mayExist = true;
+  attempt.leave();
   if (place.place === 0) return undefined;
   const [name] = spec.names;
   if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };

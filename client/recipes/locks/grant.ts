@@ -423,6 +423,8 @@ export class Grant implements AsyncDisposable {
 
   /** Waits for the loss of the lock, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
+    // A slow release must not cause a further request.
+    if (this.#isLeaving) await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
     while ((await this.#await('lost')) === 'lost') {
       if (!this.#isLeaving) return this.#onRemoved();
       this.#isReportedGone = true;

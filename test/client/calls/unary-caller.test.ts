@@ -45,6 +45,7 @@ class Setup {
     sent: 0,
     retries: 0,
     frames: 0,
+    dropped: 0,
     reconnects: 0,
     seenRevision: 0,
   };

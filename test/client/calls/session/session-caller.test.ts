@@ -7,6 +7,7 @@ import { History } from '../../../../client/calls/history.js';
 import type { Protocol } from '../../../../client/calls/session/exchange.js';
 import { SessionCaller } from '../../../../client/calls/session/session-caller.js';
 import { leaseId, revision } from '../../../../client/core/ids.js';
+import { LoadControl } from '../../../../client/core/load-control.js';
 import { MemberRotation } from '../../../../client/core/member-rotation.js';
 import { MemberTime } from '../../../../client/core/member-time.js';
 import { isQuorateError, type QuorateError } from '../../../../client/core/quorate-error.js';
@@ -43,6 +44,7 @@ class Setup {
     sent: 0,
     retries: 0,
     frames: 0,
+    dropped: 0,
     reconnects: 0,
     seenRevision: 0,
   };
@@ -56,6 +58,8 @@ class Setup {
     this.caller = new SessionCaller(
       {
         notices: new GrantNotices(),
+        load: new LoadControl(),
+        renewals: {},
         rotation: this.rotation,
         connectionTo: (address) => this.cluster.connect(address),
         tokens: noTokens,
@@ -348,36 +352,45 @@ describe("retries in the SDK's exactly-once session", () => {
 });
 
 describe('the error outcome in an SDK session', () => {
-  it('is `unknown` for a sent write that times out, and the SDK cancels that write in the background', async () => {
+  it('is `unknown` for a sent write that times out, and the SDK lets a serving member finish it', async () => {
     const setup = await Setup.open();
     setup.cluster.member('a:1').fault = ({ request }) => (request?.$case === 'put' ? { delayMs: 1_000 } : undefined);
     const error = errorOf(setup.put('k', 'v', { timeout: 100 }));
     await setup.clock.advance(200);
     expect(await error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown', attempts: 1, member: 'a:1' });
-    expect(setup.arrivals('a:1')).toEqual(['put 1', 'cancel 0', 'void 1']);
+    expect(setup.arrivals('a:1')).toEqual(['put 1']);
     await setup.clock.advance(2_000);
-    expect(setup.version('k')).toBe(0);
+    expect(setup.version('k')).toBe(1);
     setup.caller.count();
     expect(setup.stats).toMatchObject({ inFlight: 0, waiting: 0 });
   });
 
-  it('is `unknown` for a write with a very short timeout, which does not block later writes', async () => {
-    const setup = new Setup(['a:1'], { below: (bound) => bound - 1 });
-    const opening = setup.caller.start(5_000);
-    await setup.clock.advance(10);
-    await opening;
-    const isTooLate = (timeoutMs: number): boolean => timeoutMs > 0 && timeoutMs < 100;
-    // A member stops waiting for the commit when the request's timeout passes, and reports an unknown outcome.
-    setup.cluster.member('a:1').fault = ({ timeoutMs }) =>
-      isTooLate(timeoutMs) ? { refuse: failure('OUTCOME_UNKNOWN', Outcome.UNKNOWN, true) } : undefined;
-    const lost = errorOf(setup.put('k', 'v', { timeout: 50 }));
+  it('is `unknown` for a write that times out on a member without a leader, and the SDK cancels it', async () => {
+    const setup = await Setup.open(['a:1']);
+    setup.cluster.member('a:1').fault = ({ request }) => (request?.$case === 'put' ? { delayMs: 1_000 } : undefined);
+    setup.cluster.elect('none');
+    const error = errorOf(setup.put('k', 'v', { timeout: 100 }));
+    await setup.clock.advance(200);
+    expect(await error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
+    expect(setup.arrivals('a:1')).toEqual(['put 1', 'cancel 0', 'void 1']);
+    await setup.clock.advance(2_000);
+    expect(setup.version('k')).toBe(0);
+  });
+
+  it('is `unknown` for a timed-out write that the member then refuses, which a no-op replaces', async () => {
+    const setup = await Setup.open(['a:1']);
+    const refuse = failure('OUTCOME_UNKNOWN', Outcome.UNKNOWN, true);
+    setup.cluster.member('a:1').fault = ({ sequence, request }) =>
+      sequence === 1n && request?.$case === 'put' ? { refuse } : undefined;
+    const lost = errorOf(setup.put('k', 'v', { timeout: 0 }));
     await setup.clock.advance(200);
     expect(await lost).toMatchObject({ outcome: 'unknown' });
     const put = setup.put('k', 'w');
     await setup.clock.advance(2_000);
-    setup.caller.count();
-    expect(setup.stats).toMatchObject({ inFlight: 0, waiting: 0 });
     expect(await put).toHaveProperty('revision');
+    expect(setup.arrivals('a:1')).toEqual(['put 1', 'void 1', 'put 2']);
+    // A member that dropped a write at its deadline would leave a gap in the sequence numbers.
+    expect(setup.cluster.member('a:1').requests.map(({ timeoutMs }) => timeoutMs)).toEqual([0, 0, 0]);
   });
 
   it('is `notApplied` for a write that was never sent', async () => {
@@ -455,7 +468,7 @@ describe('the error outcome in an SDK session', () => {
     const error = errorOf(setup.caller.call(get('k'), { timeout: 50 }));
     await setup.clock.advance(100);
     expect(await error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
-    expect(setup.arrivals('a:1')).toEqual(['read 0', 'cancel 0']);
+    expect(setup.arrivals('a:1')).toEqual(['read 0']);
   });
 });
 

@@ -7,6 +7,8 @@ import { LeaseLocks } from '../../../../client/api/lease-revoker.js';
 import type { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
 import type { Caller } from '../../../../client/calls/caller.js';
 import { BACKOFF_CAP_MS } from '../../../../client/core/backoff.js';
+import { LoadControl } from '../../../../client/core/load-control.js';
+import { Admission } from '../../../../client/recipes/locks/admission.js';
 import { Election } from '../../../../client/recipes/locks/election.js';
 import { RunningTasks } from '../../../../client/recipes/runtime/running-tasks.js';
 import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
@@ -42,6 +44,12 @@ class Setup {
     const deps = {
       caller,
       notices: new GrantNotices(),
+      admission: new Admission({
+        clock: this.clock,
+        logger: silentLogger,
+        stats: { dropped: 0 },
+        load: new LoadControl(),
+      }),
       state: () => 'connected' as const,
       pool,
       clock: this.clock,

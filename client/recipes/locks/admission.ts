@@ -1,0 +1,129 @@
+/**
+ * Limits the lock calls that wait for the cluster's first response, and queues further calls in call order. Releases and
+ * the writes of holders therefore never wait behind many new requests, and a call that is dropped has done no work.
+ */
+import { Deadlines } from '../../calls/deadlines.js';
+import { type OverloadDeps, reportDrop } from '../../calls/overload.js';
+import { WAITING_MAX } from '../../calls/pending-calls.js';
+import { canceled } from '../../calls/waiting.js';
+import { checkCapacity } from '../../core/capacity.js';
+import { WheelEntry } from '../../core/deadline-wheel.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import { onAbort } from '../../lib/on-abort.js';
+import { Queue } from '../../lib/queue.js';
+
+/** The limit without an overload: one window of a session. */
+const ADMITTED_MAX = 1_024;
+const FACTS = { outcome: 'notApplied', retryable: true, timeoutReason: 'unreachable' } as const;
+const LATE_DETAIL = 'the request was not sent, because the cluster has not responded to earlier lock requests';
+
+/** Gives up a call's place among the admitted calls. Idempotent. */
+export type Leave = () => void;
+
+/** Marks the options of an acquire whose call has been admitted already. */
+export const ADMITTED = Symbol('admitted');
+
+class Waiter extends WheelEntry {
+  /** Undefined once the call is admitted or rejected. */
+  settle: ((error?: QuorateError) => void) | undefined;
+
+  constructor(
+    readonly startedAt: number,
+    deadlineAt: number,
+  ) {
+    super();
+    this.deadlineAt = deadlineAt;
+  }
+}
+
+export class Admission {
+  readonly #deps: OverloadDeps;
+  readonly #queue = new Queue<Waiter>();
+  readonly #deadlines: Deadlines<Waiter>;
+  #admitted = 0;
+  /** The calls that are queued, or admitted but not yet continued. A new call must not overtake them. */
+  #ahead = 0;
+
+  constructor(deps: OverloadDeps) {
+    this.#deps = deps;
+    this.#deadlines = new Deadlines(deps.clock, (waiter) => {
+      deps.load.missed(waiter);
+      this.#end(waiter, new QuorateError('DEADLINE_EXCEEDED', { ...FACTS, detail: LATE_DETAIL }));
+    });
+  }
+
+  /**
+   * Calls `work` once there is room, synchronously if possible. `work` must call `leave` before it waits for anything but
+   * a response, and when it ends. Rejects with DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING.
+   */
+  run<Result>(deadlineAt: number, signal: AbortSignal, work: (leave: Leave) => Promise<Result>): Promise<Result> {
+    const { clock, load } = this.#deps;
+    const waiter = new Waiter(clock.now(), deadlineAt);
+    load.called(waiter);
+    if (this.#ahead === 0 && this.#room > 0) {
+      this.#admitted += 1;
+      return work(this.#newLeave(waiter));
+    }
+    checkCapacity('lock calls that wait to be sent', this.#ahead, WAITING_MAX);
+    const admitted = new Promise<void>((resolve, reject) => {
+      if (signal.aborted) throw canceled(signal);
+      const forget = onAbort(signal, () => this.#end(waiter, canceled(signal)));
+      waiter.settle = (error) => {
+        forget();
+        if (error === undefined) resolve();
+        else reject(error);
+      };
+      this.#ahead += 1;
+      load.waitingLocks += 1;
+      this.#queue.push(waiter);
+      this.#deadlines.add(waiter);
+      this.#advance();
+    });
+    return admitted.then(() => {
+      this.#ahead -= 1;
+      return work(this.#newLeave(waiter));
+    });
+  }
+
+  /** Each admitted call is followed by a release, which needs the other half of the limit. */
+  get #room(): number {
+    return Math.min(ADMITTED_MAX, this.#deps.load.limit / 2) - this.#admitted;
+  }
+
+  #newLeave(waiter: Waiter): Leave {
+    const { clock, load } = this.#deps;
+    let hasLeft = false;
+    return () => {
+      if (hasLeft) return;
+      hasLeft = true;
+      this.#admitted -= 1;
+      if (clock.now() >= waiter.deadlineAt) load.missed(waiter);
+      if (this.#queue.length > 0) this.#advance();
+    };
+  }
+
+  #advance(): void {
+    const { clock, load } = this.#deps;
+    const now = clock.now();
+    for (let waiter = this.#queue.peek(); waiter !== undefined; waiter = this.#queue.peek()) {
+      if (waiter.settle === undefined) this.#queue.shift();
+      else if (load.waitingLocks > this.#room && load.drops(waiter, now))
+        this.#end(waiter, new QuorateError('DEADLINE_EXCEEDED', { ...FACTS, detail: reportDrop(this.#deps, now) }));
+      else if (this.#room > 0) this.#end(waiter);
+      else break;
+    }
+    // Canceled calls behind a call that still waits must not pile up.
+    if (this.#queue.length > 2 * WAITING_MAX) this.#queue.unshift(this.#queue.drain().filter(({ settle }) => settle));
+  }
+
+  #end(waiter: Waiter, error?: QuorateError): void {
+    const { load } = this.#deps;
+    waiter.settle?.(error);
+    waiter.settle = undefined;
+    if (error === undefined) this.#admitted += 1;
+    else this.#ahead -= 1;
+    load.waitingLocks -= 1;
+    this.#deadlines.remove(waiter);
+    if (load.waitingLocks === 0) this.#deadlines.stop();
+  }
+}

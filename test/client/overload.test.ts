@@ -1,0 +1,262 @@
+import { describe, expect, it } from 'vitest';
+import { type Client, put, type QuorateError } from '../../client/index.js';
+import { silentLogger } from '../../client/lib/logger.js';
+import type { TestCluster } from '../../testing/index.js';
+import { Bottleneck } from './bottleneck.js';
+import { advanceExactly } from './fixture-internals.js';
+import { errorOf, startCluster } from './fixture.js';
+
+const REQUESTS_PER_SECOND = 1_200;
+const TICK_MS = 10;
+const timeout = 500;
+const nothing = (): undefined => undefined;
+
+const OPERATIONS = {
+  lock: { requests: 2, call: (client: Client, name: string) => client.locks.request(name, { timeout }, nothing) },
+  once: { requests: 3, call: (client: Client, name: string) => client.once(name, () => 1, { timeout }) },
+  put: { requests: 1, call: (client: Client, name: string) => client.kv.put(name, '', { timeout }) },
+  get: { requests: 1, call: (client: Client, name: string) => client.kv.get(name, { timeout }) },
+};
+
+interface Result {
+  readonly name: string;
+  readonly startedAt: number;
+  ms?: number;
+  error?: QuorateError;
+}
+
+let calls = 0;
+
+/** Starts calls at a fixed rate for `ms`. The results are complete once the calls have settled. */
+async function offer(cluster: TestCluster, ms: number, ...loads: [number, (name: string) => Promise<unknown>][]) {
+  const results = loads.map((): Result[] => []);
+  for (let elapsed = TICK_MS; elapsed <= ms; elapsed += TICK_MS) {
+    for (const [index, [perSecond, call]] of loads.entries()) {
+      const own = results[index] as Result[];
+      while (own.length < (elapsed * perSecond) / 1_000) {
+        const result: Result = { name: `name/${(calls += 1)}`, startedAt: cluster.now };
+        own.push(result);
+        call(result.name).then(
+          () => (result.ms = cluster.now - result.startedAt),
+          (error: QuorateError) => (result.error = error),
+        );
+      }
+    }
+    await advanceExactly(cluster, TICK_MS);
+  }
+  return results as [Result[], Result[], Result[]];
+}
+
+const succeeded = (results: readonly Result[]): number => results.filter(({ ms }) => ms !== undefined).length;
+
+async function start(members = 1) {
+  const cluster = await startCluster({ members });
+  const bottleneck = new Bottleneck(cluster, REQUESTS_PER_SECOND);
+  const warnings: string[] = [];
+  const client = await bottleneck.connect('client', {
+    logger: { ...silentLogger, warn: (message) => warnings.push(message) },
+  });
+  return { cluster, bottleneck, client, warnings };
+}
+
+describe('a client under overload', () => {
+  it.each([
+    ['lock', 1.5],
+    ['lock', 3],
+    ['once', 3],
+    ['put', 3],
+    ['get', 1.5],
+  ] as const)('keeps the cluster busy with useful %s calls at %s times its capacity', async (name, load) => {
+    const { cluster, bottleneck, client, warnings } = await start();
+    const clients = [client, await bottleneck.connect('second')];
+    const quiet = await bottleneck.connect('quiet');
+    const { requests, call } = OPERATIONS[name];
+    const capacity = REQUESTS_PER_SECOND / requests;
+    const flood = (key: string) => call(clients[calls % 2] as Client, key);
+    await offer(cluster, 500, [capacity / 2, flood]);
+    const [onset] = await offer(cluster, 3_000, [load * capacity, flood]);
+    const [peak, beside] = await offer(cluster, 2_000, [load * capacity, flood], [10, (key) => call(quiet, key)]);
+    await offer(cluster, 1_000, [capacity / 2, flood]);
+    const [after] = await offer(cluster, 500, [capacity / 2, flood]);
+    await cluster.advance(1_000);
+
+    expect(succeeded(onset) / 3 / capacity).toBeGreaterThan(0.75);
+    expect(succeeded(peak) / 2 / capacity).toBeGreaterThan(0.9);
+    expect(succeeded(beside)).toBe(beside.length);
+    expect(Math.max(...after.map(({ ms }) => ms ?? Infinity))).toBeLessThan(50);
+    expect(warnings).toEqual([expect.stringContaining('overload')]);
+  });
+
+  it.each(['lock', 'put'] as const)('rejects a dropped %s call as notApplied, and never sends it', async (name) => {
+    const { cluster, bottleneck, client } = await start();
+    await offer(cluster, 200, [100, (key) => OPERATIONS[name].call(client, key)]);
+    await offer(cluster, 2_000, [3_000, (key) => OPERATIONS[name].call(client, key)]);
+    const [results] = await offer(cluster, 1_000, [3_000, (key) => OPERATIONS[name].call(client, key)]);
+    await cluster.advance(1_000);
+    const failed = results.filter(({ error }) => error !== undefined);
+    expect(failed.length).toBeGreaterThan(1_000);
+    const timeoutReason = name === 'lock' ? 'unreachable' : undefined;
+    const facts = failed.map(({ error }) =>
+      [error?.code, error?.outcome, error?.attempts, error?.timeoutReason].join(),
+    );
+    expect([...new Set(facts)]).toEqual([['DEADLINE_EXCEEDED', 'notApplied', 0, timeoutReason].join()]);
+    expect(client.stats().dropped).toBeGreaterThanOrEqual(failed.length);
+    expect(bottleneck.requests).not.toContain('void');
+    const { entries } = await cluster.advanceUntil(client.kv.list({ prefix: 'name/' }, { keysOnly: true }));
+    const keys = new Set(entries.map(({ key }) => String(key)));
+    expect(failed.filter(({ name: key }) => keys.has(key))).toEqual([]);
+  });
+
+  it.each([timeout, Infinity])("serves a holder's fenced writes beside acquires with a timeout of %s", async (ms) => {
+    const { cluster, bottleneck, client } = await start();
+    bottleneck.perSecond = 6_000;
+    const lock = await cluster.advanceUntil(client.mutex('held').acquire());
+    const [, writes] = await offer(
+      cluster,
+      1_500,
+      [9_000, (key) => client.locks.request(key, { timeout: ms }, nothing)],
+      [20, (key) => client.txn().require(lock).then(put(key, '')).commit()],
+    );
+    await cluster.advance(1_000);
+    // The acquires alone would take the cluster 4.5 s.
+    expect(Math.max(...writes.map((write) => write.ms ?? Infinity))).toBeLessThan(750);
+    expect(client.stats().leases).toBeLessThanOrEqual(3);
+  });
+
+  it('keeps the order of writes and of the requests for one lock, and drops no call without a deadline', async () => {
+    const { cluster, client } = await start();
+    const revisions: number[] = [];
+    const holders: string[] = [];
+    const write = async (key: string, ms: number) => {
+      const index = revisions.push(0) - 1;
+      revisions[index] = (await client.kv.put(key, '', { timeout: ms })).revision;
+    };
+    await offer(cluster, 200, [100, (key) => write(key, timeout)]);
+    const [, patient, locks] = await offer(
+      cluster,
+      3_000,
+      [3_000, (key) => write(key, timeout)],
+      [50, (key) => write(key, Infinity)],
+      [10, (key) => client.locks.request('one', () => holders.push(key))],
+    );
+    await cluster.advance(3_000);
+    expect(client.stats().dropped).toBeGreaterThan(1_000);
+    expect(succeeded(patient)).toBe(patient.length);
+    const applied = revisions.filter((revision) => revision > 0);
+    expect(applied).toEqual(applied.toSorted((a, b) => a - b));
+    expect(holders).toEqual(locks.map(({ name }) => name));
+  });
+
+  it('serves reads and locks beside a flood of writes', async () => {
+    const { cluster, client } = await start();
+    const load = (name: keyof typeof OPERATIONS) => (key: string) => OPERATIONS[name].call(client, key);
+    await offer(cluster, 200, [100, load('put')]);
+    await offer(cluster, 2_000, [3_000, load('put')]);
+    const [, reads, locks] = await offer(cluster, 1_000, [3_000, load('put')], [50, load('get')], [50, load('lock')]);
+    await cluster.advance(1_000);
+    expect([succeeded(reads), succeeded(locks)]).toEqual([50, 50]);
+  });
+
+  it('regains its throughput if the cluster becomes slow during the peak', async () => {
+    const { cluster, bottleneck, client } = await start();
+    const call = (key: string) => OPERATIONS.put.call(client, key);
+    await offer(cluster, 200, [100, call]);
+    await offer(cluster, 2_000, [3_000, call]);
+    bottleneck.latencyMs = 400;
+    await offer(cluster, 8_000, [500, call]);
+    const [results] = await offer(cluster, 1_000, [500, call]);
+    await cluster.advance(1_000);
+    expect(succeeded(results)).toBe(500);
+  });
+});
+
+describe('a client whose cluster has room', () => {
+  it.each(['lock', 'put'] as const)(
+    'completes a burst of 10,000 %s calls that barely fits its timeout',
+    async (name) => {
+      const { cluster, bottleneck, client } = await start();
+      bottleneck.perSecond = 2_500 * OPERATIONS[name].requests;
+      const call = (key: string): Promise<unknown> =>
+        name === 'put' ? client.kv.put(key, '') : client.locks.request(key, { timeout: 5_000 }, nothing);
+      const burst = Promise.all(Array.from({ length: 10_000 }, (_, index) => call(`burst/${index}`)));
+      // These calls time out behind the burst.
+      await offer(cluster, 4_000, [20, (key) => client.kv.put(key, '', { timeout: 100 })]);
+      await cluster.advanceUntil(burst);
+    },
+  );
+
+  it.each([100, 300, 450])('fails no call when the response time rises to %i of 500 ms', async (latencyMs) => {
+    const { cluster, bottleneck, client } = await start();
+    const call = (key: string) => OPERATIONS.put.call(client, key);
+    await offer(cluster, 500, [600, call]);
+    bottleneck.latencyMs = latencyMs;
+    const [results] = await offer(cluster, 3_000, [600, call]);
+    await cluster.advance(1_000);
+    expect(succeeded(results)).toBe(results.length);
+  });
+
+  it('drops no call after an election', async () => {
+    const { cluster, client } = await start(3);
+    const call = (key: string) => OPERATIONS.lock.call(client, key);
+    await offer(cluster, 500, [200, call]);
+    cluster.pause(cluster.leader);
+    const [during] = await offer(cluster, 5_000, [200, call]);
+    await cluster.advance(1_000);
+    expect(succeeded(during)).toBeLessThan(during.length);
+    expect(succeeded(during.slice(-200))).toBe(200);
+    expect(client.stats().dropped).toBe(0);
+  });
+
+  it('does not count the waiters of a held lock as load', async () => {
+    const { cluster, bottleneck, client } = await start();
+    bottleneck.perSecond = 100_000;
+    await cluster.advanceUntil(client.mutex('held').acquire());
+    const waiting = (key: string) =>
+      client.locks.request('held', { timeout: key.endsWith('0') ? timeout : 9_000 }, nothing);
+    const [waiters, others] = await offer(
+      cluster,
+      2_000,
+      [800, waiting],
+      [50, (key) => OPERATIONS.lock.call(client, key)],
+    );
+    await cluster.advance(100);
+    expect(succeeded(others)).toBe(others.length);
+    expect([...new Set(waiters.flatMap(({ error }) => error?.timeoutReason ?? []))]).toEqual(['held']);
+    expect(client.stats().dropped).toBe(0);
+  });
+
+  it('grants 2,000 requests for one lock behind a request that is admitted later', async () => {
+    const { cluster, bottleneck, client } = await start();
+    bottleneck.perSecond = 100_000;
+    const first = client.locks.request('one', { ifAvailable: true }, (lock) => lock !== null);
+    const rest = Array.from({ length: 2_000 }, () => client.locks.request('one', { mode: 'shared' }, nothing));
+    expect((await cluster.advanceUntil(Promise.all([first, ...rest])))[0]).toBe(true);
+  });
+});
+
+describe('a canceled lock call', () => {
+  it('costs two log entries if it was sent, and does not disturb later writes', async () => {
+    const { cluster, bottleneck, client } = await start();
+    await cluster.advanceUntil(client.locks.request('first', nothing));
+    bottleneck.latencyMs = 20;
+    bottleneck.requests.length = 0;
+    const request = (index: number) =>
+      client.locks.request(`lock/${index}`, { timeout: index % 10 === 0 ? 5 : 5_000 }, nothing).catch(nothing);
+    await cluster.advanceUntil(Promise.all(Array.from({ length: 100 }, (_, index) => request(index))));
+    await cluster.advance(500);
+    expect(bottleneck.requests).toHaveLength(200);
+    expect(await cluster.advanceUntil(client.locks.query())).toMatchObject({ held: [], pending: [] });
+  });
+
+  it('costs no request if it was not sent', async () => {
+    const { cluster, bottleneck, client } = await start();
+    await cluster.advanceUntil(client.locks.request('first', nothing));
+    bottleneck.requests.length = 0;
+    const puts = Promise.all(Array.from({ length: 1_024 }, (_, index) => client.kv.put(`key/${index}`, '')));
+    const error = await errorOf(cluster, client.mutex('late').acquire({ timeout: 100 }));
+    expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
+    await cluster.advanceUntil(puts);
+    await cluster.advance(1_000);
+    expect([...new Set(bottleneck.requests)]).toEqual(['put']);
+  });
+});
