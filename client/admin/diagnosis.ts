@@ -40,6 +40,10 @@ export interface MemberReport {
   readonly slowRequests: readonly Readonly<
     Record<'method' | 'caller' | 'reason', string> & Record<'ms' | 'wallTimeMs', number>
   >[];
+  /** The checks of `/readyz` that fail. Empty if the member is ready, and up to release 0.4.0. */
+  readonly failedChecks?: readonly Readonly<Record<'name' | 'problem', string>>[];
+  /** How long the oldest disk operation in progress has been pending. 0 if there is none, and up to release 0.4.0. */
+  readonly diskWaitMs?: number;
   readonly dataBytes: number;
   readonly diskFreeBytes: number;
   readonly diskBytes: number;

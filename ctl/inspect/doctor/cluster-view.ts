@@ -5,12 +5,6 @@ import type { Queue } from '../grants.js';
 import type { StuckReport } from '../stuck.js';
 import { jsonBytes } from '../../output/text.js';
 
-/** The fields of a report that describe the member's readiness. Releases up to 0.4.0 leave them empty. */
-interface Readiness {
-  readonly failedChecks?: readonly { readonly name: string; readonly problem: string }[];
-  readonly diskWaitMs?: number;
-}
-
 export interface MemberView {
   readonly id: string;
   /** The member's name, or its address or ID if it has no name yet. */
@@ -18,7 +12,7 @@ export interface MemberView {
   readonly address: string;
   readonly isLearner: boolean;
   /** Undefined if the member is unreachable, or runs etcd or an older release. */
-  readonly report: (MemberReport & Readiness) | undefined;
+  readonly report: MemberReport | undefined;
   readonly status: MemberStatus | undefined;
   readonly events: readonly ClusterEvent[];
   /** Why the member is unreachable. Undefined if it responded. */
