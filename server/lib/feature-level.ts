@@ -25,4 +25,5 @@ export const EARLIER_RELEASES: readonly {
   { version: '0.1', commit: 'febb792a', level: 4 },
   { version: '0.2', commit: '66fa5c96', level: 5 },
   { version: '0.3', commit: '4933b45a', level: 6 },
+  { version: '0.4', commit: 'bbed14d6', level: 7 },
 ];

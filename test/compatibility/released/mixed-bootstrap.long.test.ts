@@ -1,4 +1,4 @@
-/** Older releases take the cluster ID from the flags, and the current one from the disks of the initial members. */
+/** Releases up to 0.3.0 take the cluster ID from the flags, and later ones from the disks of the initial members. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,11 +8,16 @@ import { memberArguments, planMembers, quorateMain, untilServing } from '../../h
 import { startProcess } from '../../harness/process.js';
 import { buildRelease, needsHistory } from './old-release.js';
 
-it.runIf(needsHistory()).each([0, 1, 2])(
-  'three members, %i of them of release 0.3.0, bootstrap one cluster, which keeps its ID when each changes its release',
+it.runIf(needsHistory()).each([
+  [0, '4933b45a'],
+  [1, '4933b45a'],
+  [2, '4933b45a'],
+  [1, 'bbed14d6'],
+] as const)(
+  'three members, %i of them of release %s, bootstrap one cluster, which keeps its ID when each changes its release',
   { timeout: 600_000 },
-  async (oldCount) => {
-    const oldMain = await buildRelease('4933b45a');
+  async (oldCount, release) => {
+    const oldMain = await buildRelease(release);
     const root = await mkdtemp(join(tmpdir(), 'quorate-mixed-bootstrap-'));
     onTestFinished(() => rm(root, { recursive: true }));
     const specs = await planMembers(3, root);

@@ -1,4 +1,4 @@
-/** A client of 0.3.0 and a current client share locks, barriers and schedules, on members of either release. */
+/** A client of 0.3.0 or 0.4.0 and a current client share locks, barriers and schedules, on members of either release. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type CronRun, put } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -9,16 +9,18 @@ import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
 import { requirePeer } from '../../harness/etcd.js';
 import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
 
-type Version = '0.3.0' | 'current';
+const COMMITS = { '0.3.0': '4933b45a', '0.4.0': 'bbed14d6' } as const;
+type Old = keyof typeof COMMITS;
+type Version = Old | 'current';
 
-const RELEASE = '4933b45a';
+const OLD = Object.keys(COMMITS) as Old[];
 const PATIENT = { timeout: 60_000 };
 const BUILD_MS = 600_000;
 const CART = Array.from({ length: 17 }, (_, index) => `item-${index}`);
-const PAIRS = [
-  ['0.3.0', 'current'],
-  ['current', '0.3.0'],
-] as const;
+const pairsWith = (old: Old): [Version, Version][] => [
+  [old, 'current'],
+  ['current', old],
+];
 
 let endpoint: string;
 const clients: Client[] = [];
@@ -27,11 +29,11 @@ const clients: Client[] = [];
 function useMember(version: Version | 'etcd'): void {
   let cluster: Cluster | undefined;
   beforeAll(async () => {
-    await releasedSdk(RELEASE);
+    for (const commit of Object.values(COMMITS)) await releasedSdk(commit);
     const options: ClusterOptions = { program: version === 'etcd' ? 'etcd' : 'quorate', size: 1 };
     cluster = await Cluster.start({
       ...options,
-      ...(version === '0.3.0' && { main: await buildRelease(RELEASE) }),
+      ...(version !== 'etcd' && version !== 'current' && { main: await buildRelease(COMMITS[version]) }),
     });
     endpoint = (await cluster.untilSettled()).leader.spec.endpoint;
   }, BUILD_MS);
@@ -42,17 +44,21 @@ function useMember(version: Version | 'etcd'): void {
 }
 
 async function open(version: Version): Promise<Client> {
-  const sdk = version === 'current' ? { connect } : await releasedSdk(RELEASE);
+  const sdk = version === 'current' ? { connect } : await releasedSdk(COMMITS[version]);
   const client = await sdk.connect(endpoint, { ...PATIENT, logger: silentLogger });
   clients.push(client);
   return client;
 }
 
 /** Passes a barrier with each group of clients. No group leaves before its clients close. */
-async function passAbandonedBarrier(): Promise<void> {
+async function passAbandonedBarrier(old: Old): Promise<void> {
   const enter = (client: Client): Promise<unknown> => client.barrier('b').enter({ count: 2, ...PATIENT });
   const { kv } = await open('current');
-  for (const [one, other] of [['0.3.0', '0.3.0'], PAIRS[1], ['current', 'current']] as const) {
+  for (const [one, other] of [
+    [old, old],
+    ['current', old],
+    ['current', 'current'],
+  ] as const) {
     const [first, second] = [await open(one), await open(other)];
     const entered = enter(first);
     await expect.poll(() => kv.count({ prefix: 'barrier/b/member/' }), PATIENT).toBe(1);
@@ -62,13 +68,15 @@ async function passAbandonedBarrier(): Promise<void> {
   }
 }
 
-describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.3.0', 'current'] as const)(
-  'on a %s member',
-  (member) => {
+const SETUPS = OLD.flatMap((old) => [[old, old] as const, [old, 'current'] as const]);
+
+describe.runIf(requirePeer('quorate') && needsHistory()).each(SETUPS)(
+  'with a %s client, on a %s member',
+  (release, member) => {
     useMember(member);
 
     it('old and new clients lose no update under a contended lock', async () => {
-      const both = [await open('0.3.0'), await open('current')];
+      const both = [await open(release), await open('current')];
       const read = async (client: Client): Promise<number> => Number((await client.kv.get('count'))?.text() ?? 0);
       const increment = (client: Client): Promise<unknown> =>
         client.mutex('count').run(async (lock) => {
@@ -82,7 +90,7 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.3.0', 'current
       expect(await Promise.all(both.map(read))).toEqual([40, 40]);
     });
 
-    it.each(PAIRS)('a forced release reaches a %s holder and a %s waiter', async (holder, waiter) => {
+    it.each(pairsWith(release))('a forced release reaches a %s holder and a %s waiter', async (holder, waiter) => {
       const held = await (await open(holder)).mutex('forced').acquire();
       const lost = aborted(held.signal);
       const next = (await open(waiter)).mutex('forced').run(({ token }) => token);
@@ -95,13 +103,13 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.3.0', 'current
       expect(await next).toBeGreaterThan(held.token);
     });
 
-    it.each(PAIRS)('a %s client gives up a lock with keepFor for a %s waiter', async (holder, waiter) => {
+    it.each(pairsWith(release))('a %s client gives up a lock with keepFor for a %s waiter', async (holder, waiter) => {
       const kept = await (await open(holder)).mutex('kept', { keepFor: 600_000 }).run(({ token }) => token);
       expect(await (await open(waiter)).mutex('kept').run(({ token }) => token, PATIENT)).toBeGreaterThan(kept);
     });
 
     it('the lockDelay applies when a current client closes beside its running callback', async () => {
-      const [holder, waiter] = [await open('current'), await open('0.3.0')];
+      const [holder, waiter] = [await open('current'), await open(release)];
       const [ttl, lockDelay] = [3_000, 4_000];
       const started = createDeferred<void>();
       const work = (): Promise<never> => {
@@ -116,8 +124,8 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.3.0', 'current
       expect(await waiter.mutex('delayed').run(() => performance.now() - closedAt)).toBeGreaterThanOrEqual(lockDelay);
     });
 
-    it('client.locks sees and waits for the mutex of a 0.3.0 client, and learns that it waits', async () => {
-      const [old, { locks }] = [await open('0.3.0'), await open('current')];
+    it('client.locks sees and waits for the mutex of an old client, and learns that it waits', async () => {
+      const [old, { locks }] = [await open(release), await open('current')];
       const held = await old.mutex('web').acquire();
       expect(await locks.request('web', { ifAvailable: true }, (lock) => lock)).toBeNull();
       const granted = locks.request('web', async (lock) => {
@@ -130,13 +138,13 @@ describe.runIf(requirePeer('quorate') && needsHistory()).each(['0.3.0', 'current
       expect(await old.mutex('web').run(({ token }) => token)).toBeGreaterThan(await granted);
     });
 
-    it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
+    it('new and mixed groups pass a barrier that an earlier group did not leave', () => passAbandonedBarrier(release));
   },
 );
 
 describe.runIf(requirePeer('etcd') && needsHistory())('on etcd', () => {
   useMember('etcd');
-  it('new and mixed groups pass a barrier that an earlier group did not leave', passAbandonedBarrier);
+  it('new and mixed groups pass a barrier that an earlier group did not leave', () => passAbandonedBarrier('0.3.0'));
 });
 
 describe.runIf(requirePeer('quorate') && needsHistory())('only on a current member', () => {
@@ -170,7 +178,7 @@ describe.runIf(requirePeer('quorate') && needsHistory())('before the members are
     expect(await current.multiLock(CART.slice(1)).run(() => 'granted')).toBe('granted');
   });
 
-  it.each(PAIRS)('a cron catch-up passes from a %s instance to a %s instance', async (from, to) => {
+  it.each(pairsWith('0.3.0'))('a cron catch-up passes from a %s instance to a %s instance', async (from, to) => {
     const [first, second] = [await open(from), await open(to)];
     const options = { rule: '0 0 1 1 *', timezone: 'UTC', missed: { all: 3 } };
     // The schedule was registered long ago, and has missed every run.

@@ -102,6 +102,9 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   'compatibility with release %s',
   { timeout: timeoutMs },
   (release) => {
+    // The gate runs every case only for the last release, so that its running time grows little with each release.
+    const isAbridged = process.env['QUORATE_GATE'] === '1' && release !== RELEASES.at(-1);
+
     /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
     const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
       const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
@@ -115,9 +118,12 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         '--dial-timeout=60s',
         '--command-timeout=60s',
       ];
-      const { header, kvs } = JSON.parse((await run('etcdctl', [...login, 'get', '', '--from-key', '-w=json'])).stdout);
+      const { stdout } = await run('etcdctl', [...login, 'get', '', '--from-key', '-w=json']);
+      const { header, kvs } = JSON.parse(stdout);
+      // The ID does not fit a JavaScript number.
+      const clusterId = BigInt(/"cluster_id":(\d+)/.exec(stdout)?.[1] ?? 0).toString(16);
       const kvsSha256 = createHash('sha256').update(JSON.stringify(kvs)).digest('hex');
-      return { keys: kvs.length, revision: header.revision, kvsSha256 };
+      return { keys: kvs.length, revision: header.revision, kvsSha256, clusterId };
     }
 
     const recorded = async (archive: string) =>
@@ -130,7 +136,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
 
     it.for([
       { archive: 'one-rocksdb', members: 1 },
-      { archive: 'one-classic', members: 1 },
+      ...(isAbridged ? [] : [{ archive: 'one-classic', members: 1 }]),
       { archive: 'three-classic', members: 3 },
     ])(
       "the data directory $archive opens with all data, and that release's client program reads it",
@@ -138,7 +144,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         skip(archive.endsWith('rocksdb') && !hasRocksdb);
         const specs = await unpackMembers(archive, members, root, release);
         await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
-        for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
+        for (const spec of specs) expect(await contentOf(spec)).toMatchObject(await recorded(archive));
         await runProgram(specs, 'read');
       },
     );
@@ -149,16 +155,14 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
         await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
         await start(spec, untilLeaderKnown);
-        const [{ revision, ...content }, { revision: saved, ...expected }] = [
-          await contentOf(spec),
-          await recorded('one-classic'),
-        ];
-        expect(content).toEqual(expected);
-        expect(revision).toBeGreaterThanOrEqual(saved);
+        const [content, { keys, kvsSha256, revision }] = [await contentOf(spec), await recorded('one-classic')];
+        expect(content).toMatchObject({ keys, kvsSha256 });
+        expect(content.revision).toBeGreaterThanOrEqual(revision);
       }
       await runProgram(specs, 'read');
     });
 
+    if (isAbridged) return;
     it("that release's client program writes to a new cluster and reads the data back", async () => {
       const specs = await planMembers(1, root);
       await Promise.all(specs.map((spec) => start(spec)));
@@ -167,6 +171,14 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
     });
   },
 );
+
+it.runIf(requirePeer('quorate') && hasRocksdb)('a member that release bbed14d6 removed stays stopped', async () => {
+  const [, removed] = await unpackMembers('one-rocksdb', 2, root, 'bbed14d6');
+  const member = await startMember('quorate', removed as MemberSpec);
+  started.push(member);
+  await member.exited;
+  expect(member.exit()).toMatchObject({ code: 11 });
+});
 
 /** Releases the archived lock, and checks that the archived waiter acquires it with a higher fencing token. */
 async function passTheLockOn(endpoint: string): Promise<void> {

@@ -6,7 +6,13 @@ import { useMembers } from '../../harness/etcd.js';
 import { needsHistory, type Release, RELEASES, releaseSources } from './old-release.js';
 
 /** The number of examples that are new or changed in each release. Fewer means that the extraction misses some. */
-const EXAMPLES_MIN: Readonly<Record<Release, number>> = { ab26b6b: 12, febb792a: 21, '66fa5c96': 41, '4933b45a': 7 };
+const EXAMPLES_MIN: Readonly<Record<Release, number>> = {
+  ab26b6b: 12,
+  febb792a: 21,
+  '66fa5c96': 41,
+  '4933b45a': 7,
+  bbed14d6: 11,
+};
 
 async function examplesOf(release: Release): Promise<readonly DocBlock[]> {
   return runnableBlocks('nothing', await releaseSources(release));
