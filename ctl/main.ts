@@ -34,6 +34,7 @@ const host: Host = {
   },
   isTerminal: process.stdout.isTTY,
   isInputTerminal: process.stdin.isTTY,
+  progressMs: process.stderr.isTTY ? 1_000 : 5_000,
   async readInput() {
     const pieces: Buffer[] = [];
     let bytes = 0;

@@ -1,4 +1,5 @@
 /** The `ls` and `tree` commands, which show keys as directories separated by `/`. */
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { type Child, childrenOf, listDir } from '../inspect/key-tree.js';
 import { type Found, readRange } from '../inspect/keys.js';
 import { localReadNote } from '../inspect/members.js';
@@ -39,6 +40,7 @@ export const tree: Command = async ({ args, opts, cluster, output }) => {
     serializable ? localReadNote(access.admin, member) : undefined;
   const readKeys = (path: Buffer): Promise<Found> =>
     readRange(access.admin, prefixRange(path), { keysOnly: true, namespace: access.namespace, serializable });
+  let listed = 0;
   /** Draws a directory without reading the keys below `levels`, unless reading them takes fewer calls. */
   const outline = async (path: Buffer, children: readonly Child[], levels: number): Promise<readonly string[]> => {
     const folders = children.filter(({ keys }) => keys !== undefined);
@@ -48,12 +50,13 @@ export const tree: Command = async ({ args, opts, cluster, output }) => {
         path.length,
         levels,
       );
+    const listings = await pipeline(levels > 1 ? folders : [], LARGE_CALLS_MAX, async (folder) => {
+      const listing = await listDir(access, folder.path, serializable);
+      output.progress(`listed ${(listed += 1)} directories`);
+      return [folder, listing.children] as const;
+    });
     const below = new Map<Child, readonly string[]>();
-    for (const folder of levels > 1 ? folders : [])
-      below.set(
-        folder,
-        await outline(folder.path, (await listDir(access, folder.path, serializable)).children, levels - 1),
-      );
+    for (const [folder, inside] of listings) below.set(folder, await outline(folder.path, inside, levels - 1));
     return drawn(children, path.length, (child) => below.get(child));
   };
   // The other formats list every key, whatever the depth.

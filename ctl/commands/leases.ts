@@ -1,6 +1,6 @@
 /** The `leases` commands. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Admin, Stream } from '@quorate/client';
+import { type Admin, type Client, leaseId, type Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { formatId } from '#common/format.js';
 import { UNNAMED_NOTE } from '../inspect/doctor/leaks.js';
@@ -9,6 +9,7 @@ import { parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, toFailure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
+import { CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { pairs } from '../output/grid.js';
 import { jsonBytes, oneLine, formatBytes, pluralize } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
@@ -22,21 +23,22 @@ interface LeaseInfo {
   readonly keys: readonly Buffer[];
 }
 
-/** Maximum number of concurrent calls about single leases. */
-const CONCURRENCY = 32;
-
 const ttlText = (seconds: number): string => formatDuration(seconds * 1_000);
 
-export const ls: Command = async ({ cluster }) => {
+export const ls: Command = async ({ cluster, output, signal }) => {
   const { admin } = await cluster();
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
-  const ids = response.leases.map(({ ID }) => ID);
-  const rows: LeaseInfo[] = [];
-  for (let from = 0; from < ids.length; from += CONCURRENCY) {
-    const facts = await Promise.all(ids.slice(from, from + CONCURRENCY).map((id) => readLease(admin, id)));
-    // A lease that has expired since it was listed has a negative TTL.
-    rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
-  }
+  const { length } = response.leases;
+  const client = await (await cluster()).bulkClient(length);
+  let count = 0;
+  const leases = await pipeline(response.leases, CALLS_MAX, async ({ ID }) => {
+    signal.throwIfAborted();
+    const lease = await readLease(admin, ID, client);
+    output.progress(`read ${(count += 1)} of ${length} leases`);
+    return lease;
+  });
+  // A lease that has expired since it was listed has a negative TTL.
+  const rows = leases.filter(({ remainingSeconds }) => remainingSeconds >= 0);
   return listView({
     // The response is ordered by expiry only on the leader.
     rows: rows.toSorted((a, b) => a.remainingSeconds - b.remainingSeconds || (a.id < b.id ? -1 : 1)),
@@ -106,11 +108,13 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
   const facts = { owner, leases, keys, locks };
   if (!opts.has('yes')) return doneView(`${oneLine(effect)}; to do so, add --yes`, { ...facts, revoked: 0 });
   output.note(effect);
+  const client = await (await cluster()).bulkClient(leases);
   let revoked = 0;
   const revokeOne = async (ID: bigint): Promise<void> => {
     try {
-      await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID }, { signal });
-      revoked += 1;
+      if (client) await client.lease.revoke(leaseId(formatId(ID)), { signal });
+      else await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID }, { signal });
+      output.progress(`revoked ${(revoked += 1)} of ${leases} leases`);
     } catch (error) {
       if (toFailure(error).exit !== 'notFound') throw error;
     }
@@ -118,8 +122,7 @@ export const revokeAll: Command = async ({ args: [owner = ''], opts, output, clu
   // Stop at the number that was shown, because the owner may still be granting leases.
   try {
     for (let page = ids; page.length > 0; page = (await read(true)).ids.slice(0, leases - revoked))
-      for (let from = 0; from < page.length; from += CONCURRENCY)
-        await Promise.all(page.slice(from, from + CONCURRENCY).map(revokeOne));
+      await pipeline(page, CALLS_MAX, revokeOne);
   } catch (error) {
     output.note(`at least ${revoked} of them were revoked; run the command again for the rest`);
     throw error;
@@ -181,7 +184,17 @@ function noLease(id: string): Failure {
   return new Failure('notFound', `there is no lease ${id}: it has expired or was revoked`);
 }
 
-async function readLease(admin: Admin, ID: bigint): Promise<LeaseInfo> {
+async function readLease(admin: Admin, ID: bigint, client?: Client): Promise<LeaseInfo> {
+  if (client) {
+    const id = leaseId(formatId(ID));
+    const { remainingMs = -1_000, grantedMs, keys } = await client.lease.timeToLive(id, { keys: true });
+    return {
+      id,
+      remainingSeconds: remainingMs / 1_000,
+      grantedSeconds: grantedMs / 1_000,
+      keys: keys.map((key) => Buffer.from(key)),
+    };
+  }
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', { ID, keys: true });
   const { TTL, grantedTTL, keys } = response;
   return { id: formatId(response.ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };

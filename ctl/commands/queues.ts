@@ -135,8 +135,17 @@ export const retry: Command = repairCommand('retryDeadLetter', 'retried');
 export const discard: Command = repairCommand('deleteDeadLetter', 'discarded');
 
 function repairCommand(repair: DeadLetterRepair, verb: string): Command {
-  const command = namedCommand(queues, async ({ name }, scope, { args: [, id], opts }) => {
-    const { count, skipped } = await repairDeadLetters(scope, name, repair, { id, error: opts.text('error') });
+  const command = namedCommand(queues, async ({ name }, scope, { args: [, id], opts, output, signal }) => {
+    let done = '0 dead letters';
+    const onProgress = (count: number): void => {
+      output.progress(`${verb} ${(done = pluralize(count, 'dead letter'))}`);
+      if (id === undefined) signal.throwIfAborted();
+    };
+    const repaired = repairDeadLetters(scope, name, repair, { id, error: opts.text('error') }, onProgress);
+    const { count, skipped } = await repaired.catch((error: unknown) => {
+      if (id === undefined) output.note(`${verb} at least ${done}`);
+      throw error;
+    });
     if (id !== undefined && count === 0) {
       throw new Failure('notFound', `the queue ${JSON.stringify(name)} has no dead letter ${JSON.stringify(id)}`);
     }

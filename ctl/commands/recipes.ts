@@ -1,6 +1,7 @@
 /** The parts that the `services`, `partitions`, `queues` and `feeds` commands share. */
 import { listRecipe, type Recipe, type Scope, withRecipe } from '../inspect/recipes.js';
 import type { Column } from '../output/grid.js';
+import { pluralize } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
@@ -10,7 +11,9 @@ export function listCommand<Info extends { readonly name: string }>(
   columns: readonly Column<Info>[],
 ): Command {
   return async ({ output, cluster }) => {
-    const { rows, gap } = await listRecipe(await cluster(), recipe);
+    const { rows, gap } = await listRecipe(await cluster(), recipe, (count) =>
+      output.progress(`read ${pluralize(count, recipe.noun)}`),
+    );
     if (gap !== undefined) output.note(`the list may be incomplete: ${gap}`);
     const nameOf = ({ name }: Info): string => name;
     return listView({

@@ -11,7 +11,7 @@ import {
 import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';
-import { oneLine } from '../output/text.js';
+import { oneLine, pluralize } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
@@ -38,7 +38,9 @@ function runText(run: CurrentRun | undefined): string {
 }
 
 export const ls: Command = async ({ output, cluster }) => {
-  const { schedules, gap } = await listSchedules(await cluster());
+  const { schedules, gap } = await listSchedules(await cluster(), (count) =>
+    output.progress(`read ${pluralize(count, 'schedule')}`),
+  );
   if (gap !== undefined) output.note(`other namespaces may have more schedules (${gap}): select one with --namespace`);
   return listView({ rows: schedules, columns, raw: ({ name }) => name, none: 'no schedules' });
 };

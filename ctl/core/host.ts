@@ -12,6 +12,8 @@ export interface Host {
   /** Whether stdout is a terminal. This affects colors and screen refreshes, but not the data. */
   readonly isTerminal: boolean;
   readonly isInputTerminal: boolean;
+  /** The least time between two progress lines on stderr. */
+  readonly progressMs: number;
   /** Reads all of stdin. */
   readInput(): Promise<Buffer>;
   /** Prompts for a line without echoing it. */

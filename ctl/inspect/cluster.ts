@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import { toFailure } from '../core/failure.js';
 import type { Host } from '../core/host.js';
+import { CALLS_MAX } from '../core/pipeline.js';
 import type { Settings } from '../settings/settings.js';
 import { type Target, resolveTarget } from './target.js';
 
@@ -35,6 +36,7 @@ export class Cluster {
   readonly #host: Host;
   readonly #admins = new Map<string, AdminClient>();
   readonly #clients = new Set<Promise<Client>>();
+  #bulkClient: Promise<Client | undefined> | undefined;
 
   private constructor(target: Target, host: Host, signal: AbortSignal, namespace: string) {
     this.namespace = namespace;
@@ -85,6 +87,14 @@ export class Cluster {
     });
     this.#clients.add(client);
     return client;
+  }
+
+  /**
+   * Returns a client for `count` calls, because a call in a session takes far less CPU time than a unary call of `admin`.
+   * Returns undefined for few calls, and if the session fails: a full cluster can refuse it.
+   */
+  async bulkClient(count: number): Promise<Client | undefined> {
+    return count > CALLS_MAX ? (this.#bulkClient ??= this.client().catch(() => undefined)) : undefined;
   }
 
   /**

@@ -2,6 +2,7 @@
 import type { DeadLetter, Queue, QueueStats, StandardSchema } from '@quorate/client';
 import { QUEUE_LAYOUT } from '#common/recipes/layouts.js';
 import { ERROR_LENGTH_MAX, queueKeys } from '#common/recipes/queue.js';
+import { CALLS_MAX, pipeline } from '../core/pipeline.js';
 import {
   type ErrorGroup,
   type JobInfo,
@@ -104,20 +105,30 @@ export async function readDeadLetters(
 /**
  * Retries or deletes the dead letter `id`. Without `id`, it handles up to `limit` of those that exist now and have the
  * `error`, by default all. `skipped` counts the dead letters that were not found under their ID.
+ * `onProgress` receives the count after each dead letter, and can throw to stop.
  */
 export async function repairDeadLetters(
   scope: Scope,
   name: string,
   repair: DeadLetterRepair,
   { id, error, limit = Infinity }: DeadLetterSelection,
+  onProgress?: (count: number) => void,
 ): Promise<{ readonly count: number; readonly skipped: number }> {
   const queue = await queueOf(scope, name);
   const result = { count: 0, skipped: 0 };
-  for await (const letter of id === undefined ? queue.deadLetters() : [{ id, error }]) {
-    if (error !== undefined && letter.error?.slice(0, ERROR_LENGTH_MAX) !== error) continue;
-    result[(await queue[repair](letter.id)) ? 'count' : 'skipped'] += 1;
-    if (result.count + result.skipped >= limit) break;
+  async function* selected(): AsyncGenerator<string> {
+    let left = limit;
+    for await (const letter of id === undefined ? queue.deadLetters() : [{ id, error }]) {
+      if (error !== undefined && letter.error?.slice(0, ERROR_LENGTH_MAX) !== error) continue;
+      yield letter.id;
+      if ((left -= 1) === 0) return;
+    }
   }
+  await pipeline(selected(), CALLS_MAX, async (one) => {
+    const isFound = await queue[repair](one);
+    result[isFound ? 'count' : 'skipped'] += 1;
+    onProgress?.(result.count);
+  });
   return result;
 }
 

@@ -3,6 +3,7 @@ import type { Admin, Client } from '@quorate/client';
 import { isName } from '#common/recipes/fields.js';
 import type { KeyLayout } from '#common/recipes/layouts.js';
 import { Failure, ignore, usageError } from '../core/failure.js';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { tryDecodeUtf8 } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { childrenOf } from './key-tree.js';
@@ -41,27 +42,32 @@ export interface RecipeList<Info> {
 }
 
 /** Lists the objects of the selected namespace, or of every namespace if none is selected. */
-export async function listRecipe<Info>(cluster: ClusterAccess, recipe: Recipe<Info>): Promise<RecipeList<Info>> {
+export async function listRecipe<Info>(
+  cluster: ClusterAccess,
+  recipe: Recipe<Info>,
+  onProgress?: (count: number) => void,
+): Promise<RecipeList<Info>> {
   const scan: Namespaces | undefined =
     cluster.namespace === ''
       ? await scanNamespaces(cluster.admin, recipe).catch(ignore('PERMISSION_DENIED'))
       : { namespaces: [], gap: undefined };
-  const rows: Info[] = [];
+  let count = 0;
   let gap = scan === undefined ? 'this user may not read all keys' : scan.gap;
-  for (const namespace of [cluster.namespace, ...(scan?.namespaces ?? [])]) {
-    await withScope(cluster, namespace, async (scope) => {
+  const lists = await pipeline([cluster.namespace, ...(scan?.namespaces ?? [])], LARGE_CALLS_MAX, (namespace) =>
+    withScope(cluster, namespace, async (scope) => {
       const indexed = hasNames(scan) ? (scan.names.get(namespace) ?? []).filter(isName) : undefined;
       const { names, isComplete } =
         indexed === undefined ? await namesIn(scope, recipe.directory) : firstNames(indexed);
       if (!isComplete) gap = `the limit is ${NAMES_MAX} names per namespace`;
       const prefix = namespace === cluster.namespace ? '' : namespace + recipe.directory;
-      for (const name of names) {
+      return pipeline(names, LARGE_CALLS_MAX, async (name) => {
         const info = await recipe.read(scope, name);
-        if (info !== undefined) rows.push({ ...info, name: prefix + name });
-      }
-    });
-  }
-  return { rows, gap };
+        onProgress?.((count += 1));
+        return info === undefined ? [] : [{ ...info, name: prefix + name }];
+      });
+    }),
+  );
+  return { rows: lists.flat(2), gap };
 }
 
 /** Reads the object with this plain or full name, and passes it to `use`. Throws Failure if there is none. */

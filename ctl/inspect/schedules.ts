@@ -3,6 +3,7 @@ import type { Client, PastRun, ScheduleInfo } from '@quorate/client';
 import { clientNameIn } from '#common/client-name.js';
 import { SCHEDULE_LAYOUT } from '#common/recipes/layouts.js';
 import { ignore, ignoreUnimplemented } from '../core/failure.js';
+import { LARGE_CALLS_MAX, pipeline } from '../core/pipeline.js';
 import { oneLine } from '../output/text.js';
 import type { ClusterAccess } from './cluster.js';
 import { readGrants, splitFullName } from './grants.js';
@@ -25,24 +26,28 @@ export interface ScheduleList {
 }
 
 /** Lists the schedules of the selected namespace, or of every namespace if none is selected. */
-export async function listSchedules(cluster: ClusterAccess): Promise<ScheduleList> {
+export async function listSchedules(
+  cluster: ClusterAccess,
+  onProgress?: (count: number) => void,
+): Promise<ScheduleList> {
   if (cluster.namespace !== '') return { schedules: await listNamespace(cluster, cluster.namespace), gap: undefined };
   const scan = await scanNamespaces(cluster.admin, SCHEDULE_LAYOUT).catch(ignore('PERMISSION_DENIED'));
   if (scan === undefined)
     return { schedules: await listNamespace(cluster, ''), gap: 'this user may not read all keys' };
-  const schedules: ListedSchedule[] = [];
+  let count = 0;
   // Listing needs permission for a namespace's whole directory.
   const readable = (namespace: string): Promise<readonly ListedSchedule[] | undefined> =>
     listNamespace(cluster, namespace).catch(hasNames(scan) ? ignore('PERMISSION_DENIED') : undefined);
   let { gap } = scan;
-  for (const namespace of ['', ...scan.namespaces]) {
+  const lists = await pipeline(['', ...scan.namespaces], LARGE_CALLS_MAX, async (namespace) => {
     const prefix = namespace === '' ? '' : namespace + SCHEDULE_LAYOUT.directory;
     const listed = await readable(namespace);
     if (listed === undefined && scan.names?.has(namespace))
       gap = `this user may not read all of ${oneLine(namespace)}${SCHEDULE_LAYOUT.directory}`;
-    for (const info of listed ?? []) schedules.push({ ...info, name: prefix + info.name });
-  }
-  return { schedules, gap };
+    onProgress?.((count += listed?.length ?? 0));
+    return (listed ?? []).map((info) => ({ ...info, name: prefix + info.name }));
+  });
+  return { schedules: lists.flat(), gap };
 }
 
 /** Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as a full name. */

@@ -13,6 +13,7 @@ export class Output {
   readonly #format: Format;
   readonly #hasColors: boolean;
   readonly #host: Host;
+  #progressAt: number | undefined;
 
   constructor(host: Host, format: Format, hasColors: boolean) {
     this.#host = host;
@@ -43,8 +44,17 @@ export class Output {
     this.#host.printError(`${text}\n`);
   }
 
+  /** Prints `text` to stderr at most once per interval, and not in the first one, so a short command prints nothing. */
+  progress(text: string): void {
+    const now = performance.now();
+    if (now - (this.#progressAt ??= now) < this.#host.progressMs) return;
+    this.#progressAt = now;
+    this.note(`${text} so far`);
+  }
+
   /** Clears a terminal that shows tables, so that the next result replaces the previous one. */
   async clear(): Promise<void> {
+    this.#progressAt = undefined;
     if (this.#host.isTerminal && this.#format === 'table') await this.#host.print('\x1b[H\x1b[2J');
   }
 

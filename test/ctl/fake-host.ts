@@ -6,6 +6,10 @@ export interface HostOptions {
   readonly environment?: Readonly<Record<string, string>>;
   readonly input?: string;
   readonly isTerminal?: boolean;
+  /** Default: no progress lines, because they depend on time. */
+  readonly progressMs?: number;
+  /** The command receives SIGINT when this promise resolves. */
+  readonly interrupt?: Promise<void>;
 }
 
 export interface Outcome {
@@ -17,7 +21,7 @@ export interface Outcome {
 }
 
 export async function runCtl(args: readonly string[], hostOptions: HostOptions = {}): Promise<Outcome> {
-  const { environment = {}, input = '', isTerminal = false } = hostOptions;
+  const { environment = {}, input = '', isTerminal = false, progressMs = Infinity, interrupt } = hostOptions;
   const pieces: Buffer[] = [];
   let errors = '';
   const host: Host = {
@@ -29,10 +33,14 @@ export async function runCtl(args: readonly string[], hostOptions: HostOptions =
       errors += text;
     },
     isTerminal,
+    progressMs,
     isInputTerminal: false,
     readInput: async () => Buffer.from(input),
     readSecret: () => Promise.reject(new Error('nobody types')),
-    onSignal: () => () => undefined,
+    onSignal(_names, listener) {
+      void interrupt?.then(() => listener('SIGINT'));
+      return () => undefined;
+    },
   };
   const code = await run(host);
   const bytes = Buffer.concat(pieces);

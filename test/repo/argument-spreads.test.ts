@@ -13,7 +13,6 @@ const REVIEWED: Readonly<Record<string, readonly [count: number, bound: string]>
   'client/recipes/cron/plan.ts': [1, 'the pending retries of one schedule'],
   'console/api/members.ts': [1, 'members'],
   'console/page/graphics.tsx': [3, 'members'],
-  'ctl/commands/leases.ts': [1, 'one batch of requests'],
   'ctl/commands/maintenance.ts': [1, 'members'],
   'ctl/commands/txn-strings.ts': [1, 'one surrogate pair'],
   'ctl/inspect/doctor/quorum.ts': [2, 'members'],
