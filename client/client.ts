@@ -285,8 +285,11 @@ export class Client implements AsyncDisposable {
   /** Runs `run` once for `key`, and returns its stored result. Without `value` or `codec`, that must be plain JSON data. */
   once<Result>(key: string, run: OnceFunction<Result>, options?: OnceOptions<Result>): Promise<Result>;
   async once<Result>(key: string, run: OnceFunction<Result>, options: OnceOptions<Result> = {}): Promise<Result> {
+    const { admission } = this.#deps;
+    const refusal = admission.refusal(options);
+    if (refusal !== undefined) return refusal;
     const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
-    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex, admission: this.#deps.admission }, run, options);
+    return runOnce(this.#recipeDeps, { key: keyOf('once', key), mutex, admission }, run, options);
   }
 
   /**

@@ -117,12 +117,16 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   reject(code: ErrorCode, detail: string, cause?: unknown): void {
     const { attempts, member } = this;
     const outcome = this.isWrite ? this.outcome : 'notApplied';
-    this.#end(outcome);
     // A call that timed out without any effect is retryable.
     const isLate = code === 'DEADLINE_EXCEEDED' && outcome === 'notApplied';
     const retryable = isLate || (errorCodes[code].retryable && outcome !== 'applied');
     const facts = { detail, outcome, attempts, member, retryable };
-    this.#reject(new QuorateError(code, cause === undefined ? facts : { ...facts, cause }));
+    this.fail(new QuorateError(code, cause === undefined ? facts : { ...facts, cause }));
+  }
+
+  fail(error: QuorateError): void {
+    this.#end(error.outcome);
+    this.#reject(error);
   }
 
   #end(outcome: Outcome): void {

@@ -80,6 +80,13 @@ export class PendingCalls<Call extends PendingCall> {
     call.reject(code, detail, cause);
   }
 
+  /** Rejects a call that was never sent. */
+  drop(call: Call, error: QuorateError): void {
+    this.#remove(call);
+    this.writes.rejected(call);
+    call.fail(error);
+  }
+
   /** Resolves when the last pending call settles, or after `timeoutMs`. At least one call must be pending. */
   drained(timeoutMs: number): Promise<unknown> {
     this.#idle ??= createDeferred();

@@ -4,12 +4,12 @@
  * It measures in rounds: a round lasts until as many requests have ended as were in flight at its start. By Little's
  * law, its duration is the mean response time, on which one slow request has little effect.
  *
- *     free        No limit. A slow cluster or an election does not end this state.
- *     limited     The response time grows while the throughput stays. The limit is what can still end in time.
- *     overloaded  Calls keep missing their deadlines. The limit keeps the cluster's queue short, so calls wait in the
- *                 client, where dropping them is cheap. As in CoDel (RFC 8289), the time in the queue decides a drop.
+ *     free        No limit.
+ *     limited     The response time has grown. The limit is what could end in time at the recent throughput.
+ *     overloaded  Calls miss their deadlines while responses arrive. The limit keeps the cluster's queue short, so calls
+ *                 wait in the client, where dropping them is cheap. As in CoDel (RFC 8289), their wait decides that.
  *
- * Both limits end after a round in which no call had to wait.
+ * Both limits end when no call has had to wait for a second.
  */
 
 /** A call that has not been sent yet. */
@@ -22,7 +22,7 @@ export interface WaitingCall {
 
 interface Round {
   readonly ms: number;
-  readonly requests: number;
+  readonly ended: number;
 }
 
 const ROUNDS_KEPT = 4;
@@ -32,22 +32,25 @@ const SPARE_REQUESTS = 8;
 const TIMEOUT_MS_MAX = 60_000;
 /** Steps of the estimate of the usual timeout. Their ratio makes it converge on the lower quartile. */
 const TIMEOUT_STEPS = { down: 0.85, up: 1.055 } as const;
-/** Shares of the usual timeout: the response times that start and bound each state, and the longest wait in the client. */
-const SHARES = { growing: 1 / 8, limited: 0.7, overloaded: 1 / 5, waiting: 1 / 4 } as const;
+/** Shares of the usual timeout: the shortest slow round, the targets for the response time, and the longest wait. */
+const SHARES = { slow: 1 / 8, queued: 0.7, overloaded: 1 / 5, waiting: 1 / 4 } as const;
 /** Bounds of the response time that an overloaded client aims at. A shorter one would leave the batches too small. */
 const TARGET_MS = { min: 25, max: 100 } as const;
-/** A round that is this many times as long as every earlier one may show a growing queue. */
-const GROWTH_MIN = 1.15;
+/** A slow round takes this many times as long as the shortest and the longest of the earlier rounds. */
+const GROWTH = { overShortest: 2, overLongest: 1.15 } as const;
 /** A round is late if it has one missed deadline per this many requests. */
 const REQUESTS_PER_MISS = 8;
-/** This many late rounds in a row show an overload. An election makes two rounds late. */
+/** Without a slow round before them, this many late rounds in a row show an overload. An election causes up to two. */
 const LATE_ROUNDS = 3;
 /** Calls are dropped for this long after a missed deadline. Then they wait again, in case they would now succeed. */
 const DROPPING_MS = 10_000;
-/** A limit does not outlast a pause of the application that is this long. */
-const IDLE_MS = 1_000;
-/** If a limit halves the throughput, the cluster is slow and not busy. The target then rises, and decays with each round. */
-const SLOW_CLUSTER = { factor: 1.5, decay: 0.98, roundsMax: 8 } as const;
+/** A limit ends this long after the last sign of load. */
+const CALM_MS = 1_000;
+/**
+ * If a limit halves the throughput and still misses its target for `rounds`, the cluster is slow and not busy. The target
+ * then rises by `factor`, and decays with each round. After `roundsMax`, the limit ends.
+ */
+const SLOW_CLUSTER = { rounds: 3, factor: 1.5, decay: 0.98, roundsMax: 8 } as const;
 
 export class LoadControl {
   /** The lock calls that wait outside the session. */
@@ -57,17 +60,20 @@ export class LoadControl {
   #timeoutMs = TIMEOUT_MS_MAX;
   /** The latest rounds, newest first. */
   #rounds: readonly Round[] = [];
-  #startedAt = 0;
-  /** The requests in flight at the start of the current round, or 0 between rounds. */
-  #expected = 0;
-  #ended = 0;
-  #missed = 0;
+  /** The current round. `expected` counts the requests in flight at its start, and is 0 between rounds. */
+  #round = { startedAt: 0, expected: 0, ended: 0, missed: 0 };
+  #respondedAt = -Infinity;
+  /** When a call last had to wait or missed its deadline, or a round was slow. */
+  #loadedAt = -Infinity;
+  /** The response time without a queue: the least that two rounds in a row have stayed within. */
+  #baseMs = Infinity;
   #lateRounds = 0;
-  #hasWaited = false;
-  #dropsUntil = -Infinity;
-  /** The longest timeout that a call has missed in this overload. */
+  /** The latest missed deadline, and the longest timeout that was missed. */
+  #missedAt = -Infinity;
   #missedMs = 0;
-  /** The best throughput under the current limit, and for how many rounds it has been less than half of that. */
+  /** Whether the response time has grown at the same throughput, which only a queue causes. */
+  #hasQueue = false;
+  /** The best throughput in this overload, and for how many rounds it has been less than half of that. */
   #bestRate = 0;
   #starvedRounds = 0;
   #targetMsMin = 0;
@@ -81,46 +87,57 @@ export class LoadControl {
     return this.#state === 'overloaded';
   }
 
-  /** Records the timeout of a new call. */
+  /** Records a new call. It does not wait for the end of a slow round, because a busy process may not get that far. */
   called({ startedAt, deadlineAt }: WaitingCall): void {
     const [ms, usual] = [Math.min(Math.max(1, deadlineAt - startedAt), TIMEOUT_MS_MAX), this.#timeoutMs];
     this.#timeoutMs = ms < usual ? Math.max(ms, usual * TIMEOUT_STEPS.down) : Math.min(ms, usual * TIMEOUT_STEPS.up);
+    const round = this.#round;
+    if (this.#state !== 'free') {
+      if (startedAt > this.#loadedAt + CALM_MS) this.#enter('free');
+    } else if (round.expected > 0 && this.#isSlow(startedAt - round.startedAt)) {
+      this.#loadedAt = startedAt;
+      this.#enter('limited');
+    }
   }
 
-  /** Records that a call has timed out. An unusually short timeout shows nothing about the load. */
+  /** Records a missed deadline. It shows no overload if the timeout was unusually short, or the cluster was silent. */
   missed({ startedAt, deadlineAt }: WaitingCall): void {
-    if (deadlineAt - startedAt < this.#timeoutMs / 2) return;
-    this.#missed += 1;
-    this.#missedMs = Math.max(this.#missedMs, deadlineAt - startedAt);
-    this.#dropsUntil = deadlineAt + DROPPING_MS;
+    const ms = deadlineAt - startedAt;
+    if (ms < this.#timeoutMs / 2 || this.#respondedAt < startedAt + ms / 2) return;
+    this.#round.missed += 1;
+    this.#missedAt = this.#loadedAt = deadlineAt;
+    this.#missedMs = Math.max(this.#missedMs, ms);
+    if (this.#state === 'limited' && this.#isLate) this.#enter('overloaded');
   }
 
   /** Records that a request is no longer in flight. */
   ended(): void {
-    this.#ended += 1;
+    this.#round.ended += 1;
   }
 
   /** Starts a round, unless one is running. `waiting` counts the requests that did not fit into the session's window. */
   sent(now: number, inFlight: number, waiting: number): void {
-    this.#hasWaited ||= waiting + this.waitingLocks > 0;
-    if (this.#expected > 0) return;
-    if (now > this.#startedAt + (this.#rounds[0]?.ms ?? 0) + IDLE_MS) this.#free();
-    [this.#startedAt, this.#expected, this.#ended] = [now, inFlight, 0];
+    const round = this.#round;
+    if (waiting + this.waitingLocks > 0) this.#loadedAt = now;
+    if (round.expected === 0) [round.startedAt, round.expected, round.ended] = [now, inFlight, 0];
   }
 
-  /** Ends the round if it is complete, and adjusts the limit. */
-  update(now: number): void {
-    if (this.#expected === 0 || this.#ended < this.#expected || now === this.#startedAt) return;
-    const round = { ms: now - this.#startedAt, requests: this.#ended };
-    const isGrowing = this.#isGrowing(round);
-    this.#lateRounds = this.#missed * REQUESTS_PER_MISS >= round.requests ? this.#lateRounds + 1 : 0;
-    this.#rounds = [round, ...this.#rounds.slice(0, ROUNDS_KEPT - 1)];
-    const isCongested = isGrowing || (this.#state !== 'free' && (this.#hasWaited || this.#missed > 0));
-    [this.#expected, this.#missed, this.#hasWaited] = [0, 0, false];
-    if (this.#lateRounds >= (isCongested ? 1 : LATE_ROUNDS)) this.#state = 'overloaded';
-    else if (!isCongested) return this.#free();
-    else if (this.#state === 'free') this.#state = 'limited';
-    this.#adjustLimit();
+  /** Called after a batch of responses. Ends the round if it is complete, and adjusts the limit. */
+  responded(now: number): void {
+    this.#respondedAt = now;
+    const { startedAt, expected, ended } = this.#round;
+    const ms = now - startedAt;
+    if (expected === 0 || ended < expected || ms === 0) return;
+    const isSlow = this.#isSlow(ms);
+    if (isSlow) this.#loadedAt = now;
+    this.#hasQueue ||= isSlow && ended / ms > rateOf(this.#rounds) / 2;
+    this.#lateRounds = this.#isLate ? this.#lateRounds + 1 : 0;
+    this.#baseMs = Math.min(this.#baseMs, Math.max(ms, this.#rounds[0]?.ms ?? Infinity));
+    this.#rounds = [{ ms, ended }, ...this.#rounds.slice(0, ROUNDS_KEPT - 1)];
+    this.#round = { startedAt: now, expected: 0, ended: 0, missed: 0 };
+    if (this.isOverloaded && this.#isStarved()) return this.reset();
+    if (this.#lateRounds >= LATE_ROUNDS) this.#enter('overloaded');
+    else this.#enter(isSlow && this.#state === 'free' ? 'limited' : this.#state);
   }
 
   /** Decides whether a call that cannot be sent now is rejected, so that a later call takes its place. */
@@ -132,55 +149,78 @@ export class LoadControl {
       return true;
     }
     const timeoutMs = deadlineAt - startedAt;
-    // A call with a much longer timeout than those that fail, or with none, may still succeed.
-    if (!this.isOverloaded || now > this.#dropsUntil || timeoutMs > 2 * this.#missedMs) return false;
-    return now - startedAt > Math.max(timeoutMs, this.#timeoutMs) * SHARES.waiting * (isContinuation ? 2 : 1);
+    const waitMsMax = Math.max(timeoutMs, this.#timeoutMs) * SHARES.waiting * (isContinuation ? 2 : 1);
+    return now - startedAt > waitMsMax && this.mayDrop(timeoutMs, now);
+  }
+
+  /** A call with a much longer timeout than those that fail, or with none, may still succeed. */
+  mayDrop(timeoutMs: number, now: number): boolean {
+    return this.isOverloaded && now <= this.#missedAt + DROPPING_MS && timeoutMs <= 2 * this.#missedMs;
   }
 
   /** Forgets all measurements, because the member or the leader has changed. */
   reset(): void {
-    this.#rounds = [];
-    [this.#expected, this.#missed, this.#lateRounds] = [0, 0, 0];
-    this.#free();
+    [this.#rounds, this.#lateRounds, this.#round.expected, this.#round.missed] = [[], 0, 0, 0];
+    this.#baseMs = Infinity;
+    this.#enter('free');
   }
 
   /** The shorter of the last two rounds, so that a stall does not count. */
   get #responseMs(): number {
-    const [last, before = last] = this.#rounds;
-    return Math.min(last?.ms ?? 0, before?.ms ?? 0);
+    return Math.min(this.#rounds[0]?.ms ?? 0, this.#rounds[1]?.ms ?? 0);
   }
 
-  #free(): void {
-    this.#state = 'free';
-    this.#limit = Infinity;
-    if (this.#lateRounds === 0) this.#missedMs = 0;
-    [this.#bestRate, this.#starvedRounds, this.#targetMsMin] = [0, 0, 0];
+  get #isLate(): boolean {
+    return this.#round.missed * REQUESTS_PER_MISS >= Math.max(this.#round.expected, SPARE_REQUESTS);
   }
 
-  /** A growing queue raises the response time at the same throughput. A stall or a slower disk lowers the throughput. */
-  #isGrowing(round: Round): boolean {
-    const earlier = this.#rounds;
-    if (round.ms < this.#timeoutMs * SHARES.growing || earlier.some(({ ms }) => GROWTH_MIN * ms > round.ms))
-      return false;
-    return earlier.some(({ ms }) => 2 * ms < round.ms) && rateOf([round]) > rateOf(earlier) / 2;
+  #isSlow(roundMs: number): boolean {
+    if (roundMs < this.#timeoutMs * SHARES.slow) return false;
+    if (this.#rounds.some(({ ms }) => roundMs < GROWTH.overLongest * ms)) return false;
+    return this.#rounds.some(({ ms }) => roundMs > GROWTH.overShortest * ms);
   }
 
-  #adjustLimit(): void {
-    const rates = this.#rounds.slice(0, 2).map((round) => rateOf([round]));
-    const rate = Math.max(...rates);
-    this.#bestRate = Math.max(this.#bestRate, Math.min(...rates));
-    this.#starvedRounds = rate < this.#bestRate / 2 ? this.#starvedRounds + 1 : 0;
-    if (this.#starvedRounds > SLOW_CLUSTER.roundsMax) return this.reset();
+  /** Raises the target while the limit costs throughput. Returns true if that has not helped. */
+  #isStarved(): boolean {
+    const rate = rateOf(this.#rounds);
+    this.#bestRate = Math.max(this.#bestRate, rate);
+    const isStarved = rate < this.#bestRate / 2 && this.#responseMs > this.#targetMs;
+    this.#starvedRounds = isStarved ? this.#starvedRounds + 1 : 0;
     this.#targetMsMin *= SLOW_CLUSTER.decay;
-    if (this.#starvedRounds > 0) this.#targetMsMin = SLOW_CLUSTER.factor * this.#responseMs;
-    const longMs = this.#timeoutMs * SHARES.limited;
-    const shortMs = Math.max(this.#targetMsMin, Math.min(this.#timeoutMs * SHARES.overloaded, TARGET_MS.max));
-    const targetMs = Math.max(TARGET_MS.min, this.isOverloaded ? Math.min(shortMs, longMs) : longMs);
-    this.#limit = Math.ceil(rate * targetMs) + SPARE_REQUESTS;
+    if (this.#starvedRounds >= SLOW_CLUSTER.rounds) this.#targetMsMin = SLOW_CLUSTER.factor * this.#responseMs;
+    return this.#starvedRounds > SLOW_CLUSTER.roundsMax;
+  }
+
+  /** The response time at which the limit aims. */
+  get #targetMs(): number {
+    const longMs = this.#timeoutMs * (this.isOverloaded || this.#hasQueue ? SHARES.queued : 1);
+    const queueMs = Math.min(this.#timeoutMs * SHARES.overloaded, TARGET_MS.max);
+    const shortMs = Math.max(queueMs, this.#targetMsMin, SLOW_CLUSTER.factor * this.#baseMs);
+    return Math.max(TARGET_MS.min, this.isOverloaded ? Math.min(shortMs, longMs) : longMs);
+  }
+
+  #enter(state: 'free' | 'limited' | 'overloaded'): void {
+    this.#state = state;
+    if (state === 'free') {
+      [this.#limit, this.#hasQueue, this.#bestRate, this.#starvedRounds, this.#targetMsMin] = [
+        Infinity,
+        false,
+        0,
+        0,
+        0,
+      ];
+      if (this.#lateRounds === 0) this.#missedMs = 0;
+      return;
+    }
+    // A stall lowers the throughput of one round, which must not limit a client that has no overload.
+    const rate = this.isOverloaded
+      ? rateOf(this.#rounds.slice(0, 2))
+      : Math.max(...this.#rounds.map((round) => rateOf([round])));
+    this.#limit = Math.ceil(rate * this.#targetMs) + SPARE_REQUESTS;
   }
 }
 
-/** Returns the requests per millisecond. */
+/** Returns how many requests ended per millisecond. */
 function rateOf(rounds: readonly Round[]): number {
-  return rounds.reduce((sum, { requests }) => sum + requests, 0) / rounds.reduce((sum, { ms }) => sum + ms, 0);
+  return rounds.reduce((sum, { ended }) => sum + ended, 0) / rounds.reduce((sum, { ms }) => sum + ms, 0);
 }

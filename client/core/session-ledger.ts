@@ -200,17 +200,18 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return taken;
   }
 
-  /** Measures the load after replies or cancellations, and calls `drop` for the unsent requests that should fail. */
+  /** Calls `drop` for the unsent requests that should fail. */
   shed(now: number, drop: (entry: Entry) => void): void {
-    this.#load.update(now);
     if (this.#load.limit === Infinity) return;
     for (const queue of [this.#freshWrites, this.#freshReads]) {
       while (queue.length > this.#room) {
         const entry = queue.peek();
         if (entry === undefined) break;
-        if (entry.place !== 'over' && !this.#load.drops(entry, now)) break;
+        if (entry.place !== 'over' && (entry.attempts > 0 || !this.#load.drops(entry, now))) break;
         queue.shift();
-        if (entry.place !== 'over') drop(entry);
+        if (entry.place === 'over') continue;
+        entry.place = 'over';
+        drop(entry);
       }
     }
   }

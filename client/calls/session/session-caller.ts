@@ -32,7 +32,7 @@ import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js
 import type { GrantNotices } from './grant-notices.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderMove } from './leader.js';
-import { type OverloadDeps, reportDrop } from '../overload.js';
+import { type OverloadDeps, dropError } from '../overload.js';
 import { PendingCall } from '../pending-call.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { SessionKeepalive, type SessionRenewals } from './keepalive.js';
@@ -372,7 +372,7 @@ export class SessionCaller implements Caller {
     if (this.#current === undefined || this.#successor !== undefined || this.#isSending) return;
     const now = this.#clock.now();
     this.#options.renewals.beforeFrame?.(now);
-    this.#shed(now);
+    this.#ledger.shed(now, (call) => this.#pending.drop(call, dropError(this.#options)));
     // Number the Cancel requests first, because request numbers must increase within a stream.
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
@@ -393,10 +393,6 @@ export class SessionCaller implements Caller {
     });
   }
 
-  #shed(now: number): void {
-    this.#ledger.shed(now, (call) => this.#giveUp(call, 'DEADLINE_EXCEEDED', reportDrop(this.#options, now)));
-  }
-
   #flushWhenAllowed(now: number): void {
     const { backoffUntil } = this.#ledger;
     if (backoffUntil <= now || this.#ledger.waitingCount === 0) return;
@@ -415,7 +411,7 @@ export class SessionCaller implements Caller {
     });
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
     if (isExpired) return this.#leaveSession();
-    this.#shed(now);
+    this.#options.load.responded(now);
     if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }

@@ -131,6 +131,8 @@ export function tryGrant(
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   const keys = keysToRead(options.read);
+  const refusal = deps.admission.refusal(options);
+  if (refusal !== undefined) return refusal;
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const grant = deps.tasks.untilClosing(options.signal, (signal) => {
     const deadlineAt = deps.clock.now() + timeout;

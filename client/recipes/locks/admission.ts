@@ -2,10 +2,11 @@
  * Limits the lock calls that wait for the cluster's first response, and queues further calls in call order. Releases and
  * the writes of holders therefore never wait behind many new requests, and a call that is dropped has done no work.
  */
+import type { CallOptions } from '../../calls/caller.js';
 import { Deadlines } from '../../calls/deadlines.js';
-import { type OverloadDeps, reportDrop } from '../../calls/overload.js';
+import { dropError, type OverloadDeps } from '../../calls/overload.js';
 import { WAITING_MAX } from '../../calls/pending-calls.js';
-import { canceled } from '../../calls/waiting.js';
+import { canceled, pause } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { WheelEntry } from '../../core/deadline-wheel.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -14,6 +15,8 @@ import { Queue } from '../../lib/queue.js';
 
 /** The limit without an overload: one window of a session. */
 const ADMITTED_MAX = 1_024;
+/** The longest delay of a refusal. Without one, a loop that repeats its call would block the event loop. */
+const REFUSAL_MS = 25;
 const FACTS = { outcome: 'notApplied', retryable: true, timeoutReason: 'unreachable' } as const;
 const LATE_DETAIL = 'the request was not sent, because the cluster has not responded to earlier lock requests';
 
@@ -43,12 +46,29 @@ export class Admission {
   #admitted = 0;
   /** The calls that are queued, or admitted but not yet continued. A new call must not overtake them. */
   #ahead = 0;
+  #refusalDelay: Promise<unknown> | undefined;
 
   constructor(deps: OverloadDeps) {
     this.#deps = deps;
     this.#deadlines = new Deadlines(deps.clock, (waiter) => {
       deps.load.missed(waiter);
       this.#end(waiter, new QuorateError('DEADLINE_EXCEEDED', { ...FACTS, detail: LATE_DETAIL }));
+    });
+  }
+
+  /**
+   * Returns the result of a new call that an overloaded client has no room for, or else undefined. Call it as early as
+   * possible: under overload, the cost of the calls that fail decides how many others succeed.
+   */
+  refusal(options: CallOptions): Promise<never> | undefined {
+    const { clock, load } = this.#deps;
+    if (load.waitingLocks < load.limit / 2) return undefined;
+    const { timeout = Infinity, signal } = options;
+    if (ADMITTED in options || signal?.aborted === true) return undefined;
+    if (!(timeout > 0 && load.mayDrop(timeout, clock.now()))) return undefined;
+    this.#refusalDelay ??= pause(clock, REFUSAL_MS, undefined).then(() => (this.#refusalDelay = undefined));
+    return this.#refusalDelay.then(() => {
+      throw dropError(this.#deps, 'unreachable');
     });
   }
 
@@ -108,7 +128,7 @@ export class Admission {
     for (let waiter = this.#queue.peek(); waiter !== undefined; waiter = this.#queue.peek()) {
       if (waiter.settle === undefined) this.#queue.shift();
       else if (load.waitingLocks > this.#room && load.drops(waiter, now))
-        this.#end(waiter, new QuorateError('DEADLINE_EXCEEDED', { ...FACTS, detail: reportDrop(this.#deps, now) }));
+        this.#end(waiter, dropError(this.#deps, 'unreachable'));
       else if (this.#room > 0) this.#end(waiter);
       else break;
     }

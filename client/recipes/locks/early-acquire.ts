@@ -4,6 +4,7 @@
  */
 import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError } from '../../core/quorate-error.js';
+import { CallSignal } from '../../lib/call-signal.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { type AcquireResponse, grantRelease } from '../../wire/grant-wire.js';
 import type { Request } from '../../wire/request.js';
@@ -17,7 +18,7 @@ interface EarlyDeps extends ReleaseDeps {
 
 export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadlineAt: number }> {
   readonly #deps: EarlyDeps;
-  readonly #canceling = new AbortController();
+  readonly #canceling = new CallSignal();
   readonly #response: Promise<AcquireResponse>;
   #isReceived = false;
 
@@ -28,12 +29,12 @@ export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadli
   ) {
     this.#deps = deps;
     const timeout = Math.min(attempt.deadlineAt - deps.clock.now(), ATTEMPT_MS);
-    this.#response = deps.caller.call(request, { signal: this.#canceling.signal, timeout });
+    this.#response = deps.caller.call(request, { signal: this.#canceling, timeout });
     this.#response.catch(() => undefined);
   }
 
   get isWithdrawn(): boolean {
-    return this.#canceling.signal.aborted;
+    return this.#canceling.aborted;
   }
 
   /** Returns the response on the first call, and undefined for a retry, which must send the request again. */
@@ -45,7 +46,7 @@ export class EarlyAcquire<Attempt extends { readonly id: string; readonly deadli
 
   /** Removes the request from the cluster, through an outage of any length. Resolves with false if that fails. */
   async withdraw(): Promise<boolean> {
-    this.#canceling.abort();
+    this.#canceling.abort('withdrawn');
     try {
       await this.#response;
     } catch (error) {

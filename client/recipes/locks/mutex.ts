@@ -85,7 +85,9 @@ export class Mutex {
    * meanwhile. An error has the outcome `notApplied` only if `body` never started.
    */
   run<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
-    return runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own));
+    return (
+      this.#refusal(options) ?? runUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.acquire(own))
+    );
   }
 
   /**
@@ -95,7 +97,15 @@ export class Mutex {
    * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
    */
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own));
+    return (
+      this.#refusal(options) ??
+      tryRunUnder(this.#deps, { keys: this.keys, body, options }, (own) => this.tryAcquire(own))
+    );
+  }
+
+  /** A cached lock needs no request. */
+  #refusal(options: RunOptions): Promise<never> | undefined {
+    return this.#cache === undefined ? this.#deps.admission.refusal(options) : undefined;
   }
 
   #acquireWith<Result extends Grant | null>(

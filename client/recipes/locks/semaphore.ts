@@ -38,12 +38,18 @@ export class Semaphore {
 
   /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */
   run<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<Result> {
-    return runUnder(this.#deps, { keys: [], body, options }, (own) => this.acquire(own));
+    return (
+      this.#deps.admission.refusal(options) ??
+      runUnder(this.#deps, { keys: [], body, options }, (own) => this.acquire(own))
+    );
   }
 
   /** Like {@link Semaphore.run}, but skips `body` instead of waiting if too few permits are free or others wait. */
   tryRun<Result>(body: LockCallback<Result>, options: PermitOptions & RunOptions = {}): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#deps, { keys: [], body, options }, (own) => this.tryAcquire(own));
+    return (
+      this.#deps.admission.refusal(options) ??
+      tryRunUnder(this.#deps, { keys: [], body, options }, (own) => this.tryAcquire(own))
+    );
   }
 
   #spec(weight: number): GrantSpec {

@@ -52,9 +52,8 @@ export function parseLockRequest(policy: OptionPolicy, args: readonly unknown[])
   if (mode !== 'exclusive' && mode !== 'shared') throw typeError("mode must be 'exclusive' or 'shared'", mode);
   if (signal !== undefined && !isSignal(signal)) throw typeError('signal must be an AbortSignal', signal);
   if (typeof callback !== 'function') throw typeError('the callback of a lock must be a function', callback);
-  const options = Object.fromEntries(
-    Object.keys(RUN_OPTIONS).flatMap((key) => (given[key] === undefined ? [] : [[key, given[key]]])),
-  );
+  const options: Record<string, unknown> = {};
+  for (const key in RUN_OPTIONS) if (given[key] !== undefined) options[key] = given[key];
   const request: LockRequest = {
     name,
     mode,

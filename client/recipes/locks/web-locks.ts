@@ -55,8 +55,16 @@ export class WebLocks {
     options: LockRequestOptions,
     callback: (lock: WebLock | null) => Result,
   ): Promise<Awaited<Result>>;
-  async request(...args: readonly unknown[]): Promise<unknown> {
-    const request = parseLockRequest(this.#deps, args);
+  request(...args: readonly unknown[]): Promise<unknown> {
+    try {
+      const request = parseLockRequest(this.#deps, args);
+      return this.#deps.admission.refusal(request.options) ?? this.#request(request);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async #request(request: LockRequest): Promise<unknown> {
     const { name, mode, ifAvailable, steal, callback } = request;
     const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
     const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;

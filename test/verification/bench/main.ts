@@ -4,7 +4,7 @@
  * npm run bench -- lock [--part plain,guarded,release-op,handover,delayed,loopback] [--rounds 5] [SYSTEMS]
  *                       [--seconds 0.5, for delayed and loopback 1] [--warm-up 60, only for delayed and loopback]
  * npm run bench -- overload [--operation lock,semaphore,once,put,add] [--processes 1,4] [--part full,throttled]
- *                           [--load 0.5,1.5,3] [--seconds 8] [--timeout 500] [--only rocksdb,etcd] [--baseline CHECKOUT]
+ *                           [--load 0.5,1.5,3] [--seconds 12] [--timeout 500] [--only rocksdb,etcd] [--baseline CHECKOUT]
  * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
  *                           [--baseline CHECKOUT]
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
@@ -138,7 +138,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     const factors = (values.load ?? '0.5,1.5,3').split(',').map((text) => positive('load', text));
     const timeoutMs = positive('timeout', values.timeout ?? '500');
     for (const part of chosen('part', values.part, ['full', 'throttled'])) {
-      const settings = { factors, timeoutMs, nodeArgs, ...schedule(8, 1), isThrottled: part === 'throttled' };
+      const settings = { factors, timeoutMs, nodeArgs, ...schedule(12, 1), isThrottled: part === 'throttled' };
       for (const operation of chosen('operation', values.operation, OPERATIONS)) {
         const systems = known.filter((system) => system !== 'etcd' || operation === 'put');
         for (const processes of chosen('processes', values.processes, ['1', '4']).map(Number)) {

@@ -19,6 +19,8 @@ export interface Setup {
   readonly target: Target;
   readonly operation: Operation;
   readonly clients: number;
+  /** Whether the process also has a quiet client, and its first client holds a lock and writes under it. */
+  readonly hasBystanders: boolean;
   /** The timeout of the calls at a fixed rate. */
   readonly timeoutMs: number;
 }
@@ -62,7 +64,9 @@ interface LoadClient {
 }
 
 export const QUIET_TIMEOUT_MS = 500;
-const BYSTANDER_INTERVAL_MS = 50;
+const BYSTANDER_INTERVAL_MS = 100;
+/** Calls start in batches, because a wakeup for each would cost more than the calls. */
+const TICK_MS = 10;
 const SATURATED_TIMEOUT_MS = 30_000;
 const VALUE = Buffer.alloc(256, 'v');
 /** Puts and lock names repeat after this many calls, which is more than can be pending. */
@@ -77,7 +81,6 @@ export class OverloadProcess {
     this.#process = new RemoteProcess(fileURLToPath(import.meta.url), nodeArgs);
   }
 
-  /** Connects the clients of the load, and one quiet client. */
   open(setup: Setup): Promise<void> {
     return this.#process.call({ kind: 'open', ...setup });
   }
@@ -166,7 +169,7 @@ class Load {
     const count = (): number => (succeeded += 1);
     for (let ms = 0; ms < seconds * 1_000; ms = performance.now() - startedAt) {
       for (; started < (ms * perSecond) / 1_000; started += 1) call().then(count, ignore);
-      await delay(1);
+      await delay(TICK_MS);
     }
     const { user, system } = process.cpuUsage(cpuBefore);
     const elapsedMs = performance.now() - startedAt;
@@ -207,20 +210,22 @@ async function startBystanders(quietClient: LoadClient, holder: LoadClient | und
 }
 
 function serveLoad(): void {
-  let state: { readonly load: Load; readonly report: () => Bystanders; readonly all: LoadClient[] } | undefined;
+  let state:
+    | { readonly load: Load; readonly report: (() => Bystanders) | undefined; readonly all: LoadClient[] }
+    | undefined;
   serve(async (request: Request): Promise<unknown> => {
     if (request.kind === 'open') {
       const open = async (): Promise<LoadClient> =>
         request.target.program === 'etcd' ? openEtcd(request) : openQuorate(request);
       const [quiet, clients] = [await open(), await Promise.all(Array.from({ length: request.clients }, open))];
-      const report = await startBystanders(quiet, clients[0]);
+      const report = request.hasBystanders ? await startBystanders(quiet, clients[0]) : undefined;
       state = { load: new Load(request, clients), report, all: [quiet, ...clients] };
       return undefined;
     }
     if (state === undefined) throw new Error('not open');
     if (request.kind === 'saturate') return state.load.saturate(request.callers, request.seconds);
     if (request.kind === 'flood') return state.load.flood(request);
-    if (request.kind === 'report') return state.report();
+    if (request.kind === 'report') return state.report?.();
     await Promise.all(state.all.map(async (client) => client.close()));
     setImmediate(() => process.disconnect());
     return undefined;

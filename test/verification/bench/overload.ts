@@ -40,14 +40,14 @@ interface Row {
 
 const CALLERS = 256;
 const CLIENTS_PER_PROCESS = 4;
-const WARM_UP_SECONDS = 6;
-const CAPACITY_SECONDS = 2;
+const WARM_UP_SECONDS = 25;
+const CAPACITY_SECONDS = 3;
 const NORMAL_LOAD = 0.5;
 const RECOVERY_MS = 1_000;
 /** The time for which the latency is measured before and after a peak. */
 const NORMAL_MS = 1_000;
 /** A throttled server runs for RUN_MS, and is then stopped for STOP_MS. */
-const THROTTLE = { runMs: 2, stopMs: 18 } as const;
+const THROTTLE = { runMs: 4, stopMs: 8 } as const;
 const QUIET_SHARE_MIN = 0.95;
 /** The latency after a peak is normal up to this many times the earlier latency, plus NORMAL_SLACK_MS. */
 const NORMAL_FACTOR = 2;
@@ -63,8 +63,10 @@ export async function runOverload(contender: Contender, settings: OverloadSettin
   let stopThrottling: (() => Promise<void>) | undefined;
   const rows: Row[] = [];
   try {
-    await Promise.all(loads.map((load) => load.open({ ...setup, clients: CLIENTS_PER_PROCESS })));
-    await outsider.open({ ...setup, clients: 0 });
+    await Promise.all(
+      loads.map((load, index) => load.open({ ...setup, clients: CLIENTS_PER_PROCESS, hasBystanders: index === 0 })),
+    );
+    await outsider.open({ ...setup, clients: 0, hasBystanders: true });
     await saturate(loads, WARM_UP_SECONDS);
     if (isThrottled) stopThrottling = throttle(contender.pids);
     for (const factor of settings.factors) rows.push(await measurePeak(loads, outsider, factor, settings.seconds));
@@ -87,12 +89,13 @@ async function measurePeak(
   factor: number,
   seconds: number,
 ): Promise<Row> {
-  const capacity = await saturate(loads, CAPACITY_SECONDS);
+  const before = await saturate(loads, CAPACITY_SECONDS);
   const flood = (times: number, ms: number, isIdle = false): Promise<FloodResult[]> =>
     Promise.all(
-      loads.map((load) => load.flood({ perSecond: (times * capacity) / loads.length, seconds: ms / 1_000, isIdle })),
+      loads.map((load) => load.flood({ perSecond: (times * before) / loads.length, seconds: ms / 1_000, isIdle })),
     );
-  const report = (): Promise<Bystanders[]> => Promise.all([...loads, outsider].map((load) => load.report()));
+  const report = (): Promise<Bystanders[]> =>
+    Promise.all([...loads.slice(0, 1), outsider].map((load) => load.report()));
   const idle = await flood(factor, NORMAL_MS, true);
   await report();
   await flood(NORMAL_LOAD, NORMAL_MS);
@@ -102,6 +105,8 @@ async function measurePeak(
   await flood(NORMAL_LOAD, RECOVERY_MS + NORMAL_MS);
   await delay(RECOVERY_MS);
   const seen = await report();
+  // The capacity of a shared machine varies.
+  const capacity = (before + (await saturate(loads, CAPACITY_SECONDS))) / 2;
   const latencies = ({ quiet }: Bystanders, from: number, to: number): number[] =>
     quiet.filter(({ at }) => at >= from && at < to).map(({ ms }) => ms);
   const medianFrom = (from: number): number =>

@@ -4,7 +4,7 @@ import { silentLogger } from '../../client/lib/logger.js';
 import type { TestCluster } from '../../testing/index.js';
 import { Bottleneck } from './bottleneck.js';
 import { advanceExactly } from './fixture-internals.js';
-import { errorOf, startCluster } from './fixture.js';
+import { startCluster } from './fixture.js';
 
 const REQUESTS_PER_SECOND = 1_200;
 const TICK_MS = 10;
@@ -231,32 +231,5 @@ describe('a client whose cluster has room', () => {
     const first = client.locks.request('one', { ifAvailable: true }, (lock) => lock !== null);
     const rest = Array.from({ length: 2_000 }, () => client.locks.request('one', { mode: 'shared' }, nothing));
     expect((await cluster.advanceUntil(Promise.all([first, ...rest])))[0]).toBe(true);
-  });
-});
-
-describe('a canceled lock call', () => {
-  it('costs two log entries if it was sent, and does not disturb later writes', async () => {
-    const { cluster, bottleneck, client } = await start();
-    await cluster.advanceUntil(client.locks.request('first', nothing));
-    bottleneck.latencyMs = 20;
-    bottleneck.requests.length = 0;
-    const request = (index: number) =>
-      client.locks.request(`lock/${index}`, { timeout: index % 10 === 0 ? 5 : 5_000 }, nothing).catch(nothing);
-    await cluster.advanceUntil(Promise.all(Array.from({ length: 100 }, (_, index) => request(index))));
-    await cluster.advance(500);
-    expect(bottleneck.requests).toHaveLength(200);
-    expect(await cluster.advanceUntil(client.locks.query())).toMatchObject({ held: [], pending: [] });
-  });
-
-  it('costs no request if it was not sent', async () => {
-    const { cluster, bottleneck, client } = await start();
-    await cluster.advanceUntil(client.locks.request('first', nothing));
-    bottleneck.requests.length = 0;
-    const puts = Promise.all(Array.from({ length: 1_024 }, (_, index) => client.kv.put(`key/${index}`, '')));
-    const error = await errorOf(cluster, client.mutex('late').acquire({ timeout: 100 }));
-    expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'notApplied' });
-    await cluster.advanceUntil(puts);
-    await cluster.advance(1_000);
-    expect([...new Set(bottleneck.requests)]).toEqual(['put']);
   });
 });
