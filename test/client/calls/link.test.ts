@@ -21,8 +21,8 @@ function open(intervalMs = 250) {
     onEnd: () => changes.push(`${clock.now()} failed`),
   });
   const stream = members.last;
-  const beat = (state: ServingState = ServingState.SERVING) =>
-    stream.deliver(HeartbeatFrame.encode({ heartbeat: { memberId: 1n, state, intervalMs } }).finish());
+  const beat = (state: ServingState = ServingState.SERVING, receivedBytes?: bigint) =>
+    stream.deliver(HeartbeatFrame.encode({ heartbeat: { memberId: 1n, state, intervalMs, receivedBytes } }).finish());
   beat();
   changes.length = 0;
   return { clock, process, members, connection, link, changes, beat };
@@ -51,6 +51,23 @@ describe('Link', () => {
     link.send(new Uint8Array(bytes));
     await clock.advance(2_000);
     expect(changes).toEqual([change]);
+  });
+
+  it.each([
+    { member: 'works on the request', received: () => 1_000n, state: 'serving' },
+    { member: 'receives the request slowly', received: (step: bigint) => step, state: 'serving' },
+    { member: 'receives only a part of the request', received: () => 500n, state: 'overdue' },
+    { member: 'does not report what it has received', received: () => undefined, state: 'overdue' },
+  ])('is $state after 20 s without a response if the member $member', async ({ received, state }) => {
+    const { clock, link, beat } = open();
+    link.reader = { onMessage: () => undefined, expectsReply: () => true };
+    link.markReady();
+    link.send(new Uint8Array(1_000));
+    for (let step = 1n; step <= 80n; step += 1n) {
+      await clock.advance(250);
+      beat(ServingState.SERVING, received(step));
+    }
+    expect(link.state).toBe(state);
   });
 
   it('detects silence without extra delay after a stall between two checks', async () => {

@@ -251,6 +251,15 @@ describe("UnaryCaller (the SDK's unary etcd RPCs)", () => {
     ]);
   });
 
+  it('gives a read more time once every member has timed out', async () => {
+    const late = status('DEADLINE_EXCEEDED', 'late');
+    const setup = new Setup(late, late, late, getAnswer);
+    const got = setup.get();
+    await setup.clock.advance(1_000);
+    expect(await got).toBeNull();
+    expect(setup.seen.at(-1)?.options.timeoutMs).toBe(4_000);
+  });
+
   it('rejects with CANCELED when the signal is aborted', async () => {
     const setup = new Setup('silence');
     const controller = new AbortController();

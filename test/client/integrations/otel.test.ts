@@ -16,6 +16,8 @@ import {
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, put } from '../../../client/index.js';
+import { dropError } from '../../../client/calls/overload.js';
+import { LoadControl } from '../../../client/core/load-control.js';
 import { loadApi } from '../../../client/integrations/otel/api.js';
 import { serverAttributes } from '../../../client/integrations/otel/conventions.js';
 import { instrument } from '../../../client/integrations/otel/index.js';
@@ -133,6 +135,12 @@ it('OpenTelemetry instrumentation records request durations and lock wait times 
   const mutex = { 'quorate.lock.kind': 'mutex' };
   expect(points['quorate.client.lock.wait.duration']).toContainEqual({ ...mutex, 'quorate.lock.granted': true });
   expect(points['quorate.client.lock.hold.duration']).toContainEqual({ ...mutex, 'quorate.lock.end': 'released' });
+});
+
+it('OpenTelemetry instrumentation counts the calls that an overloaded client drops', async () => {
+  const deps = { clock: client.clock, logger: silentLogger, stats: { dropped: 0 }, load: new LoadControl() };
+  for (let count = 0; count < 3; count += 1) dropError(deps);
+  expect(Object.values(await valuesOf('calls.dropped'))).toEqual([3]);
 });
 
 /** Returns the values of the metric `quorate.client.METRIC`, by their attributes. */

@@ -182,6 +182,21 @@ describe('a canceled write', () => {
 });
 
 describe('a request deadline', () => {
+  it("lets a query run for longer than the member's own limit", async () => {
+    const leader = await single();
+    await writeSome(leader, 12);
+    const release = stallDisk(leader);
+    const { kv, node } = leader;
+    const write = codeOf(kv.put(put('x', 'y')));
+    await cluster.clock.settle();
+    const deadline = cluster.clock.now() + 3 * node.requestTimeoutMs;
+    const read = codeOf(kv.range(get('k1', { revision: 4, serializable: true }), { deadline }));
+    await cluster.clock.advance(2 * node.requestTimeoutMs);
+    release();
+    await cluster.run(write);
+    expect(await cluster.run(read)).toBeUndefined();
+  });
+
   it('ends a historical read that waits for a stalled disk', async () => {
     const leader = await single();
     await writeSome(leader, 12);

@@ -27,7 +27,15 @@ function start() {
       return hasRoom;
     };
     const credentials = { ...noCredentials, wantsHeartbeats };
-    const stream = { credentials, requiresLeader: true, write, pause: ignore, resume: ignore, end: ignore };
+    const stream = {
+      credentials,
+      requiresLeader: true,
+      write,
+      pause: ignore,
+      resume: ignore,
+      end: ignore,
+      partialBytes: () => 7,
+    };
     return { sent, reader: heartbeats.serve(stream, serve), log: () => sent.map(({ at, state }) => `${at} ${state}`) };
   };
   return { clock, member, heartbeats, become, open };
@@ -43,6 +51,14 @@ describe('Heartbeats', () => {
     reader.closed();
     await clock.advance(1_000);
     expect(log()).toEqual(['0 serving', '250 serving', '300 lagging', '500 lagging']);
+  });
+
+  it('reports the bytes of the complete and the incomplete requests', async () => {
+    const { clock, open } = start();
+    const { sent, reader } = open();
+    reader.message(Buffer.alloc(100));
+    await clock.advance(250);
+    expect(sent).toMatchObject([{ receivedBytes: 7n }, { receivedBytes: 107n }]);
   });
 
   it('sends nothing without the header, or on a stream that its service has rejected', async () => {

@@ -1,0 +1,44 @@
+import { describe, expect, it } from 'vitest';
+import type { Transport } from '../../../../client/transport/transport.js';
+import { advanceExactly, connectCustom } from '../../fixture-internals.js';
+import { startCluster } from '../../fixture.js';
+
+/** Keepalive streams never open, as if each step of their handshakes took another slice. */
+function withoutKeepalives(transport: Transport): Transport {
+  const ignore = (): void => undefined;
+  return {
+    isSingleCluster: true,
+    connect(address) {
+      const inner = transport.connect(address);
+      return {
+        unary: (...args) => inner.unary(...args),
+        close: () => inner.close(),
+        stream: (method, ...args) =>
+          method.endsWith('/LeaseKeepAlive')
+            ? { send: ignore, pause: ignore, resume: ignore, cancel: ignore }
+            : inner.stream(method, ...args),
+      };
+    },
+  };
+}
+
+describe('a new process that works in synchronous slices', () => {
+  it.each([
+    { ttl: 10_000, sliceMs: 2_500 },
+    { ttl: 10_000, sliceMs: 1_000 },
+    { ttl: 2_000, sliceMs: 500 },
+  ])('keeps locks with a TTL of $ttl ms through slices of $sliceMs ms', async ({ ttl, sliceMs }) => {
+    const cluster = await startCluster();
+    const client = await connectCustom(cluster, 'worker', { wrapTransport: withoutKeepalives });
+    const acquiring = [ttl, ttl + 1_000, ttl + 2_000].map((own) => client.mutex(`${own}`).acquire({ ttl: own }));
+    const locks = await cluster.advanceUntil(Promise.all(acquiring));
+    for (let elapsed = 0; elapsed < 3 * ttl; elapsed += sliceMs) {
+      cluster.pause('worker');
+      await advanceExactly(cluster, sliceMs);
+      cluster.resume('worker');
+      // Less than a round trip, so each response waits for the next slice to end.
+      await advanceExactly(cluster, 0.01);
+    }
+    expect(locks.filter(({ state }) => state === 'lost')).toEqual([]);
+  });
+});
