@@ -27,6 +27,7 @@ import { StatusEmitter } from './api/status.js';
 import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
+import { DroppedCalls } from './calls/dropped-calls.js';
 import { firstLogin } from './calls/first-login.js';
 import { ClusterGuard } from './calls/guard/cluster-guard.js';
 import { GuardedConnection } from './calls/guard/guarded-connection.js';
@@ -305,6 +306,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   const closing = new AbortController();
   const openStreams = new OpenStreams();
   const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, dropped: 0, reconnects: 0, seenRevision: 0 };
+  const dropped = new DroppedCalls({ clock, logger, stats });
   const onReplaced = (change: HistoryChange): void => {
     logger.warn(historyWarning(change), change);
     tokenMonitor.historyReplaced(change.revision);
@@ -343,6 +345,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
     notices: new GrantNotices(),
     renewals: {},
     load: new LoadControl(),
+    dropped,
     openStreams,
     board,
     renewer: usesWorker(options) ? new WorkerKeeper(renewerData, discovered, clock, logger) : undefined,
@@ -353,6 +356,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
     },
     end() {
       closing.abort();
+      dropped.close();
       openStreams.close();
       connections.close();
       leaseConnections.close();

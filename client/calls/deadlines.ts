@@ -29,6 +29,12 @@ export class Deadlines<Entry extends WheelEntry> {
     this.#armedFor = Infinity;
   }
 
+  /** Ends all entries now, whatever their deadlines. */
+  expireAll(): void {
+    this.stop();
+    for (const entry of this.#wheel.takeExpired(Infinity)) this.#onExpired(entry);
+  }
+
   /** Sets the timer to the earliest deadline, unless it already fires by then. */
   #arm(): void {
     if (this.#wheel.nextAt >= this.#armedFor) return;

@@ -41,6 +41,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly #reject: (error: QuorateError) => void;
   readonly #trace: CallTrace | undefined;
   #fallback: Fallback<unknown> | undefined;
+  #signal: AbortSignal | undefined;
   #forgetSignal: (() => void) | undefined;
 
   constructor(
@@ -104,7 +105,14 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
 
   /** Calls `callback` if the signal is aborted before the call settles. */
   watch(signal: AbortSignal, callback: () => void): void {
+    this.#signal = signal;
     this.#forgetSignal = onAbort(signal, callback);
+  }
+
+  /** Undoes `watch`, and returns its signal. */
+  unwatch(): AbortSignal | undefined {
+    this.#forgetSignal?.();
+    return this.#signal;
   }
 
   /** Resolves the call. `revision` is from the response header, or 0 if there is none. */

@@ -7,6 +7,7 @@ import type { Request } from '../wire/request.js';
 import type { ResponseReader } from '../wire/response-reader.js';
 import type { CallerOptions } from './caller.js';
 import { Deadlines } from './deadlines.js';
+import type { Drop } from './dropped-calls.js';
 import type { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
 import { canceled, waitAtMost } from './waiting.js';
@@ -80,11 +81,11 @@ export class PendingCalls<Call extends PendingCall> {
     call.reject(code, detail, cause);
   }
 
-  /** Rejects a call that was never sent. */
-  drop(call: Call, error: QuorateError): void {
+  /** Stops tracking a call that was never sent, and returns what is needed to reject it later. */
+  drop(call: Call): Drop {
     this.#remove(call);
     this.writes.rejected(call);
-    call.fail(error);
+    return { deadlineAt: call.deadlineAt, signal: call.unwatch(), isLock: false, reject: (error) => call.fail(error) };
   }
 
   /** Resolves when the last pending call settles, or after `timeoutMs`. At least one call must be pending. */

@@ -157,6 +157,42 @@ describe('a client under overload', () => {
     expect([succeeded(reads), succeeded(locks)]).toEqual([50, 50]);
   });
 
+  it.each(['lock', 'put'] as const)('paces callers that repeat a failed %s call at once', async (name) => {
+    const { cluster, client } = await start();
+    const { requests, call } = OPERATIONS[name];
+    const counts = { succeeded: 0, failed: 0, early: 0 };
+    const repeat = async (): Promise<void> => {
+      for (let startedAt = cluster.now; startedAt < 8_000 && counts.early === 0; startedAt = cluster.now) {
+        const isOk = await call(client, `name/${(calls += 1)}`).then(
+          () => true,
+          () => false,
+        );
+        counts[isOk ? 'succeeded' : cluster.now - startedAt < 0.9 * timeout ? 'early' : 'failed'] += 1;
+      }
+    };
+    await offer(cluster, 200, [100, (key) => call(client, key)]);
+    await cluster.advanceUntil(Promise.all(Array.from({ length: 1_500 }, repeat)));
+    expect(counts.early).toBe(0);
+    expect(counts.succeeded / 8 / (REQUESTS_PER_SECOND / requests)).toBeGreaterThan(0.6);
+  });
+
+  it('rejects a dropped call at once if its signal aborts or the client closes', async () => {
+    const { cluster, client } = await start();
+    const flood = (key: string) => OPERATIONS.lock.call(client, key);
+    await offer(cluster, 200, [100, flood]);
+    await offer(cluster, 2_000, [3_000, flood]);
+    const aborter = new AbortController();
+    const errors: unknown[] = [];
+    for (const options of [{ signal: aborter.signal }, {}])
+      client.locks.request('late', { timeout, ...options }, nothing).catch((error: unknown) => errors.push(error));
+    await advanceExactly(cluster, 0.01);
+    aborter.abort('reason');
+    await advanceExactly(cluster, 0.01);
+    expect(errors).toEqual(['reason']);
+    await cluster.advanceUntil(client.close({ timeout: 0 }));
+    expect(errors[1]).toMatchObject({ outcome: 'notApplied' });
+  });
+
   it('regains its throughput if the cluster becomes slow during the peak', async () => {
     const { cluster, bottleneck, client } = await start();
     const call = (key: string) => OPERATIONS.put.call(client, key);

@@ -232,6 +232,7 @@ it('the tracing guide lists every field of every diagnostics channel', async () 
   expect(Object.fromEntries(listed)).toEqual({
     'quorate:request': fieldsOf(request),
     'quorate:retry': fieldsOf(retry),
+    'quorate:drop': [],
     'quorate:grant': fieldsOf(grant),
     'quorate:lease': fieldsOf(lease),
     'quorate:watch': fieldsOf(watch),

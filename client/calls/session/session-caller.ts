@@ -5,11 +5,13 @@
 import { assert } from '#common/assert.js';
 import { createDeferred, type Deferred } from '#common/deferred.js';
 import type { ErrorCode } from '../../core/error-code.js';
+import type { LoadControl } from '../../core/load-control.js';
 import type { MemberTime } from '../../core/member-time.js';
 import { deadlineAfter } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
 import { readNotice } from '../../wire/grant-wire.js';
@@ -32,7 +34,7 @@ import { detectProtocol, EXCHANGE, Exchange, type Protocol } from './exchange.js
 import type { GrantNotices } from './grant-notices.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderMove } from './leader.js';
-import { type OverloadDeps, dropError } from '../overload.js';
+import type { DroppedCalls } from '../dropped-calls.js';
 import { PendingCall } from '../pending-call.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { SessionKeepalive, type SessionRenewals } from './keepalive.js';
@@ -45,9 +47,12 @@ const FRAME_BYTES_MAX = 512 * 1024;
 const DRAIN_MS = 1_000;
 const CLOSED_DETAIL = 'the client was closed before the call finished';
 
-export interface SessionCallerOptions extends CallerOptions, Omit<OverloadDeps, 'stats'> {
+export interface SessionCallerOptions extends CallerOptions {
   /** The metadata that names the client. */
   readonly identity?: Readonly<Record<string, string>>;
+  readonly logger: Logger;
+  readonly load: LoadControl;
+  readonly dropped: DroppedCalls;
   readonly history: History;
   readonly memberTime: MemberTime;
   readonly notices: GrantNotices;
@@ -372,7 +377,6 @@ export class SessionCaller implements Caller {
     if (this.#current === undefined || this.#successor !== undefined || this.#isSending) return;
     const now = this.#clock.now();
     this.#options.renewals.beforeFrame?.(now);
-    this.#ledger.shed(now, (call) => this.#pending.drop(call, dropError(this.#options)));
     // Number the Cancel requests first, because request numbers must increase within a stream.
     const cancels = this.#ledger.takeCancels().map((number) => cancelRequest(this.#ledger.nextNumber(), number));
     const calls = this.#ledger.take(now, FRAME_BYTES_MAX);
@@ -412,6 +416,7 @@ export class SessionCaller implements Caller {
     this.#options.memberTime.update(time.timeMs, now, time.leadMs);
     if (isExpired) return this.#leaveSession();
     this.#options.load.responded(now);
+    this.#ledger.shed(now, (call) => this.#options.dropped.add(this.#pending.drop(call)));
     if (this.#successor !== undefined && !this.#ledger.isReplyDue) return this.#endDrain();
     if (this.#ledger.waitingCount > 0) this.#flushSoon();
   }

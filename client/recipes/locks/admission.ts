@@ -4,31 +4,39 @@
  */
 import type { CallOptions } from '../../calls/caller.js';
 import { Deadlines } from '../../calls/deadlines.js';
-import { dropError, type OverloadDeps } from '../../calls/overload.js';
+import type { DroppedCalls } from '../../calls/dropped-calls.js';
 import { WAITING_MAX } from '../../calls/pending-calls.js';
-import { canceled, pause } from '../../calls/waiting.js';
+import { canceled } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
 import { WheelEntry } from '../../core/deadline-wheel.js';
+import type { LoadControl } from '../../core/load-control.js';
 import { QuorateError } from '../../core/quorate-error.js';
+import type { Clock } from '../../lib/clock.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { Queue } from '../../lib/queue.js';
 
 /** The limit without an overload: one window of a session. */
 const ADMITTED_MAX = 1_024;
-/** The longest delay of a refusal. Without one, a loop that repeats its call would block the event loop. */
-const REFUSAL_MS = 25;
 const FACTS = { outcome: 'notApplied', retryable: true, timeoutReason: 'unreachable' } as const;
 const LATE_DETAIL = 'the request was not sent, because the cluster has not responded to earlier lock requests';
 
 /** Gives up a call's place among the admitted calls. Idempotent. */
 export type Leave = () => void;
 
+type End = 'admitted' | 'dropped' | QuorateError;
+
 /** Marks the options of an acquire whose call has been admitted already. */
 export const ADMITTED = Symbol('admitted');
 
+interface AdmissionDeps {
+  readonly clock: Clock;
+  readonly load: LoadControl;
+  readonly dropped: DroppedCalls;
+}
+
 class Waiter extends WheelEntry {
   /** Undefined once the call is admitted or rejected. */
-  settle: ((error?: QuorateError) => void) | undefined;
+  settle: ((end: End) => void) | undefined;
 
   constructor(
     readonly startedAt: number,
@@ -40,15 +48,14 @@ class Waiter extends WheelEntry {
 }
 
 export class Admission {
-  readonly #deps: OverloadDeps;
+  readonly #deps: AdmissionDeps;
   readonly #queue = new Queue<Waiter>();
   readonly #deadlines: Deadlines<Waiter>;
   #admitted = 0;
   /** The calls that are queued, or admitted but not yet continued. A new call must not overtake them. */
   #ahead = 0;
-  #refusalDelay: Promise<unknown> | undefined;
 
-  constructor(deps: OverloadDeps) {
+  constructor(deps: AdmissionDeps) {
     this.#deps = deps;
     this.#deadlines = new Deadlines(deps.clock, (waiter) => {
       deps.load.missed(waiter);
@@ -61,15 +68,13 @@ export class Admission {
    * possible: under overload, the cost of the calls that fail decides how many others succeed.
    */
   refusal(options: CallOptions): Promise<never> | undefined {
-    const { clock, load } = this.#deps;
+    const { clock, load, dropped } = this.#deps;
     if (load.waitingLocks < load.limit / 2) return undefined;
     const { timeout = Infinity, signal } = options;
     if (ADMITTED in options || signal?.aborted === true) return undefined;
-    if (!(timeout > 0 && load.mayDrop(timeout, clock.now()))) return undefined;
-    this.#refusalDelay ??= pause(clock, REFUSAL_MS, undefined).then(() => (this.#refusalDelay = undefined));
-    return this.#refusalDelay.then(() => {
-      throw dropError(this.#deps, 'unreachable');
-    });
+    const now = clock.now();
+    if (!(timeout > 0 && load.mayDrop(timeout, now))) return undefined;
+    return new Promise((_, reject) => dropped.add({ deadlineAt: now + timeout, signal, isLock: true, reject }));
   }
 
   /**
@@ -77,7 +82,7 @@ export class Admission {
    * a response, and when it ends. Rejects with DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING.
    */
   run<Result>(deadlineAt: number, signal: AbortSignal, work: (leave: Leave) => Promise<Result>): Promise<Result> {
-    const { clock, load } = this.#deps;
+    const { clock, load, dropped } = this.#deps;
     const waiter = new Waiter(clock.now(), deadlineAt);
     load.called(waiter);
     if (this.#ahead === 0 && this.#room > 0) {
@@ -88,10 +93,11 @@ export class Admission {
     const admitted = new Promise<void>((resolve, reject) => {
       if (signal.aborted) throw canceled(signal);
       const forget = onAbort(signal, () => this.#end(waiter, canceled(signal)));
-      waiter.settle = (error) => {
+      waiter.settle = (end) => {
         forget();
-        if (error === undefined) resolve();
-        else reject(error);
+        if (end === 'admitted') resolve();
+        else if (end === 'dropped') dropped.add({ deadlineAt, signal, isLock: true, reject });
+        else reject(end);
       };
       this.#ahead += 1;
       load.waitingLocks += 1;
@@ -127,20 +133,19 @@ export class Admission {
     const now = clock.now();
     for (let waiter = this.#queue.peek(); waiter !== undefined; waiter = this.#queue.peek()) {
       if (waiter.settle === undefined) this.#queue.shift();
-      else if (load.waitingLocks > this.#room && load.drops(waiter, now))
-        this.#end(waiter, dropError(this.#deps, 'unreachable'));
-      else if (this.#room > 0) this.#end(waiter);
+      else if (load.waitingLocks > this.#room && load.drops(waiter, now)) this.#end(waiter, 'dropped');
+      else if (this.#room > 0) this.#end(waiter, 'admitted');
       else break;
     }
     // Canceled calls behind a call that still waits must not pile up.
     if (this.#queue.length > 2 * WAITING_MAX) this.#queue.unshift(this.#queue.drain().filter(({ settle }) => settle));
   }
 
-  #end(waiter: Waiter, error?: QuorateError): void {
+  #end(waiter: Waiter, end: End): void {
     const { load } = this.#deps;
-    waiter.settle?.(error);
+    waiter.settle?.(end);
     waiter.settle = undefined;
-    if (error === undefined) this.#admitted += 1;
+    if (end === 'admitted') this.#admitted += 1;
     else this.#ahead -= 1;
     load.waitingLocks -= 1;
     this.#deadlines.remove(waiter);

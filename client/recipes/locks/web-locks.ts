@@ -58,7 +58,9 @@ export class WebLocks {
   request(...args: readonly unknown[]): Promise<unknown> {
     try {
       const request = parseLockRequest(this.#deps, args);
-      return this.#deps.admission.refusal(request.options) ?? this.#request(request);
+      // A signal must reject the call with its own reason, which only `#request` does.
+      const refusal = request.options.signal === undefined ? this.#deps.admission.refusal(request.options) : undefined;
+      return refusal ?? this.#request(request);
     } catch (error) {
       return Promise.reject(error);
     }

@@ -85,7 +85,7 @@ describe('a transaction', () => {
   });
 });
 
-it('kv.append, unlike kv.add, fails with UNSUPPORTED in a new cluster until all members are connected', async () => {
+it('kv.add and kv.append work in a new cluster while a member is down', async () => {
   const cluster = new SdkCluster(3, SLOW_TICKS);
   await cluster.startAll();
   const other = await cluster.connect();
@@ -93,11 +93,5 @@ it('kv.append, unlike kv.add, fails with UNSUPPORTED in a new cluster until all 
   const follower = cluster.nodes.ids.find((id) => cluster.nodes.member(id).node.core.role !== 'leader') ?? 0n;
   cluster.crash(follower);
   expect(await cluster.run(other.kv.add('n', 2))).toEqual({ ok: true, value: 2, revision: revision + 1 });
-  await expect(cluster.run(other.kv.append('p/', ''))).rejects.toMatchObject({
-    code: 'UNSUPPORTED',
-    message: expect.stringContaining('not connected'),
-  });
-  await cluster.start(follower);
-  await cluster.clock.advance(2_000);
   expect(await cluster.run(other.kv.append('p/', ''))).toMatchObject({ revision: revision + 2 });
 });

@@ -16,8 +16,7 @@ import {
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, put } from '../../../client/index.js';
-import { dropError } from '../../../client/calls/overload.js';
-import { LoadControl } from '../../../client/core/load-control.js';
+import { DroppedCalls } from '../../../client/calls/dropped-calls.js';
 import { loadApi } from '../../../client/integrations/otel/api.js';
 import { serverAttributes } from '../../../client/integrations/otel/conventions.js';
 import { instrument } from '../../../client/integrations/otel/index.js';
@@ -138,8 +137,8 @@ it('OpenTelemetry instrumentation records request durations and lock wait times 
 });
 
 it('OpenTelemetry instrumentation counts the calls that an overloaded client drops', async () => {
-  const deps = { clock: client.clock, logger: silentLogger, stats: { dropped: 0 }, load: new LoadControl() };
-  for (let count = 0; count < 3; count += 1) dropError(deps);
+  const dropped = new DroppedCalls({ clock: client.clock, logger: silentLogger, stats: { dropped: 0 } });
+  for (let count = 0; count < 3; count += 1) dropped.add({ deadlineAt: 0, isLock: false, reject: () => undefined });
   expect(Object.values(await valuesOf('calls.dropped'))).toEqual([3]);
 });
 

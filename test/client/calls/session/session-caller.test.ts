@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import type { CallerEvent, CallerStats, CallOptions } from '../../../../client/calls/caller.js';
+import { DroppedCalls } from '../../../../client/calls/dropped-calls.js';
 import { History } from '../../../../client/calls/history.js';
 import type { Protocol } from '../../../../client/calls/session/exchange.js';
 import { SessionCaller } from '../../../../client/calls/session/session-caller.js';
@@ -59,6 +60,7 @@ class Setup {
       {
         notices: new GrantNotices(),
         load: new LoadControl(),
+        dropped: new DroppedCalls({ clock: this.clock, logger: silentLogger, stats: this.stats }),
         renewals: {},
         rotation: this.rotation,
         connectionTo: (address) => this.cluster.connect(address),

@@ -1,6 +1,7 @@
 /** Tests the backoff of a candidate that repeatedly loses its place in the queue, on a manual clock. */
 import { describe, expect, it } from 'vitest';
 import { Requests } from '../../../../client/api/requests.js';
+import type { DroppedCalls } from '../../../../client/calls/dropped-calls.js';
 import { GrantNotices } from '../../../../client/calls/session/grant-notices.js';
 import type { Lease } from '../../../../client/api/lease.js';
 import { LeaseLocks } from '../../../../client/api/lease-revoker.js';
@@ -44,12 +45,7 @@ class Setup {
     const deps = {
       caller,
       notices: new GrantNotices(),
-      admission: new Admission({
-        clock: this.clock,
-        logger: silentLogger,
-        stats: { dropped: 0 },
-        load: new LoadControl(),
-      }),
+      admission: new Admission({ clock: this.clock, load: new LoadControl(), dropped: {} as DroppedCalls }),
       state: () => 'connected' as const,
       pool,
       clock: this.clock,

@@ -197,15 +197,25 @@ describe.each([6, 5])('lock.releaseOp() under failures, at cluster feature level
   });
 });
 
+describe('lock.releaseOp() during an upgrade', () => {
+  beforeEach(() => open(5));
+
+  scenario('falls back while a member is older, and raises the level after its upgrade', async () => {
+    expect([await entriesOf(finish), leader().node.machine.level]).toEqual([3, 0]);
+    cluster.crash(3n);
+    cluster.nodes.releaseOf = () => FEATURES;
+    await cluster.start(3n);
+    await sleep(SPLIT_FOR_MS);
+    expect([await entriesOf(finish), leader().node.machine.level]).toEqual([2, 6]);
+  });
+});
+
 describe('lock.releaseOp() with restarting members', () => {
   beforeEach(() => open(6));
 
-  scenario('falls back while a member is down, and raises the level after its return', async () => {
+  scenario('raises the level while a member of the same release is down', async () => {
     const id = cluster.nodes.ids.find((one) => cluster.nodes.member(one) !== leader()) ?? 0n;
     cluster.crash(id);
-    expect([await entriesOf(finish), leader().node.machine.level]).toEqual([3, 0]);
-    await cluster.start(id);
-    await sleep(SPLIT_FOR_MS);
     expect([await entriesOf(finish), leader().node.machine.level]).toEqual([2, 6]);
   });
 

@@ -1,0 +1,97 @@
+/**
+ * Reports the calls that an overloaded client drops, and rejects each at its deadline. An earlier rejection would multiply
+ * the load of an application that repeats a failed call at once.
+ */
+import { channel } from 'node:diagnostics_channel';
+import { WheelEntry } from '../core/deadline-wheel.js';
+import { QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import { type Logger, warnEveryMinute } from '../lib/logger.js';
+import { onAbort } from '../lib/on-abort.js';
+import type { CallerStats } from './caller.js';
+import { Deadlines } from './deadlines.js';
+import { canceled } from './waiting.js';
+
+interface DroppedDeps {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly stats: Pick<CallerStats, 'dropped'>;
+}
+
+export interface Drop {
+  readonly deadlineAt: number;
+  readonly signal?: AbortSignal | undefined;
+  readonly isLock: boolean;
+  readonly reject: (error: QuorateError) => void;
+}
+
+class Entry extends WheelEntry {
+  forget: (() => void) | undefined;
+
+  constructor(readonly drop: Drop) {
+    super();
+  }
+}
+
+/** The longest time between the drop of a call and its rejection. */
+const DELAY_MS_MAX = 1_000;
+/** Further calls are rejected without that delay. */
+const DELAYED_MAX = 65_536;
+const DETAIL = 'the call was dropped without being sent, because the client makes more calls than can finish in time';
+const WARNING =
+  'overload: this client makes more calls than it and the cluster can finish within their timeouts, so it rejects some ' +
+  'with DEADLINE_EXCEEDED without sending them. client.stats().dropped counts them';
+const drops = channel('quorate:drop');
+
+export class DroppedCalls {
+  readonly #deps: DroppedDeps;
+  readonly #deadlines: Deadlines<Entry>;
+  #count = 0;
+
+  constructor(deps: DroppedDeps) {
+    this.#deps = deps;
+    this.#deadlines = new Deadlines(deps.clock, (entry) => this.#reject(entry, dropError(entry.drop.isLock)));
+  }
+
+  add(drop: Drop): void {
+    const { clock, logger, stats } = this.#deps;
+    const now = clock.now();
+    stats.dropped += 1;
+    if (drops.hasSubscribers) drops.publish({});
+    warnEveryMinute(logger, now, WARNING);
+    const entry = new Entry(drop);
+    entry.deadlineAt = Math.min(drop.deadlineAt, now + (this.#count < DELAYED_MAX ? DELAY_MS_MAX : 0));
+    this.#count += 1;
+    this.#deadlines.add(entry);
+    const { signal } = drop;
+    if (signal !== undefined) entry.forget = onAbort(signal, () => this.#reject(entry, canceled(signal)));
+  }
+
+  /** Rejects all dropped calls now. */
+  close(): void {
+    this.#deadlines.expireAll();
+  }
+
+  #reject(entry: Entry, error: QuorateError): void {
+    this.#count -= 1;
+    this.#deadlines.remove(entry);
+    entry.forget?.();
+    entry.drop.reject(error);
+  }
+}
+
+/** The error has no stack, which would cost more than the rest of the drop. */
+function dropError(isLock: boolean): QuorateError {
+  const { stackTraceLimit } = Error;
+  // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  const timeoutReason = isLock ? 'unreachable' : undefined;
+  const error = new QuorateError('DEADLINE_EXCEEDED', {
+    detail: DETAIL,
+    outcome: 'notApplied',
+    retryable: true,
+    timeoutReason,
+  });
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return error;
+}
