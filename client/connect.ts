@@ -24,7 +24,7 @@ import { leaseWarning } from './api/lease-event.js';
 import { CLIENT_NAME_HEADER, encodeClientName, shortClientName } from '#common/client-name.js';
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
-import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
+import { dropChannel, historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallOptions, ClientCaller } from './calls/caller.js';
 import { DroppedCalls } from './calls/dropped-calls.js';
@@ -306,7 +306,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   const closing = new AbortController();
   const openStreams = new OpenStreams();
   const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, dropped: 0, reconnects: 0, seenRevision: 0 };
-  const dropped = new DroppedCalls({ clock, logger, stats });
+  const dropped = new DroppedCalls({ clock, logger, stats, onDrop: () => dropChannel.publish({}) });
   const onReplaced = (change: HistoryChange): void => {
     logger.warn(historyWarning(change), change);
     tokenMonitor.historyReplaced(change.revision);

@@ -2,7 +2,6 @@
  * Reports the calls that an overloaded client drops, and rejects each at its deadline. An earlier rejection would multiply
  * the load of an application that repeats a failed call at once.
  */
-import { channel } from 'node:diagnostics_channel';
 import { WheelEntry } from '../core/deadline-wheel.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -16,6 +15,7 @@ interface DroppedDeps {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly stats: Pick<CallerStats, 'dropped'>;
+  readonly onDrop?: () => void;
 }
 
 export interface Drop {
@@ -41,7 +41,6 @@ const DETAIL = 'the call was dropped without being sent, because the client make
 const WARNING =
   'overload: this client makes more calls than it and the cluster can finish within their timeouts, so it rejects some ' +
   'with DEADLINE_EXCEEDED without sending them. client.stats().dropped counts them';
-const drops = channel('quorate:drop');
 
 export class DroppedCalls {
   readonly #deps: DroppedDeps;
@@ -54,10 +53,10 @@ export class DroppedCalls {
   }
 
   add(drop: Drop): void {
-    const { clock, logger, stats } = this.#deps;
+    const { clock, logger, stats, onDrop } = this.#deps;
     const now = clock.now();
     stats.dropped += 1;
-    if (drops.hasSubscribers) drops.publish({});
+    onDrop?.();
     warnEveryMinute(logger, now, WARNING);
     const entry = new Entry(drop);
     entry.deadlineAt = Math.min(drop.deadlineAt, now + (this.#count < DELAYED_MAX ? DELAY_MS_MAX : 0));
@@ -78,6 +77,10 @@ export class DroppedCalls {
     entry.forget?.();
     entry.drop.reject(error);
   }
+}
+
+export function isDropError({ detail }: QuorateError): boolean {
+  return detail === DETAIL;
 }
 
 /** The error has no stack, which would cost more than the rest of the drop. */

@@ -33,7 +33,7 @@ const TIMEOUT_MS_MAX = 60_000;
 /** Steps of the estimate of the usual timeout. Their ratio makes it converge on the lower quartile. */
 const TIMEOUT_STEPS = { down: 0.85, up: 1.055 } as const;
 /** Shares of the usual timeout: the shortest slow round, the targets for the response time, and the longest wait. */
-const SHARES = { slow: 1 / 8, queued: 0.7, overloaded: 1 / 5, waiting: 1 / 4 } as const;
+const SHARES = { slow: 1 / 8, queued: 0.7, overloaded: 1 / 5, latency: 0.4, waiting: 1 / 4 } as const;
 /** Bounds of the response time that an overloaded client aims at. A shorter one would leave the batches too small. */
 const TARGET_MS = { min: 25, max: 100 } as const;
 /** A slow round takes this many times as long as the shortest and the longest of the earlier rounds. */
@@ -47,10 +47,11 @@ const DROPPING_MS = 10_000;
 /** A limit ends this long after the last sign of load. */
 const CALM_MS = 1_000;
 /**
- * If a limit halves the throughput and still misses its target for `rounds`, the cluster is slow and not busy. The target
- * then rises by `factor`, and decays with each round. After `roundsMax`, the limit ends.
+ * If a limit cuts the throughput to `share` and still misses its target for `rounds`, the cluster is slow and not busy. The
+ * target then rises by `factor`, and decays with each round. After `roundsMax`, the limit ends. A larger `share` would also
+ * apply to a client that has only lost throughput to other clients.
  */
-const SLOW_CLUSTER = { rounds: 3, factor: 1.5, decay: 0.98, roundsMax: 8 } as const;
+const SLOW_CLUSTER = { share: 1 / 4, rounds: 3, factor: 1.5, decay: 0.98, roundsMax: 8 } as const;
 
 export class LoadControl {
   /** The lock calls that wait outside the session. */
@@ -73,7 +74,7 @@ export class LoadControl {
   #missedMs = 0;
   /** Whether the response time has grown at the same throughput, which only a queue causes. */
   #hasQueue = false;
-  /** The best throughput in this overload, and for how many rounds it has been less than half of that. */
+  /** The best throughput in this overload, and for how many rounds it has been far below that. */
   #bestRate = 0;
   #starvedRounds = 0;
   #targetMsMin = 0;
@@ -118,7 +119,7 @@ export class LoadControl {
   /** Starts a round, unless one is running. `waiting` counts the requests that did not fit into the session's window. */
   sent(now: number, inFlight: number, waiting: number): void {
     const round = this.#round;
-    if (waiting + this.waitingLocks > 0) this.#loadedAt = now;
+    if (waiting + this.waitingLocks > 0 || this.#loadedAt === Infinity) this.#loadedAt = now;
     if (round.expected === 0) [round.startedAt, round.expected, round.ended] = [now, inFlight, 0];
   }
 
@@ -127,7 +128,9 @@ export class LoadControl {
     this.#respondedAt = now;
     const { startedAt, expected, ended } = this.#round;
     const ms = now - startedAt;
-    if (expected === 0 || ended < expected || ms === 0) return;
+    // Behind a growing queue, each complete round would take longer than the one before.
+    const isCutShort = ended > 0 && this.#isLate && ms > this.#timeoutMs / 2;
+    if (expected === 0 || (ended < expected && !isCutShort) || ms === 0) return;
     const isSlow = this.#isSlow(ms);
     if (isSlow) this.#loadedAt = now;
     this.#hasQueue ||= isSlow && ended / ms > rateOf(this.#rounds) / 2;
@@ -135,7 +138,7 @@ export class LoadControl {
     this.#baseMs = Math.min(this.#baseMs, Math.max(ms, this.#rounds[0]?.ms ?? Infinity));
     this.#rounds = [{ ms, ended }, ...this.#rounds.slice(0, ROUNDS_KEPT - 1)];
     this.#round = { startedAt: now, expected: 0, ended: 0, missed: 0 };
-    if (this.isOverloaded && this.#isStarved()) return this.reset();
+    if (this.isOverloaded && this.#isStarved()) return this.#forget();
     if (this.#lateRounds >= LATE_ROUNDS) this.#enter('overloaded');
     else this.#enter(isSlow && this.#state === 'free' ? 'limited' : this.#state);
   }
@@ -158,8 +161,13 @@ export class LoadControl {
     return this.isOverloaded && now <= this.#missedAt + DROPPING_MS && timeoutMs <= 2 * this.#missedMs;
   }
 
-  /** Forgets all measurements, because the member or the leader has changed. */
+  /** Called when the member or the leader has changed. An overload keeps its limit, because its load is still there. */
   reset(): void {
+    if (!this.isOverloaded && !this.#hasQueue) return this.#forget();
+    [this.#round.expected, this.#round.missed, this.#loadedAt] = [0, 0, Infinity];
+  }
+
+  #forget(): void {
     [this.#rounds, this.#lateRounds, this.#round.expected, this.#round.missed] = [[], 0, 0, 0];
     this.#baseMs = Infinity;
     this.#enter('free');
@@ -184,7 +192,7 @@ export class LoadControl {
   #isStarved(): boolean {
     const rate = rateOf(this.#rounds);
     this.#bestRate = Math.max(this.#bestRate, rate);
-    const isStarved = rate < this.#bestRate / 2 && this.#responseMs > this.#targetMs;
+    const isStarved = rate < this.#bestRate * SLOW_CLUSTER.share && this.#responseMs > this.#targetMs;
     this.#starvedRounds = isStarved ? this.#starvedRounds + 1 : 0;
     this.#targetMsMin *= SLOW_CLUSTER.decay;
     if (this.#starvedRounds >= SLOW_CLUSTER.rounds) this.#targetMsMin = SLOW_CLUSTER.factor * this.#responseMs;
@@ -195,7 +203,9 @@ export class LoadControl {
   get #targetMs(): number {
     const longMs = this.#timeoutMs * (this.isOverloaded || this.#hasQueue ? SHARES.queued : 1);
     const queueMs = Math.min(this.#timeoutMs * SHARES.overloaded, TARGET_MS.max);
-    const shortMs = Math.max(queueMs, this.#targetMsMin, SLOW_CLUSTER.factor * this.#baseMs);
+    // The base of a client that has started during the overload includes the queue of the other clients.
+    const latencyMs = Math.min(SLOW_CLUSTER.factor * this.#baseMs, this.#timeoutMs * SHARES.latency);
+    const shortMs = Math.max(queueMs, this.#targetMsMin, latencyMs);
     return Math.max(TARGET_MS.min, this.isOverloaded ? Math.min(shortMs, longMs) : longMs);
   }
 

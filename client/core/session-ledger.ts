@@ -204,15 +204,19 @@ export class SessionLedger<Entry extends LedgerEntry> {
   shed(now: number, drop: (entry: Entry) => void): void {
     if (this.#load.limit === Infinity) return;
     for (const queue of [this.#freshWrites, this.#freshReads]) {
-      while (queue.length > this.#room) {
-        const entry = queue.peek();
+      // A request that stays, such as one without a deadline, must not protect the late requests behind it.
+      const kept: Entry[] = [];
+      while (kept.length < Math.max(1, this.#room) && kept.length + queue.length > this.#room) {
+        const entry = queue.shift();
         if (entry === undefined) break;
-        if (entry.place !== 'over' && (entry.attempts > 0 || !this.#load.drops(entry, now))) break;
-        queue.shift();
         if (entry.place === 'over') continue;
-        entry.place = 'over';
-        drop(entry);
+        if (entry.attempts > 0 || !this.#load.drops(entry, now)) kept.push(entry);
+        else {
+          entry.place = 'over';
+          drop(entry);
+        }
       }
+      queue.unshift(kept);
     }
   }
 

@@ -44,6 +44,7 @@ export class Queue<Item> {
 
   /** Inserts the items at the front of the queue, keeping their order. */
   unshift(items: readonly Item[]): void {
-    if (items.length > 0) this.#items = [...items, ...this.drain()];
+    if (items.length > this.#head) this.#items = [...items, ...this.drain()];
+    else for (const item of items.toReversed()) this.#items[--this.#head] = item;
   }
 }

@@ -12,6 +12,7 @@ export class Bottleneck {
   /** The kinds of all requests that have entered the queue. */
   readonly requests: string[] = [];
   readonly #cluster: TestCluster;
+  readonly #breaks: (() => void)[] = [];
   #freeAt = 0;
 
   constructor(cluster: TestCluster, perSecond: number) {
@@ -21,6 +22,11 @@ export class Bottleneck {
 
   connect(name: string, options: CustomClientOptions = {}): Promise<Client> {
     return connectCustom(this.#cluster, name, { ...options, wrapTransport: (transport) => this.#wrap(transport) });
+  }
+
+  /** Ends the session streams that are open now, as a lost connection does. */
+  breakStreams(): void {
+    for (const end of this.#breaks.splice(0)) end();
   }
 
   #wrap(transport: Transport): Transport {
@@ -35,6 +41,10 @@ export class Bottleneck {
           stream: (method, metadata, handler) => {
             const stream = inner.stream(method, metadata, handler);
             if (!method.endsWith('/Exchange')) return stream;
+            this.#breaks.push(() => {
+              stream.cancel();
+              handler.onEnd({ name: 'UNAVAILABLE', text: 'the connection was lost', wasSent: true });
+            });
             let arrivesAt = 0;
             return {
               pause: () => stream.pause(),

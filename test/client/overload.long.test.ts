@@ -193,6 +193,47 @@ describe('a client under overload', () => {
     expect(errors[1]).toMatchObject({ outcome: 'notApplied' });
   });
 
+  it('keeps its limit when its stream breaks', async () => {
+    const { cluster, bottleneck, client } = await start();
+    const call = (key: string) => OPERATIONS.lock.call(client, key);
+    await offer(cluster, 200, [100, call]);
+    await offer(cluster, 3_000, [1_800, call]);
+    bottleneck.breakStreams();
+    const [results] = await offer(cluster, 2_000, [1_800, call]);
+    await cluster.advance(1_000);
+    expect(client.stats().reconnects).toBe(1);
+    expect(succeeded(results)).toBeGreaterThan(900);
+  });
+
+  it('detects an overload that began before its first call', async () => {
+    const { cluster, bottleneck, client } = await start();
+    const other = await bottleneck.connect('other');
+    for (let index = 0; index < 500; index += 1) void other.kv.put('backlog', '');
+    const call = (key: string) => OPERATIONS.lock.call(client, key);
+    await offer(cluster, 1_500, [1_800, call]);
+    expect(client.stats().dropped).toBeGreaterThan(0);
+    await cluster.advance(10_000);
+  });
+
+  it('queues surplus requests for one lock outside the session, and keeps their order', async () => {
+    const { cluster, bottleneck, client } = await start();
+    const tokens: number[] = [];
+    const call = () => {
+      const index = tokens.push(0) - 1;
+      return client.locks.request('one', { timeout, mode: 'shared' }, ({ token }) => (tokens[index] = token));
+    };
+    await offer(cluster, 200, [100, call]);
+    await offer(cluster, 3_000, [1_800, call]);
+    const [results] = await offer(cluster, 1_000, [1_800, call]);
+    // The admitted requests now wait in the session, which drops some.
+    bottleneck.latencyMs = 250;
+    await offer(cluster, 2_000, [1_800, call]);
+    await cluster.advance(1_000);
+    expect(succeeded(results)).toBeGreaterThan(540);
+    const granted = tokens.filter((token) => token > 0);
+    expect(granted).toEqual(granted.toSorted((a, b) => a - b));
+  });
+
   it('regains its throughput if the cluster becomes slow during the peak', async () => {
     const { cluster, bottleneck, client } = await start();
     const call = (key: string) => OPERATIONS.put.call(client, key);

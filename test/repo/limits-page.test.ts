@@ -138,6 +138,7 @@ const expected: Record<string, () => number[]> = {
   Priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
   'Name, instance ID or job ID': () => [constant('recipes/fields', 'NAME_BYTES_MAX', 'common')],
+  'Lock calls per client that wait to be sent': () => [constant('calls/pending-calls', 'WAITING_MAX', 'client')],
   'Unsent requests per lock and client': () => [constant('recipes/locks/request-order', 'UNSENT_MAX', 'client')],
   'Listeners per mirror or config': () => [SUBSCRIBERS_MAX],
   'Pending `waitFor` calls per mirror': () => [SUBSCRIBERS_MAX],

@@ -5,6 +5,7 @@
  */
 import type { Lease } from '../../api/lease.js';
 import type { ClientState } from '../../calls/caller.js';
+import { isDropError } from '../../calls/dropped-calls.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import type { LeaseId } from '../../core/ids.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
@@ -29,7 +30,7 @@ import { keysToRead, type ReadDeps, readValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import type { RunningTasks } from '../runtime/running-tasks.js';
 import { type SharedLeaseDeps, underLease, underSharedLease } from '../runtime/under-lease.js';
-import { withRetries } from '../runtime/retry.js';
+import { ATTEMPT_MS, withRetries } from '../runtime/retry.js';
 
 export interface GrantDeps extends EventDeps, ReadDeps, SharedLeaseDeps, OptionPolicy {
   readonly state: () => ClientState;
@@ -132,7 +133,11 @@ export function tryGrant(
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   const keys = keysToRead(options.read);
   const refusal = deps.admission.refusal(options);
-  if (refusal !== undefined) return refusal;
+  if (refusal !== undefined) {
+    // A dropped call rejects only at its deadline, and must not hold up later requests for the lock until then.
+    spec.turn?.pass();
+    return refusal;
+  }
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const grant = deps.tasks.untilClosing(options.signal, (signal) => {
     const deadlineAt = deps.clock.now() + timeout;
@@ -145,7 +150,9 @@ export function tryGrant(
       acquiring.catch(leave);
       return acquiring;
     };
-    return ADMITTED in options ? start(options[ADMITTED] as Leave) : deps.admission.run(deadlineAt, signal, start);
+    return ADMITTED in options
+      ? start(options[ADMITTED] as Leave)
+      : deps.admission.run(deadlineAt, signal, start, spec.turn?.pass);
   });
   return (tracer === undefined ? grant : traceRefusal(tracer, grant)).catch(throwWithTimeoutReason);
 }
@@ -308,14 +315,19 @@ async function queued(
 ): Promise<Granted | undefined> {
   const { caller, clock } = deps;
   const { id, spec, tracer, deadlineAt } = attempt;
-  // The earlier request may itself wait to be admitted.
-  if (spec.turn?.isNext() === false) attempt.leave();
+  let hasTurn = false;
+  // An earlier request that is not submitted within this tick may itself wait to be admitted.
+  if (spec.turn?.isNext() === false) clock.defer(() => hasTurn || attempt.leave());
   if (spec.turn !== undefined) await spec.turn.wait({ signal, timeout: deadlineAt - clock.now() });
+  hasTurn = true;
   lease.assertAlive();
   const request = acquireRequest(deps, attempt, lease.id);
+  // The retry of a dropped request would follow later requests. A longer call has only lost one of its attempts.
+  let endsIfDropped = deadlineAt - clock.now() <= ATTEMPT_MS;
   const retryIf = (error: QuorateError): boolean => {
     attempt.mayExist ||= error.outcome !== 'notApplied';
-    return isUnavailable(error);
+    endsIfDropped &&= error.outcome === 'notApplied';
+    return isUnavailable(error) && !(endsIfDropped && isDropError(error));
   };
   const sent = withRetries(
     deps,

@@ -79,9 +79,15 @@ export class Admission {
 
   /**
    * Calls `work` once there is room, synchronously if possible. `work` must call `leave` before it waits for anything but
-   * a response, and when it ends. Rejects with DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING.
+   * a response, and when it ends. Rejects with DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING. `onDrop` is called as soon
+   * as the call is dropped, which is before it rejects.
    */
-  run<Result>(deadlineAt: number, signal: AbortSignal, work: (leave: Leave) => Promise<Result>): Promise<Result> {
+  run<Result>(
+    deadlineAt: number,
+    signal: AbortSignal,
+    work: (leave: Leave) => Promise<Result>,
+    onDrop?: () => void,
+  ): Promise<Result> {
     const { clock, load, dropped } = this.#deps;
     const waiter = new Waiter(clock.now(), deadlineAt);
     load.called(waiter);
@@ -95,6 +101,7 @@ export class Admission {
       const forget = onAbort(signal, () => this.#end(waiter, canceled(signal)));
       waiter.settle = (end) => {
         forget();
+        if (end === 'dropped') onDrop?.();
         if (end === 'admitted') resolve();
         else if (end === 'dropped') dropped.add({ deadlineAt, signal, isLock: true, reject });
         else reject(end);

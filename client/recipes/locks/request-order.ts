@@ -19,7 +19,7 @@ export interface Turn {
   /** Resolves when all earlier requests have passed. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   wait(options: CallOptions): Promise<void>;
   /** Lets the later requests proceed, because this one is submitted or has failed. Idempotent. */
-  pass(): void;
+  readonly pass: () => void;
   /** Takes the position again, because the request will be repeated with a new lease. */
   rejoin(): void;
 }
