@@ -26,7 +26,7 @@ import { RequestOrder } from './recipes/locks/request-order.js';
 import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
 import { checkStringName } from './recipes/runtime/arguments.js';
-import { RunningTasks, type Task } from './recipes/runtime/running-tasks.js';
+import { RunningTasks } from './recipes/runtime/running-tasks.js';
 import { LeasePool } from './recipes/runtime/lease-pool.js';
 import { Mutex, type MutexOptions } from './recipes/locks/mutex.js';
 import { RwLock } from './recipes/locks/rw-lock.js';
@@ -95,7 +95,9 @@ export interface ClientStats extends CallerStats {
 
 const CLOSE_MS = 5_000;
 /** Minimum time that `close` allows for revoking leases, even if running jobs used up its timeout. */
-const LEAVE_MS = 1_000;
+const LEAVE_MS = 900;
+/** The most time for revoking leases in an outage. It covers an election, and a callback may have waited already. */
+const OUTAGE_LEAVE_MS = 3_000;
 /** The most services whose registry one client uses. Each that it reads keeps a watch open. */
 const REGISTRIES_MAX = 1_000;
 
@@ -388,21 +390,20 @@ export class Client implements AsyncDisposable {
    * meanwhile. If they use all of that time, revoking the leases takes at most one more second. `close` is idempotent and
    * never rejects.
    *
-   * Inside a callback, `close` does not wait for that callback. A lock, election or cron callback that makes the first
-   * call loses its lock. In any other case, the client finishes closing when the callback has returned.
+   * Inside a callback, or in a handler that the callback has registered, `close` resolves when the other callbacks have
+   * ended. The callback keeps its lock, and the client finishes closing when it has returned or `timeout` has passed.
    */
   close(options: { readonly timeout?: number } = {}): Promise<void> {
     checkOptions({ logger: this.#deps.logger }, 'client.close', options, { timeout: true });
     const { timeout = CLOSE_MS } = options;
     const callers = this.#tasks.callers();
-    const staysOpen = callers.some(({ keepsClientOpen }) => keepsClientOpen === true || this.#closing !== undefined);
     if (this.#closing === undefined) {
       // Set the promise first, because a listener of a `stopSignal` may call `close` again.
       const { promise, resolve, reject } = createDeferred<void>();
       this.#closing = promise;
-      this.#close(Math.max(0, Number(timeout) || 0), staysOpen ? [] : callers).then(resolve, reject);
+      this.#close(Math.max(0, Number(timeout) || 0)).then(resolve, reject);
     }
-    return staysOpen ? Promise.race([this.#closing, this.#tasks.waitForOthers(callers)]) : this.#closing;
+    return callers.length > 0 ? Promise.race([this.#closing, this.#tasks.waitForOthers(callers)]) : this.#closing;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -434,7 +435,7 @@ export class Client implements AsyncDisposable {
     return this.#watches.create(range, options, reader);
   }
 
-  async #close(timeoutMs: number, skipped: readonly Task[]): Promise<void> {
+  async #close(timeoutMs: number): Promise<void> {
     const { caller, clock, board, memberEnded, end } = this.#deps;
     const deadlineAt = clock.now() + timeoutMs;
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
@@ -442,13 +443,14 @@ export class Client implements AsyncDisposable {
     // A callback may be inside a watch loop, latch or barrier, which must end for it to return. Mirrors keep working.
     this.#watches.close('application');
     this.schedules.close();
-    await waitAtMost(clock, timeoutMs, this.#tasks.stopAll(skipped));
+    await waitAtMost(clock, timeoutMs, this.#tasks.stopAll());
     this.#watches.refuseNew();
     this.#watches.close();
     this.#pool.close();
     // Submit the lease revocations first, because closing `caller` makes it reject new requests.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
-    await Promise.all([this.lease.revokeAll(leftMs), caller.close(leftMs)]);
+    const revokeMs = this.#deps.state() === 'connected' ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
+    await Promise.all([this.lease.revokeAll(revokeMs), caller.close(leftMs)]);
     end();
     board.close();
   }

@@ -109,6 +109,7 @@ export type { WebLocks } from './recipes/locks/web-locks.js';
 export { leaseId, type LeaseId, revision, type Revision } from './core/ids.js';
 export type { LeaseState } from './core/lease-deadline.js';
 export type { Outcome } from './core/outcome.js';
+export { isLockLost } from './core/lock-loss.js';
 export { type ErrorFacts, isQuorateError, QuorateError } from './core/quorate-error.js';
 export type { Clock, Timer } from './lib/clock.js';
 export type { Logger } from './lib/logger.js';

@@ -3,7 +3,7 @@
  * shop-failover.ts finds them. The service uses ordinary timers, which the test makes virtual.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { add, type Client, cmp, isQuorateError, put } from 'quorate';
+import { add, type Client, cmp, isLockLost, isQuorateError, put } from 'quorate';
 
 export const BUGS = ['unfenced-write', 'blind-retry', 'stale-leader'] as const;
 export type Bug = (typeof BUGS)[number];
@@ -39,7 +39,7 @@ async function restock({ client, stock, bug }: Shop): Promise<void> {
         stock.write(before + 1, token);
       });
     } catch (error) {
-      if (!isQuorateError(error, 'GRANT_LOST')) throw error;
+      if (!isLockLost(error)) throw error;
     }
     await sleep(2_000);
   }

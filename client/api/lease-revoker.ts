@@ -1,6 +1,7 @@
 /**
- * Removes a client's ended leases from the cluster. A revocation can skip the lock-delay, so a lease that ends under the
- * holder of such a lock is only emptied of everything else. It then expires, or is revoked after the delay.
+ * Removes a client's ended leases from the cluster. A plain revocation skips the lock-delay, so a lease that ends under
+ * the holder of such a lock needs a forced one. Below feature level 7, and in the background, the lease is instead
+ * emptied of everything else, and then expires or is revoked after the delay.
  */
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { retryLoop } from '../calls/retry-loop.js';
@@ -11,7 +12,7 @@ import { isQuorateError, isUnavailable, type QuorateError } from '../core/quorat
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 import { grantRelease } from '../wire/grant-wire.js';
-import { leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
+import { delayingRevoke, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { Requests } from './requests.js';
 
 export interface RevokerDeps {
@@ -82,11 +83,20 @@ export class LeaseRevoker {
     return [...this.#pending.keys()].find((lease) => lease.id === id);
   }
 
-  /** Makes one attempt to revoke `lease`, or during a lock-delay to empty it. */
-  revoke(lease: EndedLease, options: CallOptions): Promise<void> {
+  /** Makes one attempt to revoke `lease`. */
+  async revoke(lease: EndedLease, options: CallOptions): Promise<void> {
     if (this.#delayLeft(lease) <= 0) return this.revokeNow(lease.id, options);
-    void this.giveUp(lease);
-    return this.#empty(lease, options);
+    try {
+      await Promise.all([
+        ...this.#releaseUndelayed(lease, options),
+        this.#deps.caller.call(delayingRevoke(lease.id), options),
+      ]);
+    } catch (error) {
+      if (isQuorateError(error, 'LEASE_NOT_FOUND')) return;
+      void this.giveUp(lease);
+      if (!isQuorateError(error, 'UNIMPLEMENTED')) throw error;
+      await this.#deleteKeys(lease.id, options);
+    }
   }
 
   /** Revokes a lease at once. Also resolves if the lease does not exist. For `onNoDelay`, see `leaseRevoke`. */
@@ -128,9 +138,12 @@ export class LeaseRevoker {
     return revocableAt - this.#deps.clock.now();
   }
 
-  async #empty({ id, undelayed }: EndedLease, options: CallOptions): Promise<void> {
-    const releases = undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, ''), options));
-    await Promise.all([...releases, this.#deleteKeys(id, options)]);
+  async #empty(lease: EndedLease, options: CallOptions): Promise<void> {
+    await Promise.all([...this.#releaseUndelayed(lease, options), this.#deleteKeys(lease.id, options)]);
+  }
+
+  #releaseUndelayed({ undelayed }: EndedLease, options: CallOptions): readonly Promise<boolean>[] {
+    return undelayed.map((attempt) => this.#deps.caller.call(grantRelease(attempt, ''), options));
   }
 
   async #deleteKeys(id: LeaseId, options: CallOptions): Promise<void> {

@@ -4,7 +4,7 @@ import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
-import { type LeaseState, momentOf } from '../core/lease-deadline.js';
+import { elapsedAtMost, type LeaseState, type Moment, momentOf } from '../core/lease-deadline.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
@@ -63,6 +63,10 @@ export class Lease implements AsyncDisposable {
   readonly #locks = new LeaseLocks();
   readonly #ended = new AbortController();
   #end: (EndedLease & { readonly cause: string }) | undefined;
+  /** A moment before the latest successful renewal was sent. */
+  #renewedAt: Moment;
+  /** How the keeper has lost the lease: `early` is before its deadline, so the cluster has removed it. */
+  #loss: 'early' | 'onTime' | undefined;
 
   /** @internal */
   constructor(args: LeaseArgs) {
@@ -71,6 +75,7 @@ export class Lease implements AsyncDisposable {
     this.id = args.kept.id;
     this.revision = args.revision;
     this[LEASE_REVISION] = this.revision;
+    this.#renewedAt = this.#renewalMoment();
     // Many tasks may share a lease, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, this.signal);
   }
@@ -105,6 +110,11 @@ export class Lease implements AsyncDisposable {
     return this.#end?.cause ?? 'it has expired';
   }
 
+  /** @internal Whether the lease has ended by `revoke` or `close`. */
+  get wasEndedByClient(): boolean {
+    return this.#end !== undefined && this.#loss === undefined;
+  }
+
   /** @internal Whether the grace period is running. */
   get isDisconnected(): boolean {
     return this.#kept.isDisconnected;
@@ -134,6 +144,35 @@ export class Lease implements AsyncDisposable {
   async revoke(options: CallOptions = {}): Promise<void> {
     checkOptions(this.#args.deps, 'lease.revoke', options, CALL_OPTIONS);
     await this.#args.revoker.revoke(this.end('it was revoked'), options);
+  }
+
+  /**
+   * @internal Returns a function that reports whether the lease is certainly alive now, by what the client knows when
+   * the function is called. With `releaseOnDisconnect`, the connection may have broken unnoticed after the last renewal.
+   */
+  proveAlive(): () => boolean {
+    const { graceMs, deps } = this.#args;
+    const isHeld = this.state === 'held';
+    if (graceMs === undefined) return () => isHeld && this.#loss !== 'early';
+    const at = momentOf(deps.clock);
+    return () => isHeld && this.#loss !== 'early' && elapsedAtMost(this.#renewedAt, at) < graceMs;
+  }
+
+  /** @internal Renews a lease with `releaseOnDisconnect` early, so that `proveAlive` keeps succeeding. */
+  refreshProof(): void {
+    const { graceMs = Infinity, deps } = this.#args;
+    if (deps.clock.now() - this.#renewedAt.now > graceMs / 2) deps.leaseKeeper.verify(this.#kept);
+  }
+
+  /** @internal */
+  onRenewed(): void {
+    this.#renewedAt = this.#renewalMoment();
+  }
+
+  /** @internal Ends a lease that its keeper has lost. */
+  onLost(): void {
+    this.#loss = elapsedAtMost(this.#renewedAt, momentOf(this.#args.deps.clock)) < this.ttlMs ? 'early' : 'onTime';
+    this.end(this.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
   }
 
   /** @internal Like `revoke`, but retries until the cluster responds or the client closes. Never rejects. */
@@ -169,6 +208,12 @@ export class Lease implements AsyncDisposable {
 
   static {
     printAsJson(Lease);
+  }
+
+  #renewalMoment(): Moment {
+    const { now, wall } = momentOf(this.#args.deps.clock);
+    const ageMs = this.ttlMs - this.#kept.remainingMs;
+    return { now: now - ageMs, wall: wall - ageMs };
   }
 }
 
@@ -224,12 +269,15 @@ export class Leases {
       },
       onDisconnected: () =>
         this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs, isDisconnected: true }),
-      onRenewed: (marginMs) => this.#onRenewed(kept, marginMs),
+      onRenewed: (marginMs) => {
+        lease.onRenewed();
+        this.#onRenewed(kept, marginMs);
+      },
       onRisk: (remainingMs) => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs }),
       onLost: () => {
         this.#onEvent({ kind: 'leaseLost', lease: id });
         const hasLocks = !lease.locks.isEmpty;
-        lease.end(kept.isDisconnected ? GRACE_EXPIRED : 'it was not renewed in time, or the cluster has removed it');
+        lease.onLost();
         // After an outage, the cluster would keep the lost locks for another TTL.
         if (hasLocks) void lease.giveUp();
       },

@@ -65,6 +65,12 @@ export function leaseRevoke(id: LeaseId, onNoDelay?: () => void): Request<{ read
   };
 }
 
+/** Revokes a lease and applies the lock-delays of its holders, or else fails with UNIMPLEMENTED. */
+export function delayingRevoke(id: LeaseId): Request<{ readonly revision: Revision }> {
+  const body = bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced: true }).finish());
+  return { kind: 'leaseRevoke', isWrite: true, body, decode: readPut, needsLevel7: true };
+}
+
 /** The result of `client.lease.timeToLive`. */
 export interface LeaseInfo {
   /** The time until the lease expires, or undefined if the lease does not exist. */

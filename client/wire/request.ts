@@ -61,6 +61,8 @@ export interface Request<Result> {
   readonly isLowPriority?: boolean;
   /** Marks a cleanup whose failure is harmless, so that a closing session need not stay open for its retries. */
   readonly isOptional?: boolean;
+  /** Marks a request that members before release 0.4.0 would misread. It fails with UNIMPLEMENTED instead. */
+  readonly needsLevel7?: boolean;
   /** Marks a transaction that requires a lock. */
   readonly isFenced?: boolean;
   /** The W3C `traceparent` of the request's span, which is sent to the member. */

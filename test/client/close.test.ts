@@ -94,6 +94,10 @@ const ofLease: Rows<Lease> = {
   end: nothing,
   giveUp: nothing,
   discard: nothing,
+  onLost: nothing,
+  onRenewed: nothing,
+  proveAlive: nothing,
+  refreshProof: nothing,
 };
 
 const txn: Rows<Txn> = {
@@ -130,6 +134,7 @@ const grant: Rows<Grant> = {
   beginTxn: nothing,
   endTxn: nothing,
   whenOver: nothing,
+  whenLost: nothing,
   requestStop: nothing,
   forfeit: nothing,
   setLocalWaiter: nothing,

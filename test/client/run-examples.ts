@@ -46,7 +46,7 @@ const runner = `
 const ANY_PORTS = "'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0'";
 
 /** Compiles an example to import the built packages and connect to `endpoint`. Returns the name of the file. */
-async function writeExample(folder: string, { name, code }: DocBlock, endpoint: string): Promise<string> {
+export async function writeExample(folder: string, { name, code }: DocBlock, endpoint: string): Promise<string> {
   const source = code
     .replaceAll(/(?<=from )'((?:quorate|@quorate|@grpc|node-cron|zod)(?:\/[\w-]+)*)'/g, (_, specifier: string) =>
       JSON.stringify(builtModules[specifier]),

@@ -99,6 +99,7 @@ describe('a client of an in-memory test cluster', () => {
       'a loses mutex/m',
       'b acquires mutex/m with token 2',
       'a resumes',
+      expect.stringContaining('lost the lock "mutex/m"'),
     ]);
   });
 

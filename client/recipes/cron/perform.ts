@@ -6,7 +6,7 @@ import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease, underSharedLease } from '../runtime/under-lease.js';
-import { enforceStopTimeout } from '../locks/stop-timeout.js';
+import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import { afterAbort } from '../runtime/stopping.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronDeps } from './cron-deps.js';
@@ -134,11 +134,13 @@ async function runJob({ deps, job, signal, stopTimeout }: RunArgs, attempt: Atte
     if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
   });
   const cancelTimeout = enforceStopTimeout(deps.clock, grant, { signal, stopTimeout });
+  const cancelReport = reportOverrun(deps, grant);
   try {
     await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise.then(() => grant.signal.throwIfAborted())]);
   } finally {
     forget();
     cancelTimeout();
+    cancelReport();
   }
 }
 

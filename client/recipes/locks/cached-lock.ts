@@ -73,6 +73,7 @@ export class CachedLock {
       this.#end(entry);
       return undefined;
     }
+    use.lease.refreshProof();
     const tracer = traceGrant({ target: 'mutex', mode: 'exclusive', names: entry.idle.names.length });
     const grant = new Grant({ ...entry.idle, values, startsLater: STARTS_LATER in options, tracer });
     this.#idleTimer?.cancel();

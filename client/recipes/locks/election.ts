@@ -18,7 +18,7 @@ import { checkFunction } from '../runtime/arguments.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { afterAbort, checkStopTimeout } from '../runtime/stopping.js';
 import { startWhenHeld } from './run-under.js';
-import { enforceStopTimeout } from './stop-timeout.js';
+import { enforceStopTimeout, OVERRUN_MS } from './stop-timeout.js';
 
 /** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
 export interface LeadOptions extends AcquireOptions {
@@ -33,8 +33,6 @@ export interface LeadOptions extends AcquireOptions {
   readonly forceResign?: boolean;
 }
 
-const STOP_MS = 5_000;
-
 type Body<Result> = (term: Term) => Promise<Result> | Result;
 type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { readonly kind: 'lost' };
 
@@ -47,7 +45,7 @@ export class Term {
   /** @internal */
   constructor(grant: Grant) {
     this.#grant = grant;
-    onAbort(grant.signal, () => this.#ending.abort(grant.signal.reason));
+    grant.whenLost(() => this.#ending.abort(grant.signal.reason));
     onAbort(this.signal, () => this.requestStop(this.signal.reason));
   }
 
@@ -217,7 +215,7 @@ export class Election {
   }
 
   async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
-    const { forceResign, stopTimeout = STOP_MS, signal } = options;
+    const { forceResign, stopTimeout = OVERRUN_MS, signal } = options;
     const cleanUp = enforceStopTimeout(this.#deps.clock, grant, {
       signal,
       stopTimeout: forceResign ? stopTimeout : Infinity,
@@ -226,10 +224,9 @@ export class Election {
     work.then(cleanUp, cleanUp);
     try {
       const result = await this.#settled(work, grant, options);
-      if (term.state === 'lost') return { kind: 'lost' };
-      await grant.leave(this.#deps.timeoutMs);
+      const loss = await grant.leave(this.#deps.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
-      return term.isStopped || grant.wasRemoved ? { kind: 'lost' } : { kind: 'done', result };
+      return term.isStopped || loss !== undefined ? { kind: 'lost' } : { kind: 'done', result };
     } catch (error) {
       // An error after the loss of the term was most likely caused by that loss, so campaign again.
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
@@ -256,7 +253,7 @@ export class Election {
   /**
    * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after the term is lost.
    */
-  #settled<Result>(work: Promise<Result>, grant: Grant, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
+  #settled<Result>(work: Promise<Result>, grant: Grant, { stopTimeout = OVERRUN_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const overrun = (): void => {

@@ -5,6 +5,7 @@ import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
+import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantProclaim } from '../../wire/grant-wire.js';
@@ -55,6 +56,7 @@ export interface GrantArgs {
 const WATCH_AFTER_MS = 100;
 /** A held lock has the state `jeopardy` when less than this fraction of its lease's TTL remains. */
 const JEOPARDY_SHARE = 1 / 3;
+const REMOVED = 'the grant was removed in the cluster';
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
@@ -74,22 +76,20 @@ export class Grant implements AsyncDisposable {
   readonly #watching = new LazyAbortController();
   #wanted: AbortController | undefined;
   #hasLocalWaiter = false;
-  /** The GRANT_LOST error, once the grant is lost. */
+  #fate: Fate = 'held';
+  /** The GRANT_LOST error with which the signals have aborted. */
   #loss: QuorateError | undefined;
   readonly #ended = new LazyAbortController();
   readonly #stopping = new LazyAbortController();
   #onOver: (() => void) | undefined;
-  #isReleased = false;
-  #wasRemoved = false;
-  /** True if the cluster reported the lock as gone during a release. Only the release's response shows the cause. */
-  #isReportedGone = false;
-  /** True if a transaction was fenced by this lock or by another of its guards. Only a release request shows which. */
-  #isSuspect = false;
+  #onLoss: (() => void) | undefined;
+  /** Returns whether the lease proves that the lock was held when its release or transaction began. */
+  #isProved: (() => boolean) | undefined;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
-  /** Set while a transaction with `releaseOp` is pending. Resolves with whether it may have released the lock. */
-  #txn: Deferred<boolean> | undefined;
+  /** Set while a transaction with `releaseOp` is pending. */
+  #txn: Deferred<void> | undefined;
 
   /** @internal */
   constructor(args: GrantArgs) {
@@ -99,7 +99,10 @@ export class Grant implements AsyncDisposable {
     args.tracer?.granted(args.token);
     this.#watchTimer = args.deps.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
     if (args.startsLater !== true) this.start();
-    this.#forgetLease = onAbort(this.#lease.signal, () => this.#lose(this.#leaseLoss));
+    this.#forgetLease = onAbort(this.#lease.signal, () => {
+      const isOutlasted = this.#fate.startsWith('releasing') && this.#isProved?.() === true;
+      this.#on(isOutlasted ? 'provedByLease' : 'leaseEnded', this.#leaseLoss);
+    });
   }
 
   /** The unique ID of the request that acquired this lock, permit or leadership. */
@@ -134,15 +137,13 @@ export class Grant implements AsyncDisposable {
 
   /** The current state, computed from the clock on each access. */
   get state(): GrantState {
-    if (this.#isReleased) return 'released';
-    if (this.#loss !== undefined) return 'lost';
-    if (this.#isLeaving) return 'released';
-    return stateUnderLease(this.#lease);
+    if (this.#isHeld) return stateUnderLease(this.#lease);
+    return this.#fate === 'lost' || this.#fate === 'evicted' ? 'lost' : 'released';
   }
 
   /** How much longer this lock's lease is guaranteed to live without another keepalive; 0 once lost or released. */
   get remainingMs(): number {
-    return this.#isLeaving || this.#loss !== undefined ? 0 : this.#lease.remainingMs;
+    return this.#isHeld ? this.#lease.remainingMs : 0;
   }
 
   /**
@@ -163,9 +164,10 @@ export class Grant implements AsyncDisposable {
    * release by an operator, which only {@link Txn.require} detects reliably.
    */
   assertHeld(): void {
-    if (this.#isReleased) throw new QuorateError('GRANT_LOST', { detail: 'the grant was released' });
-    if (this.#loss !== undefined) throw this.#loss;
-    if (this.#isLeaving) throw new QuorateError('GRANT_LOST', { detail: 'the grant is being released' });
+    if (!this.#isHeld) {
+      const detail = this.#isPending ? 'the grant is being released' : 'the grant was released';
+      throw this.#loss ?? new QuorateError('GRANT_LOST', { detail });
+    }
     try {
       this.#lease.assertAlive();
     } catch (error) {
@@ -181,9 +183,7 @@ export class Grant implements AsyncDisposable {
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checkOptions(this.#args.deps, 'grant.release', options, CALL_OPTIONS);
-    if (this.#releasing !== undefined) return this.#joinRelease(this.#releasing, options);
-    this.#releasing = this.#release('', options);
-    return this.#releasing;
+    return this.#startRelease('', options);
   }
 
   /**
@@ -230,8 +230,13 @@ export class Grant implements AsyncDisposable {
 
   /** @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins. */
   whenOver(callback: () => void): void {
-    if (this.#isLeaving || this.#loss !== undefined) callback();
-    else this.#onOver = callback;
+    if (this.#isHeld) this.#onOver = callback;
+    else callback();
+  }
+
+  /** @internal Sets a callback that runs when the signals abort. Unlike a listener, it creates no signal. */
+  whenLost(callback: (() => void) | undefined): void {
+    this.#onLoss = callback;
   }
 
   /** @internal Records whether a call waits in the queue of the mutex object, which the cluster does not know. */
@@ -247,22 +252,27 @@ export class Grant implements AsyncDisposable {
 
   /** @internal Marks the lock as lost, which aborts `signal`, and only then releases it. */
   forfeit(detail: string): void {
-    if (this.#markLost(detail)) void this.#releaseAfterDelay();
+    this.#on('forfeit', detail);
   }
 
   /** @internal Whether the cluster reported the lock as gone, as after a steal, while its lease seemed alive. */
   get wasRemoved(): boolean {
-    return this.#wasRemoved;
+    return this.#fate === 'evicted';
+  }
+
+  /** @internal The quoted name of the lock, for messages. */
+  get label(): string {
+    const { names } = this.#args;
+    return JSON.stringify(String(names[0])) + (names.length > 1 ? ` (and ${names.length - 1} more)` : '');
   }
 
   /** @internal See `Required.onFenced`. */
   onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
     // The holder's own release also fences its transactions.
-    if (this.#isLeaving) return;
-    this.#isSuspect = true;
+    if (!this.#isHeld) return;
+    const isOnlyGuard = guards?.every((guard) => 'name' in guard && guard.token === this.token) === true;
     // Another client may be connected to a cluster that never had this lock.
-    if (sender !== this.#args.deps.caller) return;
-    if (guards?.every((guard) => 'name' in guard && guard.token === this.token) === true) this.#onRemoved();
+    this.#on(isOnlyGuard && sender === this.#args.deps.caller ? 'gone' : 'fenced');
   }
 
   /** @internal */
@@ -279,28 +289,21 @@ export class Grant implements AsyncDisposable {
   /** @internal */
   beginTxn(): void {
     this.#txn = createDeferred();
+    this.#isProved = this.#lease.proveAlive();
+    this.#on('commit');
   }
 
   /** @internal */
   async endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void> {
-    const { deps, use, tracer } = this.#args;
-    this.#txn?.resolve(outcome !== 'notReleased');
+    this.#txn?.resolve();
     this.#txn = undefined;
-    if (outcome === 'notReleased') return;
-    if (outcome === 'released') use.end(true);
-    else if (outcome === 'unknown') void this.#releaseAfterDelay();
+    if (outcome === 'unknown')
+      return this.#on(this.#withoutResponse, 'a failed transaction may have released the grant');
+    this.#on(({ released: 'confirmed', notReleased: 'refused', split: 'guarded' } as const)[outcome]);
+    if (outcome !== 'split') return;
     // The writes have succeeded, so a failed release is no error of the transaction. It is retried in the background.
-    else this.#releasing ??= this.#release('', options).catch(() => true);
-    this.#releasing ??= Promise.resolve(outcome === 'released' || this.#loss === undefined);
-    // After an unknown outcome, a lock that is already lost stays lost.
-    this.#isReleased ||= outcome !== 'unknown' || this.#loss === undefined;
-    this.#leaveLease();
-    this.#reportOver();
-    tracer?.released();
-    if (outcome === 'split') await waitAtMost(deps.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
-    if (outcome !== 'unknown') return;
-    this.#loss ??= new QuorateError('GRANT_LOST', { detail: 'a failed transaction may have released the grant' });
-    this.#abortSignals(this.#loss);
+    this.#releasing ??= this.#release('', options).catch(() => true);
+    await waitAtMost(this.#args.deps.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
   }
 
   /**
@@ -309,22 +312,29 @@ export class Grant implements AsyncDisposable {
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
     checkOptions(this.#args.deps, 'term.resign', options, { to: true, ...CALL_OPTIONS });
-    if (this.#releasing !== undefined) return this.#joinRelease(this.#releasing, options);
-    const releasing = this.#release(to, options);
-    this.#releasing = releasing;
-    try {
-      return await releasing;
-    } catch (error) {
-      if (isQuorateError(error, 'GRANT_NOT_FOUND')) this.#releasing = undefined;
-      throw error;
-    }
+    return this.#startRelease(to, options);
   }
 
-  /** @internal Releases the lock, but resolves after `timeout` during an outage. Retries continue in the background. */
-  async leave(timeout: number): Promise<void> {
-    await this.release({ timeout }).catch((error: unknown) => {
+  /**
+   * @internal Releases the lock, but resolves after `timeout` during an outage. Retries continue in the background.
+   * Resolves with a GRANT_LOST error unless the lock was certainly held until this call or the holder's own release.
+   */
+  async leave(timeout: number): Promise<QuorateError | undefined> {
+    try {
+      await this.#startRelease('', { timeout });
+    } catch (error) {
+      // The holder's own handover was refused.
+      if (isQuorateError(error, 'GRANT_NOT_FOUND')) return this.leave(timeout);
       if (!isUnavailable(error)) throw error;
-    });
+    }
+    // The holder's own release or transaction may have a longer timeout.
+    if (this.#isPending) this.#on(this.#withoutResponse, 'a transaction may have released the grant');
+    if (this.#fate === 'released') return undefined;
+    const detail =
+      this.#fate === 'unproven'
+        ? 'the release got no response, and the lease does not prove that the lock was held while the callback ran'
+        : `the lock was lost while the callback ran: ${this.#loss?.detail}`;
+    return new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
   }
 
   /** @internal */
@@ -343,15 +353,23 @@ export class Grant implements AsyncDisposable {
         }),
       );
     } catch (error) {
-      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving) this.#onRemoved();
+      if (isQuorateError(error, 'GRANT_NOT_FOUND')) this.#on('gone');
       if (isQuorateError(error, 'LEASE_LOST')) this.assertHeld();
       throw error;
     }
   }
 
-  /** True once a release has begun. The cluster may grant the lock to another client before it responds. */
-  get #isLeaving(): boolean {
-    return this.#releasing !== undefined || this.#txn !== undefined;
+  /** False once a release has begun, because the cluster may grant the lock to another client before it responds. */
+  get #isHeld(): boolean {
+    return this.#fate === 'held' || this.#fate === 'suspect';
+  }
+
+  get #isPending(): boolean {
+    return this.#fate.startsWith('committing') || this.#fate.startsWith('releasing');
+  }
+
+  get #withoutResponse(): FateEvent {
+    return this.#isProved?.() === true ? 'provedByLease' : 'unanswered';
   }
 
   get #lease(): Lease {
@@ -376,62 +394,72 @@ export class Grant implements AsyncDisposable {
     await releaseAbandoned(deps, attempt, use);
   }
 
-  /** Waits for the release that an earlier call has started, within this call's own `timeout` and `signal`. */
-  #joinRelease(releasing: Promise<boolean>, options: CallOptions): Promise<boolean> {
-    if (this.#isReleased || this.#loss !== undefined) return releasing;
+  /** Starts the release, or waits for that of an earlier call within this call's own `timeout` and `signal`. */
+  #startRelease(to: string, options: CallOptions): Promise<boolean> {
+    if (this.#releasing === undefined && this.#txn === undefined) return (this.#releasing = this.#release(to, options));
+    // The result of a pending transaction decides whether a release is needed.
+    this.#releasing ??= this.#txn?.promise.then(() => this.#release(to, {}));
+    const releasing = this.#releasing as Promise<boolean>;
+    if (!this.#isPending && !this.#isHeld) return releasing;
     return withTimeout(this.#args.deps.clock, options, releasing).catch((error: unknown) => {
       throw withUnknownOutcome(error);
     });
   }
 
   async #release(to: string, options: CallOptions): Promise<boolean> {
-    const { deps, attempt, use } = this.#args;
-    if (this.#loss !== undefined) return false;
-    const txn = this.#txn?.promise;
-    this.#reportOver();
+    const { deps, attempt, use, keep } = this.#args;
+    // Reading the state reports a lease that has expired.
+    const { state } = this;
+    if (!this.#isHeld) return this.#fate === 'released' || this.#fate === 'unproven';
+    this.#isProved = this.#lease.proveAlive();
     // A handover can fail, and then the holder continues.
     if (to === '') this.#setDelay(0);
-    if (to === '' && !this.#isSuspect && this.state === 'held' && this.#args.keep?.(this.#args) === true) {
-      this.#isReleased = true;
-      this.#leaveLease();
-      this.#args.tracer?.released();
-      return true;
-    }
+    const mayCache = to === '' && state === 'held' && transition(this.#fate, 'cache') !== undefined && this.#isProved();
+    this.#on(mayCache && keep?.(this.#args) === true ? 'cache' : 'release');
+    if (!this.#isPending) return true;
+    this.#reportOver();
     try {
-      const wasHeld = (await release(deps, attempt, use, options, to)) || (txn !== undefined && (await txn));
-      this.#isReleased = true;
-      use.end(true);
-      this.#wasRemoved = !wasHeld;
-      if (!wasHeld) this.#args.tracer?.lost();
+      const wasHeld = await release(deps, attempt, use, options, to);
+      this.#on(wasHeld ? 'confirmed' : 'absent');
       return wasHeld;
     } catch (error) {
-      this.#wasRemoved ||= this.#isReportedGone && isUnavailable(error);
-      // The outcome of the release is unknown, so keep retrying it in the background.
-      if (!isQuorateError(error, 'GRANT_NOT_FOUND')) {
-        this.#isReleased = true;
-        void releaseAbandoned(deps, attempt, use);
-      }
+      const isRefused = isQuorateError(error, 'GRANT_NOT_FOUND');
+      this.#on(isRefused ? 'refused' : this.#withoutResponse);
+      if (isRefused) this.#releasing = undefined;
       if (isQuorateError(error, 'LEASE_LOST')) return false;
       throw error;
-    } finally {
-      if (this.#isReleased) {
-        this.#leaveLease();
-        this.#args.tracer?.released();
-      }
     }
+  }
+
+  /** Applies an event, and performs the effects of a final state. `detail` is the cause, if the event is a loss. */
+  #on(event: FateEvent, detail = REMOVED): void {
+    const [fate, cleanup] = transition(this.#fate, event) ?? [];
+    if (fate === undefined) return;
+    this.#fate = fate;
+    const { deps, attempt, use, tracer } = this.#args;
+    const isLost = fate === 'lost' || fate === 'evicted';
+    if (isLost || fate === 'committingExpired' || cleanup === 'afterDelay')
+      this.#loss ??= new QuorateError('GRANT_LOST', { detail: fate === 'evicted' ? REMOVED : detail });
+    if (cleanup !== undefined) {
+      if (isLost) tracer?.lost(this.#loss);
+      else tracer?.released();
+      this.#reportOver();
+      this.#txn?.resolve();
+      this.#watchTimer.cancel();
+      this.#watching.abort(() => 'ended');
+      this.#forgetLease?.();
+    }
+    if (this.#loss !== undefined) this.#abortSignals(this.#loss, isLost);
+    if (cleanup === 'gone') use.end(true);
+    else if (cleanup === 'now') void releaseAbandoned(deps, attempt, use);
+    else if (cleanup === 'afterDelay') void this.#releaseAfterDelay();
   }
 
   /** Waits for the loss of the lock, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
     // A slow release must not cause a further request.
-    if (this.#isLeaving) await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
-    while ((await this.#await('lost')) === 'lost') {
-      if (!this.#isLeaving) return this.#onRemoved();
-      this.#isReportedGone = true;
-      // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
-      // the loop checks again whether the lock is lost.
-      await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
-    }
+    if (this.#isPending) await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
+    if ((await this.#await('lost')) === 'lost') this.#on('gone');
   }
 
   /** Resolves with the event that the cluster reports, or with undefined if the wait ends without one. */
@@ -447,43 +475,20 @@ export class Grant implements AsyncDisposable {
     );
   }
 
-  /** Stops waiting for events of this lock or permit, and stops listening to its lease, which others share. */
-  #leaveLease(): void {
-    this.#watchTimer.cancel();
-    this.#watching.abort(() => 'ended');
-    this.#forgetLease?.();
-  }
-
   #reportOver(): void {
     this.#onOver?.();
     this.#onOver = undefined;
   }
 
-  #onRemoved(): void {
-    this.#wasRemoved ||= this.#loss === undefined;
-    this.#lose('the grant was removed in the cluster');
-  }
-
-  #lose(detail: string): void {
-    if (this.#markLost(detail)) this.#args.use.end(true);
-  }
-
-  /** Returns false if the lock was already lost or released. */
-  #markLost(detail: string): boolean {
-    if (this.#isReleased || this.#loss !== undefined) return false;
-    this.#loss = new QuorateError('GRANT_LOST', { detail });
-    this.#args.tracer?.lost(this.#loss);
-    this.#reportOver();
-    this.#leaveLease();
-    this.#abortSignals(this.#loss);
-    return true;
-  }
-
-  #abortSignals(loss: QuorateError): void {
+  #abortSignals(loss: QuorateError, isLogged: boolean): void {
+    // To close the client or revoke the lease is a normal way to give up a lock that has no callback.
+    const isIntended = this.#onLoss === undefined && this.#lease.wasEndedByClient;
+    if (isLogged) this.#args.deps.logger[isIntended ? 'info' : 'warn'](`lost the lock ${this.label}: ${loss.detail}`);
     // With this outcome, `run` passes the reason on unchanged if its callback throws it.
     const reason = withUnknownOutcome(loss);
     this.#ended.abort(() => reason);
     this.requestStop(reason);
+    this.#onLoss?.();
   }
 }
 

@@ -1,14 +1,14 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
 import { checkFunction } from '../runtime/arguments.js';
-import { withUnknownOutcome } from '../runtime/outcome.js';
+import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 import { isLoss } from '../runtime/under-lease.js';
-import { enforceStopTimeout } from './stop-timeout.js';
+import { enforceStopTimeout, reportOverrun } from './stop-timeout.js';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
 export type LockCallback<Result> = (grant: Grant) => Promise<Result> | Result;
@@ -17,7 +17,8 @@ export type LockCallback<Result> = (grant: Grant) => Promise<Result> | Result;
 export interface RunOptions extends AcquireOptions {
   /**
    * How many milliseconds the callback keeps the lock after its `stopSignal` has aborted. Then its `signal` aborts and
-   * the lock is released. Default: Infinity, so only the timeout of `client.close` applies.
+   * the lock is released. Default: Infinity, so only the timeout of `client.close` applies. `locks.request` also rejects
+   * if its callback still runs this long after a loss, by default 5,000 ms.
    */
   readonly stopTimeout?: number;
 }
@@ -28,7 +29,7 @@ export type TryRunResult<Result> =
   | { readonly acquired: false; readonly result?: undefined };
 
 /** The dependencies of a callback under a lock. */
-export type RunDeps = Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs'>;
+export type RunDeps = Pick<GrantDeps, 'tasks' | 'clock' | 'timeoutMs' | 'logger'>;
 
 /** One call of `run` or `tryRun`. */
 interface RunCall<Result> {
@@ -36,12 +37,17 @@ interface RunCall<Result> {
   readonly keys: readonly string[];
   readonly body: LockCallback<Result>;
   readonly options: RunOptions;
+  /** Whether the request evicts the holders, so that it has an effect before the callback starts. */
+  readonly isSteal?: boolean;
+  /** Ends the call before its callback has ended: at once after an eviction, and otherwise when the callback overruns. */
+  readonly abandon?: (loss: Error) => void;
 }
 
 /** The steps that lead to the start of a callback. */
 interface Start<Result, Acquired> {
   readonly acquire: (options: AcquireOptions) => Promise<Acquired>;
   readonly start: (grant: Acquired) => Promise<Result>;
+  readonly isSteal?: boolean | undefined;
 }
 
 /** A running callback. `clock` identifies its process, because a test cluster simulates several processes in one. */
@@ -74,6 +80,7 @@ export async function tryRunUnder<Result>(
   acquire: (options: AcquireOptions) => Promise<Grant | null>,
 ): Promise<TryRunResult<Result>> {
   return startWhenHeld<TryRunResult<Result>, Grant | null>(deps, toAcquireOptions(call), {
+    isSteal: call.isSteal,
     acquire: (options) =>
       acquire(options).catch((error: unknown) => {
         if (isQuorateError(error, 'GRANT_OWNED')) return null;
@@ -91,7 +98,7 @@ export async function tryRunUnder<Result>(
 export async function startWhenHeld<Result, Acquired extends Grant | null>(
   { tasks, clock, timeoutMs }: RunDeps,
   options: AcquireOptions,
-  { acquire, start }: Start<Result, Acquired>,
+  { acquire, start, isSteal }: Start<Result, Acquired>,
 ): Promise<Result> {
   const { signal, lease, timeout = Infinity } = options;
   const calledAt = clock.now();
@@ -100,9 +107,7 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
     tasks.assertMayStart();
     const grant = await acquire(next).catch((error: unknown) => {
       // A request in flight has an unknown outcome, but the client withdraws it, and the callback has not started.
-      if (!isQuorateError(error, 'CANCELED') && !isQuorateError(error, 'CLOSED')) throw error;
-      const { code, detail, cause, outcome } = error;
-      throw outcome === 'notApplied' ? error : new QuorateError(code, { detail, cause, outcome: 'notApplied' });
+      throw isSteal === true ? error : asNotApplied(error);
     });
     if (grant === null) return start(grant);
     try {
@@ -128,37 +133,31 @@ function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
   return others;
 }
 
-async function runHolding<Result>(
-  { tasks, clock, timeoutMs }: RunDeps,
-  { keys, body, options }: RunCall<Result>,
-  grant: Grant,
-): Promise<Result> {
-  const cleanUp = enforceStopTimeout(clock, grant, options);
-  const work = tasks.run(new LockTask(grant, keys, clock), () => body(grant));
-  work.then(cleanUp, cleanUp);
-  let result: Result;
-  try {
-    result = await work;
-  } catch (error) {
-    await grant.leave(timeoutMs).catch(() => undefined);
-    throw withUnknownOutcome(error);
-  }
-  if (grant.state === 'lost') throw lostWhileRunning(grant);
-  try {
-    await grant.leave(timeoutMs);
-  } catch (error) {
-    throw withUnknownOutcome(error);
-  }
-  if (grant.wasRemoved) throw lostWhileRunning(grant);
-  return result;
-}
-
-function lostWhileRunning({ signal }: Grant): QuorateError {
-  const cause = isQuorateError(signal.reason) ? signal.reason.detail : 'the grant was removed in the cluster';
-  return new QuorateError('GRANT_LOST', {
-    detail: `the lock was lost while the callback ran: ${cause}`,
-    outcome: 'unknown',
-  });
+/** The task includes the release, so that `client.close` does not end the lease before the cluster has confirmed it. */
+function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant): Promise<Result> {
+  const { tasks, clock, timeoutMs } = deps;
+  const task = new LockTask(grant, call.keys, clock);
+  const forgetStop = enforceStopTimeout(clock, grant, call.options);
+  const forgetLoss = reportOverrun(deps, grant, call.abandon, call.options.stopTimeout);
+  return tasks.run(
+    task,
+    () => call.body(grant),
+    async (work) => {
+      let loss: QuorateError | undefined;
+      try {
+        const result = await work.finally(() => {
+          forgetStop();
+          forgetLoss();
+        });
+        loss = await grant.leave(timeoutMs);
+        if (loss === undefined) return result;
+      } catch (error) {
+        await grant.leave(timeoutMs).catch(() => undefined);
+        throw withUnknownOutcome(error);
+      }
+      throw loss;
+    },
+  );
 }
 
 /** Returns the grants of the `run` calls in the current async context that have acquired one of `keys`. */

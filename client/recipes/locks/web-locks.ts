@@ -1,6 +1,6 @@
 import { createDeferred } from '#common/deferred.js';
+import { evictionError } from '../../core/lock-loss.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import { onAbort } from '../../lib/on-abort.js';
 import { withUnknownOutcome } from '../runtime/outcome.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
@@ -35,7 +35,8 @@ export class WebLocks {
    * through an outage, and for a lock that this process holds: locks are not reentrant.
    *
    * @throws A DOMException named AbortError as soon as the lock is stolen or an operator forces its release, GRANT_LOST
-   * after `callback` if the lease ended, CLOSED, or UNSUPPORTED on etcd.
+   * if the lease ended (when `callback` has ended, but at most 5 s later), CLOSED, or UNSUPPORTED on etcd. `isLockLost`
+   * detects a loss.
    */
   request<Result>(name: string, callback: (lock: WebLock) => Result): Promise<Awaited<Result>>;
   /**
@@ -70,25 +71,23 @@ export class WebLocks {
     const { name, mode, ifAvailable, steal, callback } = request;
     const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
     const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;
-    const eviction = createDeferred<never>();
+    const abandoned = createDeferred<never>();
     let lock: WebLock | undefined;
     const body = (grant: Grant): unknown => {
       lock = Object.assign(grant, { name, mode });
-      // The standard rejects at once, because a lock is usually stolen from a callback that hangs.
-      onAbort(grant.signal, () => grant.wasRemoved && eviction.reject(grant.signal.reason));
       return callback(lock);
     };
-    const running = tryRunUnder(this.#deps, { keys: keysOf(spec.names), body, options }, (own) =>
+    const call = { keys: keysOf(spec.names), body, options, isSteal: steal, abandon: abandoned.reject };
+    const running = tryRunUnder(this.#deps, call, (own) =>
       warnOfSelfDeadlock(this.#deps, spec, this.#acquire(request, spec, own)),
     );
-    const { acquired, result } = await Promise.race([running, eviction.promise]).catch((cause: unknown) => {
+    const { acquired, result } = await Promise.race([running, abandoned.promise]).catch((cause: unknown) => {
       if (lock === undefined) options.signal?.throwIfAborted();
       // A steal evicts the holders before it waits for their lock-delay, and before the client reads any keys.
       const mayHaveRead = options.read !== undefined && !isQuorateError(cause, 'INVALID_ARGUMENT');
       if (lock?.wasRemoved !== true)
         throw steal && (endsWait(cause) || mayHaveRead) ? withUnknownOutcome(cause) : cause;
-      const message = `the lock ${JSON.stringify(name)} was stolen, or otherwise removed in the cluster`;
-      throw Object.assign(new DOMException(message, 'AbortError'), { cause });
+      throw evictionError(name, cause);
     });
     if (acquired) return result;
     this.#deps.tasks.assertMayStart();

@@ -1,4 +1,4 @@
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { type ErrorFacts, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 
 /**
  * Returns the error to report for a call that may have had effects, for example because its callback has started.
@@ -6,9 +6,19 @@ import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
  */
 export function withUnknownOutcome(error: unknown): unknown {
   if (!isQuorateError(error) || error.outcome !== 'notApplied') return error;
+  return withFacts(error, { outcome: 'unknown' });
+}
+
+/** Returns the error to report for a call whose callback has not started, and whose request the client withdraws. */
+export function asNotApplied(error: unknown): unknown {
+  if (!isQuorateError(error) || error.outcome === 'notApplied') return error;
+  return withFacts(error, { outcome: 'notApplied', retryable: error.retryable || error.code === 'DEADLINE_EXCEEDED' });
+}
+
+function withFacts(error: QuorateError, facts: ErrorFacts): QuorateError {
   // A copy would lack the private fields of an application's subclass.
-  if (error.constructor !== QuorateError) return Object.assign(error, { outcome: 'unknown' });
+  if (error.constructor !== QuorateError) return Object.assign(error, facts);
   const { code, message, stack, cause } = error;
   const copy = new QuorateError(code, cause === undefined ? {} : { cause });
-  return Object.assign(copy, error, { message, stack, outcome: 'unknown' });
+  return Object.assign(copy, error, { message, stack }, facts);
 }

@@ -13,8 +13,6 @@ export interface Task {
   stop?(reason: QuorateError): void;
   /** The worker or schedule that started this callback. When it ends, the callback is no longer waited for. */
   readonly parent?: Task;
-  /** Keeps the client open until the task has ended even if the task calls `close`, so that it can store its result. */
-  readonly keepsClientOpen?: boolean;
   /** Returns whether the current code runs inside the task. Needed only for callbacks that another library calls. */
   isCurrent?(): boolean;
 }
@@ -99,10 +97,14 @@ export class RunningTasks {
     }
   }
 
-  /** Runs and tracks a callback. The code inside it counts as a caller from `task`. */
-  run<Result>(task: Task, callback: () => Promise<Result> | Result): Promise<Result> {
+  /** Runs and tracks a callback, and then `finish`. The code inside the callback counts as a caller from `task`. */
+  run<Result>(
+    task: Task,
+    callback: () => Promise<Result> | Result,
+    finish = (work: Promise<Result>): Promise<Result> => work,
+  ): Promise<Result> {
     this.#add(task);
-    return context.run(task, callback).finally(() => this.#remove(task));
+    return finish(context.run(task, callback)).finally(() => this.#remove(task));
   }
 
   /** Tracks a worker or schedule until `work` settles. */
@@ -120,12 +122,11 @@ export class RunningTasks {
     return [...enclosing.filter((task) => this.#running.has(task)), ...external];
   }
 
-  /** Stops all current and future tasks, and resolves when all have ended, except those in `skipped`. */
-  stopAll(skipped: readonly Task[]): Promise<void> {
+  /** Stops all current and future tasks, and resolves when all have ended. */
+  stopAll(): Promise<void> {
     const reason = stopReason('the client is closing');
     this.#stopping.abort(reason);
     for (const task of this.#running) task.stop?.(reason);
-    for (const task of skipped) this.#remove(task);
     return this.#until(() => this.#running.size === 0);
   }
 

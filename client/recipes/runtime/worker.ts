@@ -173,7 +173,7 @@ export async function runWorker(
   deps.tasks.assertOpen();
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(stopReason(`${spec.name} is stopping`));
-  const task: WorkerTask = { stop, keepsClientOpen: true, stopSignal: stopping.signal, hasStartedCallback: false };
+  const task: WorkerTask = { stop, stopSignal: stopping.signal, hasStartedCallback: false };
   const forget = onAbort(signal, stop);
   try {
     await deps.tasks.track(task, runPeriods(deps, { ...spec, ttl }, task, work));

@@ -92,6 +92,7 @@ function lease(): Lease {
     state: 'held',
     locks: new LeaseLocks(),
     assertAlive: () => undefined,
+    proveAlive: () => () => true,
     giveUp: async () => undefined,
   } as unknown as Lease;
 }

@@ -1,7 +1,7 @@
 /** Tests closing a client while it holds locks. */
 import { expect, it } from 'vitest';
 import type { Client, Term } from '../../../../client/index.js';
-import { startWithClients } from '../../fixture.js';
+import { aborted, startWithClients } from '../../fixture.js';
 
 const untilStopped = (term: Term): Promise<unknown> =>
   new Promise((resolve) => term.signal.addEventListener('abort', resolve));
@@ -28,21 +28,42 @@ const holds = {
   'a term': (client: Client, name: string, body: () => Promise<void>) => client.election(name).lead(body),
 };
 
-it.each(Object.entries(holds))(
-  'client.close waits up to its timeout for a callback of %s, unless that callback called close',
-  async (_, hold) => {
-    const { cluster, client, other } = await startWithClients();
-    const forever = (): Promise<void> => new Promise(() => undefined);
-    hold(client, 'm', forever).catch(() => undefined);
-    hold(other, 'n', () => other.close().then(forever)).catch(() => undefined);
-    await cluster.advance(500);
-    const beganAt = cluster.now;
-    await cluster.advanceUntil(other.close());
-    expect(cluster.now - beganAt).toBeLessThan(500);
-    await cluster.advanceUntil(client.close({ timeout: 1_000 }));
-    expect(cluster.now - beganAt).toBeLessThan(2_500);
-  },
-);
+it.each(Object.entries(holds))('client.close waits up to its timeout for a callback of %s', async (_, hold) => {
+  const { cluster, client } = await startWithClients();
+  hold(client, 'm', () => new Promise(() => undefined)).catch(() => undefined);
+  await cluster.advance(500);
+  const beganAt = cluster.now;
+  await cluster.advanceUntil(client.close({ timeout: 1_000 }));
+  expect(Math.round((cluster.now - beganAt) / 500)).toBe(2);
+});
+
+it.each(Object.entries(holds))('client.close inside a callback of %s resolves, and keeps the lock', async (_, hold) => {
+  const { cluster, client, other, sleep } = await startWithClients();
+  const seen: string[] = [];
+  const note = (text: string) => async (): Promise<void> =>
+    void seen.push(`${Math.floor(cluster.now / 1_000)} ${text}`);
+  const holding = hold(client, 'm', async () => {
+    await sleep(100);
+    await client.close().then(note('closed'));
+    await sleep(3_000).then(note('finished'));
+  });
+  holding.catch(() => undefined);
+  await cluster.advance(50);
+  await cluster.advanceUntil(hold(other, 'm', note('next')));
+  expect(seen).toEqual(['0 closed', '3 finished', '3 next']);
+});
+
+it('a leader that is stopped by its signal in an outage, and then closes its client, needs less than 9 s', async () => {
+  const { cluster, client } = await startWithClients();
+  const stop = new AbortController();
+  const leading = client.election('e').lead((term) => aborted(term.stopSignal), { signal: stop.signal });
+  await cluster.advance(500);
+  cluster.pause(cluster.leader);
+  const beganAt = cluster.now;
+  stop.abort();
+  await cluster.advanceUntil(leading.then(() => client.close()));
+  expect(cluster.now - beganAt).toBeLessThan(9_000);
+});
 
 it('client.close takes about one timeout in total if a lock callback hangs and the cluster is down', async () => {
   const { cluster, client } = await startWithClients();

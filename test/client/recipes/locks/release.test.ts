@@ -27,7 +27,7 @@ class Setup {
 
   constructor(...answers: readonly Answer[]) {
     this.#answers = [...answers];
-    this.lease = { signal: new AbortController().signal } as Lease;
+    this.lease = { signal: new AbortController().signal, proveAlive: () => () => true } as unknown as Lease;
     Object.defineProperty(this.lease, 'state', { get: () => this.leaseState });
   }
 

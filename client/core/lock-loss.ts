@@ -1,0 +1,32 @@
+/** Recognizes the errors that report a lost lock. */
+import type { ErrorCode } from './error-code.js';
+import { isQuorateError, propertyOf } from './quorate-error.js';
+
+const LOSS_CODES: ReadonlySet<ErrorCode> = new Set(['GRANT_LOST', 'LEASE_LOST', 'FENCED', 'TERM_OVERRUN']);
+/** A global symbol, so that `isLockLost` works across copies of this package. */
+const EVICTED = Symbol.for('@quorate/client/evicted');
+/** The most causes that are followed, because they can form a cycle. */
+const CAUSES_MAX = 8;
+
+/**
+ * Returns whether `error` shows that the caller has lost its lock, leadership or lease, so that another process may be
+ * doing its work. That is GRANT_LOST, LEASE_LOST, FENCED, TERM_OVERRUN, the AbortError of a stolen lock, and any error
+ * with one of those as its `cause`, such as that of a call that `lock.signal` has aborted. Any other AbortError is no loss.
+ *
+ * @example
+ * await client.locks.request('export', runExport).catch((error) => {
+ *   if (!isLockLost(error)) throw error;
+ * });
+ */
+export function isLockLost(error: unknown): boolean {
+  for (let depth = 0, next = error; depth <= CAUSES_MAX; depth += 1, next = propertyOf(next, 'cause')) {
+    if (isQuorateError(next) ? LOSS_CODES.has(next.code) : EVICTED in Object(next)) return true;
+  }
+  return false;
+}
+
+/** Returns the error that the Web Locks API prescribes for a stolen lock. */
+export function evictionError(name: string, cause: unknown): DOMException {
+  const message = `the lock ${JSON.stringify(name)} was stolen, or otherwise removed in the cluster`;
+  return Object.defineProperty(Object.assign(new DOMException(message, 'AbortError'), { cause }), EVICTED, {});
+}
