@@ -208,13 +208,25 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
     name: 'locks: run succeeds after a removal',
     focus: lockDrillWith({ fault: 'forced release', callback: 'brief', step: 'callback start' }),
     hazard: 'A call hides that its release found the lock gone.',
-    replacements: [{ file: RUN, find: 'if (grant.wasRemoved) throw', replace: 'if (grant.token < 0) throw' }],
+    replacements: [
+      {
+        file: RUN,
+        find: 'if (loss === undefined) return',
+        replace: 'if (loss === undefined || grant.wasRemoved) return',
+      },
+    ],
   },
   {
     name: 'locks: lead succeeds after a removal',
     focus: lockDrillWith({ fault: 'forced release', callback: 'brief', step: 'callback start', form: 'election' }),
     hazard: 'An election returns the result of a term that was taken away.',
-    replacements: [{ file: 'client/recipes/locks/election.ts', find: ' || grant.wasRemoved', replace: '' }],
+    replacements: [
+      {
+        file: 'client/recipes/locks/election.ts',
+        find: ' || loss !== undefined',
+        replace: ' || (loss !== undefined && !grant.wasRemoved)',
+      },
+    ],
   },
   {
     name: 'locks: loss before the start is an error',

@@ -48,7 +48,13 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
     name: 'release op in flight counts as held',
     focus: NARROW.QUICK_RELEASE_OPS,
     hazard: 'The next holder starts before the response reaches the former holder.',
-    replacements: [{ file: GRANT, find: ' || this.#txn !== undefined;', replace: ';' }],
+    replacements: [
+      {
+        file: GRANT,
+        find: "|| this.#fate === 'suspect';",
+        replace: "|| this.#fate === 'suspect' || this.#fate === 'committing';",
+      },
+    ],
   },
   {
     name: 'release op that was skipped counts as run',
@@ -81,8 +87,8 @@ export const RELEASE_OP_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: "'unknown') void this.#releaseAfterDelay();",
-        replace: "'unknown') void use;",
+        find: "'afterDelay') void this.#releaseAfterDelay();",
+        replace: "'afterDelay' && event === 'forfeit') void this.#releaseAfterDelay();",
       },
     ],
   },

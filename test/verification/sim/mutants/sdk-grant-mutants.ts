@@ -8,6 +8,7 @@ const KEPT_LEASE = 'client/calls/stream/kept-lease.ts';
 const DEADLINE = 'client/core/lease-deadline.ts';
 const ACQUIRE = 'client/recipes/locks/acquire.ts';
 const GRANT = 'client/recipes/locks/grant.ts';
+const FATE = 'client/core/grant-fate.ts';
 const ELECTION = 'client/recipes/locks/election.ts';
 const RUN_UNDER = 'client/recipes/locks/run-under.ts';
 const KEPT = 'client/recipes/locks/cached-lock.ts';
@@ -138,29 +139,21 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: 'return this.#releasing !== undefined ||',
-        replace: 'return (this.#releasing !== undefined && this.#isReleased) ||',
+        find: "|| this.#fate === 'suspect';",
+        replace: "|| this.#fate === 'suspect' || this.#fate === 'releasing';",
       },
     ],
   },
   {
     name: 'release reported as a loss',
     hazard: "The holder's own release triggers its loss notification.",
-    replacements: [
-      {
-        file: GRANT,
-        find: 'if (!this.#isLeaving) return this.#onRemoved(',
-        replace: 'if (!this.#isReleased) return this.#onRemoved(',
-      },
-    ],
+    replacements: [{ file: FATE, find: "gone: ['releasingGone']", replace: "gone: ['evicted', 'gone']" }],
   },
   {
     name: 'release of a lost grant reports success',
     test: { file: 'test/client/recipes/locks/endings.test.ts', title: 'resolves its release with false' },
     hazard: 'The caller does not learn that the grant was lost earlier and that another client may have held the lock.',
-    replacements: [
-      { file: GRANT, find: '      return wasHeld;\n', replace: '      return wasHeld || this.#isReleased;\n' },
-    ],
+    replacements: [{ file: GRANT, find: 'return wasHeld;', replace: 'return true;' }],
   },
   {
     name: 'abandoned attempt not released',
@@ -174,8 +167,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: '        void releaseAbandoned(deps, attempt, use);\n',
-        replace: '        use.end(false);\n',
+        find: "'now') void releaseAbandoned(deps, attempt, use);",
+        replace: "'now') use.end(false);",
       },
       {
         file: GRANT,
@@ -219,12 +212,12 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: RUN_UNDER,
-        find: '    result = await work;\n',
+        find: 'const result = await work.finally(',
         replace:
-          '      await Promise.race([work, new Promise((resolve) => clock.setTimer(() => resolve(undefined), 1000))]);\n' +
-          '      void work.catch(() => undefined);\n' +
-          '      await grant.release();\n' +
-          '      result = await work;\n',
+          'await Promise.race([work, new Promise((resolve) => clock.setTimer(() => resolve(undefined), 1000))]);\n' +
+          'void work.catch(() => undefined);\n' +
+          'await grant.release();\n' +
+          'const result = await work.finally(',
       },
     ],
   },
