@@ -9,7 +9,13 @@ import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment, installNode } from '../../harness/node-release.js';
 import { FAILOVER_SEEDS, FAILURES, TWO_SLOW_LEADERS_SEEDS_FROM } from './plan/draw-failover.js';
-import { LOCK_DRILL_CYCLE, LOCK_DRILL_SEEDS } from './plan/draw-lock-drill.js';
+import {
+  drawScenario,
+  LOCK_DRILL_CYCLE,
+  LOCK_DRILL_SEEDS,
+  TAKEOVER_CYCLE,
+  TAKEOVER_SEEDS_FROM,
+} from './plan/draw-lock-drill.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
@@ -35,7 +41,14 @@ const BUSY_SEEDS = [
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
 const FAILOVER_RUNS = [...FAILURES.map((_, offset) => FAILOVER_SEEDS.from + offset), TWO_SLOW_LEADERS_SEEDS_FROM];
-const LOCK_RUNS = Array.from({ length: LOCK_DRILL_CYCLE }, (_, offset) => LOCK_DRILL_SEEDS.from + offset);
+/** Each takeover at the two steps at which the callback is running. */
+const TAKEOVER_RUNS = Array.from({ length: TAKEOVER_CYCLE }, (_, offset) => TAKEOVER_SEEDS_FROM + offset).filter(
+  (seed) => ['callback start', 'loss subscription'].includes(drawScenario(seed).step),
+);
+const LOCK_RUNS = [
+  ...Array.from({ length: LOCK_DRILL_CYCLE }, (_, offset) => LOCK_DRILL_SEEDS.from + offset),
+  ...TAKEOVER_RUNS,
+];
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
@@ -170,7 +183,10 @@ describe('the simulated cluster', () => {
   it('keeps locks safe and in use with each fault at each step of a lock', () => {
     expect(failuresOf(LOCK_RUNS)).toBe('');
     const withFault = LOCK_RUNS.filter((seed) => resultOf(seed).counts['lock drill faults'] === 1);
-    expect(withFault.length).toBeGreaterThan(0.9 * LOCK_DRILL_CYCLE);
+    expect(withFault.length).toBeGreaterThan(0.9 * LOCK_RUNS.length);
+    const counted = TAKEOVER_RUNS.flatMap((seed) => Object.keys(resultOf(seed).counts));
+    expect(counted).toContain('lock drill steals during a callback');
+    expect(counted).toContain('lock drill disconnect releases during a callback');
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

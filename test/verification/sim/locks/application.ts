@@ -41,6 +41,8 @@ export interface Call extends CallSpec {
   isSettled: boolean;
   /** When the lock's `signal` aborted under the running callback. */
   abortedMs?: number | undefined;
+  /** When the callback last returned. */
+  returnedMs?: number;
   wasFenced?: boolean;
   writtenRevision?: number;
 }
@@ -172,6 +174,7 @@ export class Application {
     }
     this.#deps.trace(`${call.id} returns`);
     call.isRunning = false;
+    call.returnedMs = this.#deps.clock.now();
     this.tap.onStep('callback end');
   }
 }

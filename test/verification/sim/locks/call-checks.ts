@@ -1,5 +1,6 @@
 /** Compares what the applications of a lock drill observe with the committed log, in true time. */
 import { isQuorateError } from '../../../../client/index.js';
+import type { Command } from '../../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
 import type { Report } from '../checks/check-report.js';
 import type { World } from '../world/world.js';
@@ -20,10 +21,12 @@ export class CallChecks implements CallEvents {
   isHindered: (call: Call) => boolean = () => false;
   /** Whether the drill's fault can end the lease of a call. */
   mayLoseLeases = true;
+  /** Called when a command in the log ends the lock of a running callback. */
+  onLossInCallback: (command: Command) => void = () => undefined;
   reactionMs: number = REACTION_MS.normal;
   readonly #world: World;
   readonly #report: Report;
-  /** When the log removed each holder, by the ID of its acquire request. */
+  /** When the log removed each holder or began its lock-delay, by the ID of its acquire request. */
   readonly #endedMs = new Map<string, number>();
   readonly #evicted = new Set<string>();
   /** The ID of each call's first acquire request. */
@@ -33,8 +36,13 @@ export class CallChecks implements CallEvents {
   constructor(world: World, storedName: string, report: Report) {
     this.#world = world;
     this.#report = report;
-    world.checks.reference.follow(({ atMs, machine: { grants }, applied }) => {
-      for (const { attempt } of this.holders) if (grants.find(attempt) === undefined) this.#endedMs.set(attempt, atMs);
+    world.checks.reference.follow(({ atMs, command, machine: { grants }, applied }) => {
+      for (const { attempt } of this.holders) {
+        if (grants.find(attempt)?.barsUntilMs === 0) continue;
+        this.#endedMs.set(attempt, atMs);
+        if (this.calls.some(({ grant, isRunning }) => isRunning && grant?.attempt === attempt))
+          this.onLossInCallback(command);
+      }
       for (const { metadata } of applied.lostGrants ?? []) this.#evicted.add(metadata);
       const queue = grants.queue(storedName);
       this.holders = queue?.granted.filter(({ barsUntilMs }) => barsUntilMs === 0) ?? [];
@@ -90,6 +98,7 @@ export class CallChecks implements CallEvents {
     if (error === undefined) {
       const isKnownLost = call.wasFenced === true || app.tap.reportedLost.has(grant?.attempt ?? '');
       if (isKnownLost || call.abortedMs !== undefined) this.#report('success', `${id} succeeds after a known loss`);
+      this.#checkHeldUntilReturn(call);
       return;
     }
     // A steal can evict the holders before its callback starts.
@@ -123,6 +132,14 @@ export class CallChecks implements CallEvents {
       else if (seesWaiters && !grant.wantedSignal.aborted && this.waiters.length > 0)
         this.#overdue('wanted', `${id} does not notice a waiter`);
     }
+  }
+
+  /** The callbacks of a drill never release their locks, so any end before the return is a loss. */
+  #checkHeldUntilReturn({ id, grant, returnedMs = Infinity }: Call): void {
+    this.#world.checks.reference.catchUp();
+    const earlyMs = returnedMs - (this.#endedMs.get(grant?.attempt ?? '') ?? Infinity);
+    if (earlyMs > 0)
+      this.#report('held', `${id} succeeds, but the log ended its lock ${Math.ceil(earlyMs)} ms before its return`);
   }
 
   #mayHaveLost(id: string): boolean {

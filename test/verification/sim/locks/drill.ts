@@ -4,9 +4,10 @@
  */
 import type { Lease } from '../../../../client/index.js';
 import type { NodeId } from '../../../../server/raft/types.js';
+import type { Command } from '../../../../server/state/model/command.js';
 import { between, pick } from '../../../../testing/virtual/draws.js';
 import { cut } from '../failover/failures.js';
-import { drawScenario, type Form, type Scenario } from '../plan/draw-lock-drill.js';
+import { drawScenario, type Form, type Scenario, TAKEOVER_SEEDS_FROM } from '../plan/draw-lock-drill.js';
 import { Tally } from '../workload/tally.js';
 import type { Finding, Workload, WorkloadDeps } from '../world/workload-deps.js';
 import type { World } from '../world/world.js';
@@ -26,8 +27,19 @@ const CALL_TIMEOUT_MS = 5_000;
 const DRILL_MS_MAX = 30_000;
 /** A fault follows its step after up to this many microtasks, so that it falls between any two `await`s of the SDK. */
 const MICROTASKS_MAX = 40;
-/** These faults last about one TTL or longer. */
-const LONG_FAULTS: readonly Scenario['fault'][] = ['pause', 'isolation', 'lost renewal replies', 'outage'];
+/** The client renews after a third of the TTL, so only the grace period can end a lease this soon after a disconnect. */
+const EARLY_EXPIRY_MS = TTL_MS / 2;
+/** These faults can last about one TTL or longer. */
+const LONG_FAULTS: readonly Scenario['fault'][] = [
+  'pause',
+  'isolation',
+  'lost renewal replies',
+  'outage',
+  'steal and pause',
+  'disconnect',
+  'disconnect and pause',
+  'disconnect and isolation',
+];
 
 export class LockDrill implements Workload {
   readonly #world: World;
@@ -42,6 +54,7 @@ export class LockDrill implements Workload {
   /** A follower with which no client starts. */
   #spare: NodeId = 0n;
   #fault: 'ahead' | 'active' | 'over' = 'ahead';
+  #disconnectedMs = -Infinity;
 
   constructor(world: World, deps: WorkloadDeps) {
     this.#world = world;
@@ -54,6 +67,7 @@ export class LockDrill implements Workload {
     const isLong = LONG_FAULTS.includes(fault);
     this.#checks.mayLoseLeases = isLong || fault === 'own revocation' || fault === 'revocation';
     if (fault === 'outage') this.#checks.reactionMs = REACTION_MS.afterFailover;
+    this.#checks.onLossInCallback = (command) => this.#countLoss(command);
     this.#checks.isHindered = ({ app }) =>
       isLong &&
       (app === this.#subject || fault === 'outage') &&
@@ -116,6 +130,12 @@ export class LockDrill implements Workload {
     this.#world.report(`locks-${check}`, `${message}, in ${JSON.stringify(this.#scenario)}`);
   }
 
+  #countLoss({ kind }: Command): void {
+    if (kind === 'grantAcquire') this.#tally.add('lock drill steals during a callback');
+    if (kind === 'leaseExpire' && this.#world.time.nowMs - this.#disconnectedMs < EARLY_EXPIRY_MS)
+      this.#tally.add('lock drill disconnect releases during a callback');
+  }
+
   #callRival(id: string, lockForm: Form): Call {
     const form = this.#scenario.form === 'election' ? 'election' : lockForm;
     const options = { lockDelay: pick(this.#deps.random, [0, LOCK_DELAY_MS]) };
@@ -123,7 +143,7 @@ export class LockDrill implements Workload {
   }
 
   #callSubject(): void {
-    const { step, fault, form, notices, hasLockDelay, callback } = this.#scenario;
+    const { step, fault, form, notices, hasLockDelay, callback, graceMs } = this.#scenario;
     const { random } = this.#deps;
     const { tap } = this.#subject;
     tap.notices = notices;
@@ -140,15 +160,19 @@ export class LockDrill implements Workload {
     const lagEndMs = time.nowMs + LAG_MS;
     if (fault === 'lagging member') conditions.delaySyncs(this.#spare, () => Math.max(0, lagEndMs - time.nowMs));
     const longMs = LOCK_DELAY_MS + (LONG_FAULTS.includes(fault) && /grant|start|loss/.test(step) ? TTL_MS : 0);
+    const maxMs = longMs + STOP_TIMEOUT_MS;
+    // In a takeover, the callback may return at any time before or after the client learns of the loss.
+    const workMs = this.#world.plan.seed >= TAKEOVER_SEEDS_FROM ? between(random, STOP_TIMEOUT_MS, maxMs) : maxMs;
     this.#subject.call({
       id: 'the subject',
       form,
       callback,
-      workMs: callback === 'brief' ? BRIEF_MS : longMs + STOP_TIMEOUT_MS,
+      workMs: callback === 'brief' ? BRIEF_MS : workMs,
       writes: random.below(2) === 0,
       options: {
         lockDelay: hasLockDelay ? LOCK_DELAY_MS : 0,
         ...(fault === 'abort' && { signal: this.#stop.signal, stopTimeout: STOP_TIMEOUT_MS }),
+        ...(graceMs !== undefined && { releaseOnDisconnect: { grace: graceMs } }),
         ...(this.#ownLease !== undefined && { lease: this.#ownLease }),
       },
     });
@@ -176,9 +200,7 @@ export class LockDrill implements Workload {
       case 'crash':
         return this.#subject.crash();
       case 'pause':
-        world.clients.all[0]?.process.pause();
-        await world.sleep(ms);
-        return world.clients.all[0]?.process.resume();
+        return this.#pause(ms);
       case 'broken stream':
         return tap.breakStreams();
       case 'lagging member':
@@ -202,7 +224,37 @@ export class LockDrill implements Workload {
         return this.#actAsOperator();
       case 'steal':
         return this.#callRival('the thief', 'steal');
+      case 'steal and broken stream':
+        this.#callRival('the thief', 'steal');
+        await world.sleep(between(this.#deps.random, 0, 2 * BRIEF_MS));
+        return tap.breakStreams();
+      case 'steal and pause':
+        this.#callRival('the thief', 'steal');
+        return this.#pause(pick(this.#deps.random, [ms / 4, ms]));
+      case 'disconnect':
+      case 'disconnect and pause':
+      case 'disconnect and isolation':
+        return this.#disconnect(pick(this.#deps.random, [BRIEF_MS, ms / 4, ms, ms]));
     }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    const process = this.#world.clients.all[0]?.process;
+    process?.pause();
+    await this.#world.sleep(ms);
+    process?.resume();
+  }
+
+  /** The members see the subject's connections close. For `ms`, only the client's own timeouts can detect that. */
+  async #disconnect(ms: number): Promise<void> {
+    const { fault } = this.#scenario;
+    const { tap } = this.#subject;
+    const notifyClient = tap.disconnect();
+    this.#disconnectedMs = this.#world.time.nowMs;
+    if (fault === 'disconnect and isolation') tap.route = NOWHERE;
+    await (fault === 'disconnect and pause' ? this.#pause(ms) : this.#world.sleep(ms));
+    tap.route = undefined;
+    notifyClient();
   }
 
   async #reroute(address: string, ms: number): Promise<void> {

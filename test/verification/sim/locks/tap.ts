@@ -1,6 +1,7 @@
 /** A proxy between one SDK process and the members. It recognizes the steps of a lock in session frames, and injects faults. */
 import { ClientFrame, type Reply, type Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { Connection, Stream, StreamHandler, Transport } from '../../../../client/transport/transport.js';
+import type { ClientStream } from '../../../../testing/virtual/client-stream.js';
 import type { Scenario, Step } from '../plan/draw-lock-drill.js';
 import type { SdkProcess } from '../world/workload-deps.js';
 
@@ -17,7 +18,8 @@ export class Tap implements Transport {
   notices: Scenario['notices'] = 'delivered';
   onStep: (step: Step) => void = () => undefined;
   readonly #process: SdkProcess;
-  readonly #breaks = new Set<() => void>();
+  /** The open streams, by the function that breaks each. */
+  readonly #breaks = new Map<() => void, ClientStream>();
   readonly #disturbedEvents = new Set<number>();
   /** How often the client has sent the release of each acquire request. */
   readonly #releases = new Map<string, number>();
@@ -39,7 +41,16 @@ export class Tap implements Transport {
 
   /** Breaks all streams, and discards their frames in transit. */
   breakStreams(): void {
-    for (const breakStream of [...this.#breaks]) breakStream();
+    for (const breakStream of [...this.#breaks.keys()]) breakStream();
+  }
+
+  /** Closes all streams on the members' side only. Returns a function that reports the close to the client. */
+  disconnect(): () => void {
+    const streams = [...this.#breaks.values()];
+    for (const stream of streams) stream.disconnect();
+    return () => {
+      for (const stream of streams) stream.notifyIfBroken();
+    };
   }
 
   connect(address: string): Connection {
@@ -87,7 +98,7 @@ export class Tap implements Transport {
         handler.onEnd(isBroken ? { name: 'UNAVAILABLE', text: 'connection reset', wasSent: true } : status);
       },
     });
-    this.#breaks.add(breakStream);
+    this.#breaks.set(breakStream, stream as ClientStream);
     if (!isSession) return stream;
     return {
       send: (bytes, done) => {

@@ -79,12 +79,12 @@ export function failoverWith(kind: Failure['kind'], role?: Failure['role']): Foc
 }
 
 /** Lock drills whose scenario has these properties. */
-export function lockDrillWith(wanted: Partial<Scenario>): Focus {
+export function lockDrillWith(wanted: Partial<Scenario>, from: number = LOCK_DRILL_SEEDS.from): Focus {
   const needs: Condition = ({ seed }) => {
     const scenario = drawScenario(seed);
     return Object.entries(wanted).every(([key, value]) => scenario[key as keyof Scenario] === value);
   };
-  return { from: LOCK_DRILL_SEEDS.from, isNarrow: true, needs };
+  return { from, isNarrow: true, needs };
 }
 
 export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {

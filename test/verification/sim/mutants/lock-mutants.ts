@@ -1,4 +1,5 @@
 /** Mutants that the lock drills catch: of steals, grant notices, and the ways in which a lock ends. */
+import { TAKEOVER_SEEDS_FROM } from '../plan/draw-lock-drill.js';
 import { lockDrillWith } from './focus.js';
 import type { FocusedMutant } from './mutant.js';
 
@@ -227,6 +228,12 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
         replace: ' || (loss !== undefined && !grant.wasRemoved)',
       },
     ],
+  },
+  {
+    name: 'locks: lease proves a lock beyond its grace period',
+    focus: lockDrillWith({ fault: 'disconnect and isolation', step: 'callback start' }, TAKEOVER_SEEDS_FROM),
+    hazard: 'A call whose release gets no response succeeds, although an unnoticed disconnect has ended its lock.',
+    replacements: [{ file: 'client/api/lease.ts', find: 'at) < graceMs;', replace: 'at) < Infinity;' }],
   },
   {
     name: 'locks: loss before the start is an error',
