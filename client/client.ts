@@ -447,10 +447,10 @@ export class Client implements AsyncDisposable {
     this.#watches.refuseNew();
     this.#watches.close();
     this.#pool.close();
-    // Submit the lease revocations first, because closing `caller` makes it reject new requests.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
     const revokeMs = this.#deps.state() === 'connected' ? leftMs : Math.min(leftMs, OUTAGE_LEAVE_MS);
-    await Promise.all([this.lease.revokeAll(revokeMs), caller.close(leftMs)]);
+    const endAt = clock.now() + leftMs;
+    await this.lease.revokeAll(revokeMs, () => caller.close(Math.max(0, endAt - clock.now())));
     end();
     board.close();
   }

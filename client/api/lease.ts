@@ -337,16 +337,19 @@ export class Leases {
     return this.#held.size;
   }
 
-  /** @internal Revokes all leases of this client, ignoring failures, and stops the keepalives. */
-  async revokeAll(timeoutMs: number): Promise<void> {
+  /** @internal Revokes all leases, ignoring failures, and stops the keepalives. Closes the caller after the last request. */
+  async revokeAll(timeoutMs: number, closeCaller: () => Promise<void>): Promise<void> {
     this.#isClosed = true;
     const pending = this.#revoker.close();
     const held = [...this.#held.values()].map((lease) => lease.end('the client was closed'));
     const requested = [...this.#requested].map((id) => ({ id, revocableAt: -Infinity, undelayed: [] }));
     // During an outage, leases that were already given up or never arrived must not delay `close`.
     const ended = this.#deps.state() === 'connected' ? [...pending, ...requested, ...held] : held;
-    await Promise.allSettled(ended.map((lease) => this.#revoker.revoke(lease, { timeout: timeoutMs })));
-    this.#keeper.close();
+    const revoking = Promise.allSettled(ended.map((lease) => this.#revoker.revoke(lease, { timeout: timeoutMs })));
+    // Below feature level 7, a lease with a lock-delay needs further requests, which a closed caller would reject.
+    const { clock } = this.#deps;
+    if (ended.some(({ revocableAt }) => revocableAt > clock.now())) await waitAtMost(clock, timeoutMs, revoking);
+    await Promise.all([revoking.then(() => this.#keeper.close()), closeCaller()]);
   }
 
   #request(ttl: number, id: LeaseId | undefined, options: CallOptions): Promise<Granted> {

@@ -78,6 +78,22 @@ describe('an unreleased lock with a lockDelay', () => {
     expect(warnings).toEqual([expect.stringContaining('without its lock-delay')]);
   });
 
+  it('frees the keys and other locks of a closed client while a member runs an older release', async () => {
+    const cluster = new SdkCluster(3);
+    onTestFinished(() => cluster.nodes.stopAll());
+    cluster.nodes.releaseOf = (id) => (id === 3n ? { ...FEATURES, known: 6 } : FEATURES);
+    await cluster.startAll();
+    const [client, other] = [await cluster.connect(), await cluster.connect({ name: 'other' })];
+    const lease = await cluster.run(client.lease.grant({ ttl: 60_000 }));
+    await cluster.run(client.mutex('m').acquire({ lease, lockDelay }));
+    await cluster.run(client.mutex('plain').acquire({ lease }));
+    await cluster.run(client.kv.put('k', 'v', { lease }));
+    await cluster.run(client.close());
+    expect(await cluster.run(other.kv.get('k'))).toBeNull();
+    expect(await cluster.run(other.mutex('plain').tryAcquire())).not.toBeNull();
+    expect(await cluster.run(other.mutex('m').tryAcquire())).toBeNull();
+  });
+
   it('is not granted without its delay if its lease is revoked by ID during the acquire', async () => {
     const { client } = await startWithClients();
     const lease = await client.lease.grant({ ttl: 5_000 });

@@ -163,6 +163,10 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'locks: lock-delay blocks the other locks of a lease',
     focus: lockDrillWith({ fault: 'own revocation', ...DELAYED_WORK }),
+    test: {
+      file: 'test/client/recipes/locks/endings.test.ts',
+      title: 'frees the keys and other locks of a closed client',
+    },
     hazard: 'A lock without a lock-delay stays held after its lease was revoked.',
     replacements: [{ file: REVOKER, find: '(ms === 0 ? attempt : [])', replace: '(ms < 0 ? attempt : [])' }],
   },

@@ -206,7 +206,7 @@ export class SdkGrantWorker {
       }
       if (wasHeld === (end === 'released')) return;
       // The lease expired locally before the cluster's response arrived.
-      if (!wasHeld && grant.signal.aborted) return;
+      if (!wasHeld && (grant.signal.aborted || instance.process.clock.now() >= holding.goodUntilMs - 1)) return;
       findings.add(
         'sdk-release',
         `${holding.who}: the release of token ${grant.token} says ${wasHeld}, the log ${end}`,
