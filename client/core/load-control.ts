@@ -33,7 +33,7 @@ const TIMEOUT_MS_MAX = 60_000;
 /** Steps of the estimate of the usual timeout. Their ratio makes it converge on the lower quartile. */
 const TIMEOUT_STEPS = { down: 0.85, up: 1.055 } as const;
 /** Shares of the usual timeout: the shortest slow round, the targets for the response time, and the longest wait. */
-const SHARES = { slow: 1 / 8, queued: 0.7, overloaded: 1 / 5, latency: 0.4, waiting: 1 / 4 } as const;
+const SHARES = { slow: 1 / 8, queued: 0.7, overloaded: 1 / 5, waiting: 1 / 4 } as const;
 /** Bounds of the response time that an overloaded client aims at. A shorter one would leave the batches too small. */
 const TARGET_MS = { min: 25, max: 100 } as const;
 /** A slow round takes this many times as long as the shortest and the longest of the earlier rounds. */
@@ -64,7 +64,7 @@ export class LoadControl {
   /** The current round. `expected` counts the requests in flight at its start, and is 0 between rounds. */
   #round = { startedAt: 0, expected: 0, ended: 0, missed: 0 };
   #respondedAt = -Infinity;
-  /** When a call last had to wait or missed its deadline, or a round was slow. */
+  /** When a call last had to wait or missed its deadline, or a round was slow. Infinity from a reset until the next send. */
   #loadedAt = -Infinity;
   /** The response time without a queue: the least that two rounds in a row have stayed within. */
   #baseMs = Infinity;
@@ -94,7 +94,7 @@ export class LoadControl {
     this.#timeoutMs = ms < usual ? Math.max(ms, usual * TIMEOUT_STEPS.down) : Math.min(ms, usual * TIMEOUT_STEPS.up);
     const round = this.#round;
     if (this.#state !== 'free') {
-      if (startedAt > this.#loadedAt + CALM_MS) this.#enter('free');
+      if (this.waitingLocks === 0 && startedAt > this.#loadedAt + CALM_MS) this.#enter('free');
     } else if (round.expected > 0 && this.#isSlow(startedAt - round.startedAt)) {
       this.#loadedAt = startedAt;
       this.#enter('limited');
@@ -106,7 +106,8 @@ export class LoadControl {
     const ms = deadlineAt - startedAt;
     if (ms < this.#timeoutMs / 2 || this.#respondedAt < startedAt + ms / 2) return;
     this.#round.missed += 1;
-    this.#missedAt = this.#loadedAt = deadlineAt;
+    this.#missedAt = deadlineAt;
+    this.#loadedAt = Math.max(this.#loadedAt, deadlineAt);
     this.#missedMs = Math.max(this.#missedMs, ms);
     if (this.#state === 'limited' && this.#isLate) this.#enter('overloaded');
   }
@@ -147,6 +148,7 @@ export class LoadControl {
   drops(call: WaitingCall, now: number): boolean {
     const { startedAt, deadlineAt, isContinuation } = call;
     if (this.#state === 'free') return false;
+    this.#loadedAt = Math.max(this.#loadedAt, now);
     if (deadlineAt - now < this.#responseMs) {
       this.missed(call);
       return true;
@@ -204,7 +206,7 @@ export class LoadControl {
     const longMs = this.#timeoutMs * (this.isOverloaded || this.#hasQueue ? SHARES.queued : 1);
     const queueMs = Math.min(this.#timeoutMs * SHARES.overloaded, TARGET_MS.max);
     // The base of a client that has started during the overload includes the queue of the other clients.
-    const latencyMs = Math.min(SLOW_CLUSTER.factor * this.#baseMs, this.#timeoutMs * SHARES.latency);
+    const latencyMs = Math.min(SLOW_CLUSTER.factor * this.#baseMs, this.#timeoutMs * SHARES.waiting);
     const shortMs = Math.max(queueMs, this.#targetMsMin, latencyMs);
     return Math.max(TARGET_MS.min, this.isOverloaded ? Math.min(shortMs, longMs) : longMs);
   }

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
 import { FAILOVER_SEEDS } from '../sim/plan/draw-failover.js';
 import { FULL_STORE_SEEDS } from '../sim/plan/draw-full-store.js';
+import { OVERLOAD_SEEDS } from '../sim/plan/draw-overload.js';
 import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
 import { REFUSAL_SEEDS } from '../sim/plan/draw-refusals.js';
 import { RELEASE_OP_SEEDS } from '../sim/plan/draw-release-ops.js';
@@ -31,12 +32,13 @@ interface Part {
 
 /** Seeds with every kind of client, with only key-value clients and disk loss, and the ranges of single features. */
 const SEED_RANGES = [
-  { from: 4_000_000_000, to: 4_250_000_000, share: 0.25 },
+  { from: 4_000_000_000, to: 4_250_000_000, share: 0.2 },
   { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.15 },
   { ...RECIPE_SEEDS, share: 0.2 },
   { ...FULL_STORE_SEEDS, share: 0.15 },
   { ...REFUSAL_SEEDS, share: 0.1 },
   { ...FAILOVER_SEEDS, share: 0.05 },
+  { ...OVERLOAD_SEEDS, share: 0.05 },
   { ...RELEASE_OP_SEEDS, share: 0.05 },
   { ...WATCH_PARTS_SEEDS, share: 0.05 },
 ] as const;

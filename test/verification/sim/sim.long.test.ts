@@ -16,6 +16,7 @@ import {
   TAKEOVER_CYCLE,
   TAKEOVER_SEEDS_FROM,
 } from './plan/draw-lock-drill.js';
+import { OVERLOAD_SEEDS } from './plan/draw-overload.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
@@ -49,6 +50,8 @@ const LOCK_RUNS = [
   ...Array.from({ length: LOCK_DRILL_CYCLE }, (_, offset) => LOCK_DRILL_SEEDS.from + offset),
   ...TAKEOVER_RUNS,
 ];
+/** Every operation once, with all three loads among them. */
+const OVERLOAD_RUNS = Array.from({ length: 8 }, (_, index) => OVERLOAD_SEEDS.from + 9 * index);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
@@ -121,9 +124,16 @@ async function runSeeds(): Promise<void> {
   // Node.js 24 needs a third less CPU time than Node.js 20.
   const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
   await runMany({
-    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS, ...FAILOVER_RUNS, ...LOCK_RUNS])].map(
-      drawPlan,
-    ),
+    plans: [
+      ...new Set([
+        ...RECORDED_SEEDS,
+        ...COVERING_SEEDS,
+        ...RECIPE_RUNS,
+        ...FAILOVER_RUNS,
+        ...LOCK_RUNS,
+        ...OVERLOAD_RUNS,
+      ]),
+    ].map(drawPlan),
     workers: 1,
     program: {
       ...(await simulatorProgram()),
@@ -187,6 +197,13 @@ describe('the simulated cluster', () => {
     const counted = TAKEOVER_RUNS.flatMap((seed) => Object.keys(resultOf(seed).counts));
     expect(counted).toContain('lock drill steals during a callback');
     expect(counted).toContain('lock drill disconnect releases during a callback');
+  });
+
+  it('keeps its goodput and its locks under overload, and reports the outcome of dropped calls truthfully', () => {
+    expect(failuresOf(OVERLOAD_RUNS)).toBe('');
+    const counted = OVERLOAD_RUNS.flatMap((seed) => Object.entries(resultOf(seed).counts));
+    for (const name of ['overload calls dropped', 'overload stalls'])
+      expect(counted.some(([key, count]) => key === name && count > 0)).toBe(true);
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

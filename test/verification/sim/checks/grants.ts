@@ -17,13 +17,15 @@ export class GrantChecks implements GrantRecords {
   readonly #writes = new Map<string, GuardedWrite>();
   readonly #revisions = new Set<number>();
   #refused = 0;
+  /** An overload drill turns these checks off, because each entry costs time in proportion to the number of locks. */
+  isEnabled = true;
 
   /** `sessions` must already follow `reference`, so that it sees each entry first. */
   constructor(report: Report, reference: ReferenceState, sessions: Pick<SessionChecks, 'takesEffect'>) {
     this.#report = report;
     this.#spec = new GrantSpec(reference.first.counted);
     this.#sessions = sessions;
-    reference.follow((entry) => this.#follow(entry));
+    reference.follow((entry) => this.isEnabled && this.#follow(entry));
   }
 
   get lives(): Iterable<GrantLife> {

@@ -2,6 +2,7 @@
 import { drawFailures, FAILOVER_SEEDS, type Failure } from '../plan/draw-failover.js';
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawScenario, LOCK_DRILL_SEEDS, type Scenario } from '../plan/draw-lock-drill.js';
+import { drawOverload, OVERLOAD_SEEDS, type OverloadScenario } from '../plan/draw-overload.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { GRANT_READ_SEEDS_FROM, RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
 import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
@@ -85,6 +86,14 @@ export function lockDrillWith(wanted: Partial<Scenario>, from: number = LOCK_DRI
     return Object.entries(wanted).every(([key, value]) => scenario[key as keyof Scenario] === value);
   };
   return { from, isNarrow: true, needs };
+}
+
+export function overloadWith(wanted: Partial<OverloadScenario>): Focus {
+  const needs: Condition = ({ seed }) => {
+    const scenario = drawOverload(seed);
+    return Object.entries(wanted).every(([key, value]) => scenario[key as keyof OverloadScenario] === value);
+  };
+  return { from: OVERLOAD_SEEDS.from, isNarrow: true, needs };
 }
 
 export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {

@@ -1,6 +1,7 @@
 /** Turns the plans of a range of seeds into failover drills: one failure at a time, in a cluster with default timeouts. */
 import { pick, streamOf } from '../../../../testing/virtual/draws.js';
 import { isLockDrillSeed } from './draw-lock-drill.js';
+import { isOverloadSeed } from './draw-overload.js';
 import type { Plan } from './plan-types.js';
 
 export const FAILOVER_SEEDS = { from: 4_290_000_000, to: 4_291_000_000 } as const;
@@ -47,7 +48,7 @@ export function isFailoverSeed(seed: number): boolean {
 
 /** A drill injects its own faults into a cluster with default settings. */
 export function isDrillSeed(seed: number): boolean {
-  return isFailoverSeed(seed) || isLockDrillSeed(seed);
+  return isFailoverSeed(seed) || isLockDrillSeed(seed) || isOverloadSeed(seed);
 }
 
 /** Returns the failures of a run, in order. Consecutive seeds begin with each failure in turn. */

@@ -5,6 +5,7 @@
 import type { Random } from '../../../../server/lib/random.js';
 import { withDrill } from './draw-failover.js';
 import { withMemberClocks } from './draw-member-clocks.js';
+import { withOverload } from './draw-overload.js';
 import { withRecipes } from './draw-recipes.js';
 import { drawQuotaBytes } from './draw-quota.js';
 import { drawDiskLoss, hasOnlyWriters } from './draw-disk-loss.js';
@@ -87,7 +88,7 @@ export function drawPlan(seed: number): Plan {
     appendBytesMax: Math.floor(longTail(random, 64, 64 * 1024)),
     inflightMessagesMax: 1 + Math.floor(longTail(random, 0, 64)),
   });
-  return withDrill(withMemberClocks(plan));
+  return withOverload(withDrill(withMemberClocks(plan)));
 }
 
 function drawFaults(random: Random): Plan['faults'] {

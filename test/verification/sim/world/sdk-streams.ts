@@ -84,7 +84,8 @@ export function credentialsOf(metadata: ClientMetadata): MessageStream['credenti
   return { ...noCredentials, wantsHeartbeats: HEARTBEATS_HEADER in metadata };
 }
 
-function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): LeaseMember {
+/** Returns `leases` with every keepalive reported to `renewing`. */
+export function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): LeaseMember {
   return {
     grant: (request, options) => leases.grant(request, options),
     revoke: (...args) => leases.revoke(...args),

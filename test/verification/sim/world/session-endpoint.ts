@@ -14,7 +14,7 @@ import { CallStats } from '../../../../server/stats/call-stats.js';
 import { MemberSessions } from '../../../../server/rpc/session/session-service.js';
 import type { ServedStream, StreamMember, StreamOutlet } from '../../../../testing/virtual/client-stream.js';
 import type { SimProcess } from '../../../../testing/virtual/process.js';
-import { credentialsOf, SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';
+import { credentialsOf, SdkStreams, type SdkStreamsOptions, watched } from './sdk-streams.js';
 
 const EXCHANGE = '/quorate.v1.Session/Exchange';
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
@@ -32,6 +32,8 @@ export interface SessionEndpointDeps {
   /** Undefined if the clients of this run open only session streams. */
   readonly streams: SdkStreamsOptions | undefined;
   readonly hasHeartbeats: boolean;
+  /** Calls `handle` at once, or later if the member has a limited capacity. */
+  readonly onFrame: (frame: Buffer, handle: () => void) => void;
 }
 
 export class SessionEndpoint implements StreamMember {
@@ -49,7 +51,7 @@ export class SessionEndpoint implements StreamMember {
     this.#deps = deps;
     this.#exchanges = new MemberSessions({
       member,
-      leases,
+      leases: deps.streams === undefined ? leases : watched(leases, deps.streams.renewing),
       grants,
       sessions,
       limits: LIMITS,
@@ -94,7 +96,7 @@ export class SessionEndpoint implements StreamMember {
   readonly #serveSession: ServeStream = (stream) => {
     const exchange = this.#exchanges.open(stream, MEMBER);
     return {
-      message: (frame) => exchange.receive(frame),
+      message: (frame) => this.#deps.onFrame(frame, () => this.process.run(() => exchange.receive(frame))),
       halfClosed: () => exchange.halfClosed(),
       drained: () => exchange.drained(),
       closed: () => exchange.close(),

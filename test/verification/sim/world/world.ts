@@ -111,6 +111,8 @@ export class World {
   onReset: (member: Incarnation, peer: NodeId) => void = () => undefined;
   /** Called after a follower has sent a lease request to the leader. */
   onLeaseRequest: (incarnation: Incarnation) => void = () => undefined;
+  /** Called when a member has received a frame of a session. The member processes the frame when `handle` is called. */
+  onSessionFrame: (frame: Buffer, handle: () => void) => void = (_, handle) => handle();
   events = 0;
   readonly #options: WorldOptions;
   readonly #random: Random;
@@ -496,7 +498,15 @@ export class World {
     const streams =
       leaseHolders(this.plan) === 0 ? undefined : { renewing, electionMs, random: random('client watches') };
     const hasHeartbeats = incarnation.features.known > 0 && sendsHeartbeats(this.plan.seed, id);
-    const sessions = new SessionEndpoint({ ...deps, leases, grants, sessions: memberSessions, streams, hasHeartbeats });
+    const sessions = new SessionEndpoint({
+      ...deps,
+      leases,
+      grants,
+      sessions: memberSessions,
+      streams,
+      hasHeartbeats,
+      onFrame: (frame, handle) => this.onSessionFrame(frame, handle),
+    });
     void node.fatal.then((fatal) => this.#fatal(incarnation, fatal));
     this.checks.starting(id, node);
     await node.start();
