@@ -2,7 +2,13 @@
 import type { ErrorCode } from './error-code.js';
 import { isQuorateError, propertyOf } from './quorate-error.js';
 
-const LOSS_CODES: ReadonlySet<ErrorCode> = new Set(['GRANT_LOST', 'LEASE_LOST', 'FENCED', 'TERM_OVERRUN']);
+const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
+  'GRANT_LOST',
+  'LEASE_LOST',
+  'LEASE_NOT_FOUND',
+  'FENCED',
+  'TERM_OVERRUN',
+]);
 /** A global symbol, so that `isLockLost` works across copies of this package. */
 const EVICTED = Symbol.for('@quorate/client/evicted');
 /** The most causes that are followed, because they can form a cycle. */
@@ -10,8 +16,9 @@ const CAUSES_MAX = 8;
 
 /**
  * Returns whether `error` shows that the caller has lost its lock, leadership or lease, so that another process may be
- * doing its work. That is GRANT_LOST, LEASE_LOST, FENCED, TERM_OVERRUN, the AbortError of a stolen lock, and any error
- * with one of those as its `cause`, such as that of a call that `lock.signal` has aborted. Any other AbortError is no loss.
+ * doing its work. That is GRANT_LOST, LEASE_LOST, LEASE_NOT_FOUND, FENCED, TERM_OVERRUN, the AbortError of a stolen lock,
+ * and any error with one of those as its `cause`, such as that of a call that `lock.signal` has aborted. Any other
+ * AbortError is no loss.
  *
  * @example
  * await client.locks.request('export', runExport).catch((error) => {

@@ -56,6 +56,8 @@ export interface GrantArgs {
 const WATCH_AFTER_MS = 100;
 /** A held lock has the state `jeopardy` when less than this fraction of its lease's TTL remains. */
 const JEOPARDY_SHARE = 1 / 3;
+const UNPROVEN =
+  'the release got no response, and the lease does not prove that the lock was held while the callback ran';
 const REMOVED = 'the grant was removed in the cluster';
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
@@ -331,9 +333,8 @@ export class Grant implements AsyncDisposable {
     if (this.#isPending) this.#on(this.#withoutResponse, 'a transaction may have released the grant');
     if (this.#fate === 'released') return undefined;
     const detail =
-      this.#fate === 'unproven'
-        ? 'the release got no response, and the lease does not prove that the lock was held while the callback ran'
-        : `the lock was lost while the callback ran: ${this.#loss?.detail}`;
+      this.#fate === 'unproven' ? UNPROVEN : `the lock was lost while the callback ran: ${this.#loss?.detail}`;
+    if (this.#fate === 'unproven') this.#args.deps.logger.warn(`may have lost the lock ${this.label}: ${detail}`);
     return new QuorateError('GRANT_LOST', { detail, outcome: 'unknown' });
   }
 

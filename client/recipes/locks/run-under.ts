@@ -138,7 +138,8 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
   const { tasks, clock, timeoutMs } = deps;
   const task = new LockTask(grant, call.keys, clock);
   const forgetStop = enforceStopTimeout(clock, grant, call.options);
-  const forgetLoss = reportOverrun(deps, grant, call.abandon, call.options.stopTimeout);
+  const { abandon, options } = call;
+  const forgetLoss = reportOverrun(deps, grant, abandon && { abandon, stopTimeout: options.stopTimeout, tasks, task });
   return tasks.run(
     task,
     () => call.body(grant),

@@ -1,6 +1,7 @@
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
+import type { RunningTasks, Task } from '../runtime/running-tasks.js';
 import { afterAbort } from '../runtime/stopping.js';
 import type { Grant } from './grant.js';
 
@@ -32,27 +33,39 @@ export function enforceStopTimeout(
   };
 }
 
+/** A call that ends without waiting for a callback that has lost its lock. */
+interface Abandonable {
+  /** Rejects the call. */
+  readonly abandon: (loss: Error) => void;
+  readonly stopTimeout: number | undefined;
+  readonly tasks: RunningTasks;
+  readonly task: Task;
+}
+
 /**
- * Logs a warning if a callback keeps running after the loss of `grant`, or else calls `abandon` after `stopTimeout`.
- * Returns a function that cancels this.
+ * Logs a warning if a callback keeps running after the loss of `grant`. With `call`, it instead abandons the callback
+ * after `stopTimeout`, so that `client.close` does not wait for it either. Returns a function that cancels this.
  */
 export function reportOverrun(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
   grant: Grant,
-  abandon?: (loss: Error) => void,
-  stopTimeout = OVERRUN_MS,
+  call?: Abandonable,
 ): () => void {
-  const ms = abandon === undefined ? OVERRUN_MS : stopTimeout;
+  const ms = call?.stopTimeout ?? OVERRUN_MS;
   let timer: Timer | undefined;
   const overrun = (): void => {
-    if (abandon !== undefined) abandon(grant.signal.reason as Error);
-    else logger.warn(`the callback of the lock ${grant.label} is still running ${ms} ms after the lock was lost`);
+    if (call === undefined)
+      return logger.warn(`the callback of the lock ${grant.label} is still running ${ms} ms after the lock was lost`);
+    call.abandon(grant.signal.reason as Error);
+    call.tasks.remove(call.task);
   };
   grant.whenLost(() => {
-    // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs.
-    if (grant.wasRemoved && abandon !== undefined) overrun();
     // After its own transaction has failed, the callback may continue without the lock.
-    else if (grant.state === 'lost' && ms < Infinity) timer = clock.setTimer(overrun, ms, { unref: true });
+    const hasLimit = grant.state === 'lost' && ms < Infinity;
+    if (hasLimit) timer = clock.setTimer(overrun, ms, { unref: true });
+    // The Web Locks API rejects at once, because a lock is usually stolen from a callback that hangs. After `close`, the
+    // process may exit before the timer fires.
+    if (grant.wasRemoved || (hasLimit && call?.tasks.stopSignal.aborted)) call?.abandon(grant.signal.reason as Error);
   });
   return () => {
     grant.whenLost(undefined);

@@ -104,14 +104,14 @@ export class RunningTasks {
     finish = (work: Promise<Result>): Promise<Result> => work,
   ): Promise<Result> {
     this.#add(task);
-    return finish(context.run(task, callback)).finally(() => this.#remove(task));
+    return finish(context.run(task, callback)).finally(() => this.remove(task));
   }
 
   /** Tracks a worker or schedule until `work` settles. */
   track<Result>(task: Task, work: Promise<Result>): Promise<Result> {
     this.#add(task);
     return work.finally(() => {
-      for (const other of this.#running) if (other === task || other.parent === task) this.#remove(other);
+      for (const other of this.#running) if (other === task || other.parent === task) this.remove(other);
     });
   }
 
@@ -137,6 +137,14 @@ export class RunningTasks {
     return this.#until(() => this.#running.size === this.#closers.size);
   }
 
+  /** Stops tracking a task. Idempotent. */
+  remove(task: Task): void {
+    this.#running.delete(task);
+    this.#closers.delete(task);
+    this.#external.delete(task);
+    this.#notify();
+  }
+
   #isAnyRunning(tasks: readonly Task[]): boolean {
     return tasks.some((task) => this.#running.has(task));
   }
@@ -149,13 +157,6 @@ export class RunningTasks {
     this.#running.add(task);
     if (task.isCurrent !== undefined) this.#external.add(task);
     if (this.stopSignal.aborted) task.stop?.(this.stopSignal.reason as QuorateError);
-  }
-
-  #remove(task: Task): void {
-    this.#running.delete(task);
-    this.#closers.delete(task);
-    this.#external.delete(task);
-    this.#notify();
   }
 
   #notify(): void {

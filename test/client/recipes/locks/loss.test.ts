@@ -32,6 +32,26 @@ describe('a callback that never returns', () => {
     expect(warnings).toEqual([expect.stringMatching(/^lost the lock "mutex\/leader": .* not renewed in time/)]);
   });
 
+  it('makes locks.request reject as soon as close has given up the lock', async () => {
+    const { cluster, client } = await start();
+    const errors: unknown[] = [];
+    client.locks.request('leader', never).catch((error: unknown) => errors.push(error));
+    await cluster.advance(500);
+    await cluster.advanceUntil(client.close({ timeout: 1_000 }));
+    expect(errors).toMatchObject([{ code: 'GRANT_LOST', outcome: 'unknown' }]);
+  });
+
+  it('does not delay close once locks.request has given it up', async () => {
+    const { cluster, client, other } = await start();
+    client.locks.request('leader', never).catch(() => undefined);
+    await cluster.advance(500);
+    await other.locks.request('leader', { steal: true }, () => undefined);
+    await cluster.advance(6_000);
+    const closedAt = cluster.now;
+    await cluster.advanceUntil(client.close());
+    expect(cluster.now - closedAt).toBeLessThan(1_000);
+  });
+
   it('keeps mutex.run waiting, which logs the overrun', async () => {
     const { cluster, client, warnings } = await start();
     let isSettled = false;
@@ -95,7 +115,7 @@ describe('isLockLost', () => {
     await cluster.advance(500);
     await other.locks.request('m', { steal: true }, () => undefined);
     await waitFor(cluster, () => errors.length === 4);
-    errors.push(new QuorateError('LEASE_LOST'), new QuorateError('FENCED'));
+    errors.push(new QuorateError('LEASE_LOST'), new QuorateError('LEASE_NOT_FOUND'), new QuorateError('FENCED'));
     expect(errors.map((error) => (error as Error).name)).toContain('AbortError');
     expect(errors.filter((error) => !isLockLost(error))).toEqual([]);
   });
