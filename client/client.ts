@@ -9,7 +9,7 @@ import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
 import type { CronOptions } from './recipes/cron/spec.js';
-import type { Admission } from './recipes/locks/admission.js';
+import type { Admission } from './recipes/runtime/admission.js';
 import { Barrier } from './recipes/locks/barrier.js';
 import { Config, type ConfigOptions } from './recipes/data/config.js';
 import { Counter } from './recipes/data/counter.js';

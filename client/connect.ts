@@ -55,7 +55,7 @@ import { TokenMonitor } from './core/token-monitor.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { clientRandom, randomId } from './lib/random.js';
-import { Admission } from './recipes/locks/admission.js';
+import { Admission } from './recipes/runtime/admission.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import type { MemberConnection, Transport } from './transport/transport.js';

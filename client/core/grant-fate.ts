@@ -26,7 +26,7 @@ export type FateEvent =
   | ('confirmed' | 'absent' | 'refused' | 'guarded' | 'provedByLease' | 'unanswered');
 
 /**
- * What becomes of the lock's request: it is `gone` from the cluster or ends with its lease, stays `cached`, or is released
+ * The end of the lock's request: it is `gone` from the cluster or ends with its lease, stays `cached`, or is released
  * in the background, either `now` or `afterDelay`. `afterDelay` also aborts the signals, because the holder may be working.
  */
 export type Cleanup = 'gone' | 'cached' | 'now' | 'afterDelay';

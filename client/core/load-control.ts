@@ -56,6 +56,8 @@ const SLOW_CLUSTER = { share: 1 / 4, rounds: 3, factor: 1.5, decay: 0.98, rounds
 export class LoadControl {
   /** The lock calls that wait outside the session. */
   waitingLocks = 0;
+  /** The requests that did not fit into the session's window, as of the last frame or batch of responses. */
+  waitingRequests = 0;
   #state: 'free' | 'limited' | 'overloaded' = 'free';
   #limit = Infinity;
   #timeoutMs = TIMEOUT_MS_MAX;
@@ -120,6 +122,7 @@ export class LoadControl {
   /** Starts a round, unless one is running. `waiting` counts the requests that did not fit into the session's window. */
   sent(now: number, inFlight: number, waiting: number): void {
     const round = this.#round;
+    this.waitingRequests = waiting;
     if (waiting + this.waitingLocks > 0 || this.#loadedAt === Infinity) this.#loadedAt = now;
     if (round.expected === 0) [round.startedAt, round.expected, round.ended] = [now, inFlight, 0];
   }
@@ -165,6 +168,7 @@ export class LoadControl {
 
   /** Called when the member or the leader has changed. An overload keeps its limit, because its load is still there. */
   reset(): void {
+    this.waitingRequests = 0;
     if (!this.isOverloaded && !this.#hasQueue) return this.#forget();
     [this.#round.expected, this.#round.missed, this.#loadedAt] = [0, 0, Infinity];
   }

@@ -218,6 +218,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
       }
       queue.unshift(kept);
     }
+    this.#load.waitingRequests = this.#freshWrites.length + this.#freshReads.length;
   }
 
   /** Returns and clears the numbers of canceled requests, for which Cancel messages must be sent. */

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
 import { type Client, put, type QuorateError } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
 import type { TestCluster } from '../../testing/index.js';
@@ -15,6 +16,10 @@ const OPERATIONS = {
   lock: { requests: 2, call: (client: Client, name: string) => client.locks.request(name, { timeout }, nothing) },
   once: { requests: 3, call: (client: Client, name: string) => client.once(name, () => 1, { timeout }) },
   put: { requests: 1, call: (client: Client, name: string) => client.kv.put(name, '', { timeout }) },
+  add: {
+    requests: 1,
+    call: (client: Client, name: string) => client.queue('jobs', { value: z.string() }).add(name, { timeout }),
+  },
   get: { requests: 1, call: (client: Client, name: string) => client.kv.get(name, { timeout }) },
 };
 
@@ -65,6 +70,7 @@ describe('a client under overload', () => {
     ['lock', 3],
     ['once', 3],
     ['put', 3],
+    ['add', 3],
     ['get', 1.5],
   ] as const)('keeps the cluster busy with useful %s calls at %s times its capacity', async (name, load) => {
     const { cluster, bottleneck, client, warnings } = await start();

@@ -14,7 +14,7 @@ import {
   warnOrThrow,
 } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { type Admission, ADMITTED, type Leave } from '../locks/admission.js';
+import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';

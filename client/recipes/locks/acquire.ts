@@ -18,7 +18,7 @@ import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { grantAcquire, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
 import { boundsOf } from '../../wire/key-range.js';
 import type { Request } from '../../wire/request.js';
-import { type Admission, ADMITTED, type Leave } from './admission.js';
+import { type Admission, ADMITTED, type Leave } from '../runtime/admission.js';
 import { awaitEvent, type EventDeps } from './await-event.js';
 import { EarlyAcquire } from './early-acquire.js';
 import { LockLeaseUse, releaseAbandoned } from './release.js';

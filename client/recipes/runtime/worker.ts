@@ -10,6 +10,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import { checkMs, invalid } from '../../core/numbers.js';
 import type { NamesOf } from '../../core/option-names.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
+import type { Admission } from './admission.js';
 import { RangeMirror, type RecipeDeps } from './range-mirror.js';
 import { isTransient, withRetries } from './retry.js';
 import { withUnknownOutcome } from './outcome.js';
@@ -22,6 +23,7 @@ import type { KeyRange, Namespace } from '../../wire/key-range.js';
 
 export interface WorkDeps extends RecipeDeps {
   readonly leases: Leases;
+  readonly admission: Admission;
   readonly requests: { readonly namespace: Namespace };
   readonly tokenMonitor: TokenMonitor;
   readonly tasks: RunningTasks;

@@ -18,7 +18,7 @@ export interface MessageStream extends CallInfo {
   reset?(): void;
   /** Returns a number that changes whenever the client reads a part of the queued messages. */
   readProgress?(): number;
-  /** Returns how many bytes of an incomplete request message have arrived. Undefined if the transport cannot tell. */
+  /** Returns how many bytes of an incomplete request message have arrived. Undefined if the transport does not expose that. */
   readonly partialBytes?: (() => number) | undefined;
   /**
    * Returns whether the client's side closed the connection or reset the stream, without a half-close before. Valid from

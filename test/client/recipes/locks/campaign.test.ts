@@ -9,7 +9,7 @@ import type { ObserveStream } from '../../../../client/calls/stream/observe-stre
 import type { Caller } from '../../../../client/calls/caller.js';
 import { BACKOFF_CAP_MS } from '../../../../client/core/backoff.js';
 import { LoadControl } from '../../../../client/core/load-control.js';
-import { Admission } from '../../../../client/recipes/locks/admission.js';
+import { Admission } from '../../../../client/recipes/runtime/admission.js';
 import { Election } from '../../../../client/recipes/locks/election.js';
 import { RunningTasks } from '../../../../client/recipes/runtime/running-tasks.js';
 import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';

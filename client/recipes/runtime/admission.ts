@@ -68,13 +68,23 @@ export class Admission {
    * possible: under overload, the cost of the calls that fail decides how many others succeed.
    */
   refusal(options: CallOptions): Promise<never> | undefined {
+    const { load } = this.#deps;
+    return load.waitingLocks < load.limit / 2 ? undefined : this.#refuse(options, true);
+  }
+
+  /** Like `refusal`, for a write that is expensive to prepare and then waits in the session. */
+  writeRefusal(options: CallOptions): Promise<never> | undefined {
+    const { load } = this.#deps;
+    return load.waitingRequests < load.limit ? undefined : this.#refuse(options, false);
+  }
+
+  #refuse(options: CallOptions, isLock: boolean): Promise<never> | undefined {
     const { clock, load, dropped } = this.#deps;
-    if (load.waitingLocks < load.limit / 2) return undefined;
     const { timeout = Infinity, signal } = options;
     if (ADMITTED in options || signal?.aborted === true) return undefined;
     const now = clock.now();
     if (!(timeout > 0 && load.mayDrop(timeout, now))) return undefined;
-    return new Promise((_, reject) => dropped.add({ deadlineAt: now + timeout, signal, isLock: true, reject }));
+    return new Promise((_, reject) => dropped.add({ deadlineAt: now + timeout, signal, isLock, reject }));
   }
 
   /**
