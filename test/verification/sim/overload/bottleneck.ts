@@ -2,13 +2,16 @@
 import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { World } from '../world/world.js';
 
-export function limitCapacity(world: World, requestMs: number): void {
+/** Returns a function that reports the longest time for which a request has waited. */
+export function limitCapacity(world: World, requestMs: number): () => number {
   const { time } = world;
-  let freeAtMs = 0;
+  let [freeAtMs, longestMs] = [0, 0];
   world.onSessionFrame = (bytes, handle) => {
     const { frame } = ClientFrame.decode(bytes);
     if (frame?.$case !== 'requests') return handle();
     freeAtMs = Math.max(freeAtMs, time.nowMs) + frame.value.requests.length * requestMs;
+    longestMs = Math.max(longestMs, freeAtMs - time.nowMs);
     time.after(freeAtMs - time.nowMs, handle);
   };
+  return () => longestMs;
 }

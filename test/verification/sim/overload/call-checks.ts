@@ -17,10 +17,10 @@ export class CallChecks {
     });
   }
 
-  /** Call this after the last call has had the time to end. */
-  finish(apps: readonly Application[]): void {
+  /** Call this after the last call has had the time to end. The lock of `mayLose` is not checked. */
+  finish(apps: readonly Application[], mayLose: Application | undefined): void {
     for (const { process, calls, lock } of apps) {
-      if (lock.state === 'lost') this.#report('lost', `${process.name} has lost its lock`);
+      if (lock.state === 'lost' && lock !== mayLose?.lock) this.#report('lost', `${process.name} has lost its lock`);
       for (const call of calls) this.#checkResult(call);
       this.#checkOrder(calls, ({ id }) => this.#revisions.get(id));
       this.#checkOrder(calls, ({ operation, token }) => (operation === 'shared lock' ? token : undefined));

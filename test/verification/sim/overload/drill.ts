@@ -45,6 +45,7 @@ export class OverloadDrill implements Workload {
   readonly #deps: WorkloadDeps;
   readonly #scenario: OverloadScenario;
   readonly #checks: CallChecks;
+  readonly #longestWaitMs: () => number;
   readonly #tally = new Tally();
   readonly #apps: Application[] = [];
   /** The clients that share the load. */
@@ -54,7 +55,7 @@ export class OverloadDrill implements Workload {
     this.#world = world;
     this.#deps = deps;
     this.#scenario = drawOverload(world.plan.seed);
-    limitCapacity(world, this.#scenario.timeoutMs / PER_TIMEOUT.requests);
+    this.#longestWaitMs = limitCapacity(world, this.#scenario.timeoutMs / PER_TIMEOUT.requests);
     world.checks.grants.isEnabled = false;
     this.#checks = new CallChecks(world, (check, message) => this.#report(check, message));
   }
@@ -81,11 +82,12 @@ export class OverloadDrill implements Workload {
     const peak = await this.#offer('peak', load, quiet);
     await this.#offer('recovery', CALM_LOAD, quiet);
     const after = await this.#offer('after', CALM_LOAD, quiet);
-    await stalling;
+    const stalled = await stalling;
     const isIdle = ({ calls, client }: Application): boolean =>
       client.stats().inFlight + client.stats().waiting === 0 && calls.every(({ endMs }) => endMs !== undefined);
     await world.until(() => this.#apps.every(isIdle), SETTLE_MS, 100);
-    this.#checks.finish(this.#apps);
+    // The SDK's guarantee for a process that stalls requires responses within a quarter of the TTL.
+    this.#checks.finish(this.#apps, this.#longestWaitMs() > TTL_MS / 4 ? stalled : undefined);
     this.#checkProgress(peak, after);
   }
 
@@ -152,13 +154,13 @@ export class OverloadDrill implements Workload {
   }
 
   /** Runs a process that works in synchronous slices from its first lock on, and makes a call after each slice. */
-  async #stall(): Promise<void> {
+  async #stall(): Promise<Application> {
     const world = this.#world;
     const { random } = this.#deps;
     const connecting = this.#connect();
     const process = world.clients.all.at(-1)?.process;
     const app = await connecting;
-    // At the onset of an overload, a response can take longer than a slice, which then counts as a second stall.
+    // Under overload, the slices leave a margin for slow responses.
     const share = this.#scenario.load < 1 ? 1 / 4 : 1 / 5;
     const sliceMs = TTL_MS * pick(random, [share, between(random, 1 / 20, share)]);
     for (let ms = 0; ms < 1.5 * TTL_MS && app.lock.state !== 'lost'; ms += sliceMs) {
@@ -169,6 +171,7 @@ export class OverloadDrill implements Workload {
       process?.resume();
       this.#tally.add('overload stalls');
     }
+    return app;
   }
 
   #checkProgress(peak: Offered, after: Offered): void {
