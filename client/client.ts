@@ -84,7 +84,9 @@ export interface ClientDeps extends LeaseDeps {
   readonly end: () => void;
 }
 
-export interface ClientStats extends CallerStats {
+export interface ClientStats extends Omit<CallerStats, 'dropped'> {
+  /** Number of calls that were rejected unsent because of overload. Always set; optional so that older fakes compile. */
+  readonly dropped?: number;
   /** Number of leases that the client keeps alive. */
   readonly leases: number;
   /** The smallest remaining TTL of any lease when its keepalive response arrived. Infinity until the first response. */

@@ -115,6 +115,10 @@ export class TypeChanges {
     return symbol?.declarations[0]?.path.toLowerCase().startsWith(this.#folder) ?? false;
   }
 
+  #extendsClass(type: Pair['after']): boolean {
+    return this.#checker.getPropertiesOfType(type).some(({ name }) => name.includes('#'));
+  }
+
   #isInternal(symbol: TsSymbol | undefined): boolean {
     return symbol?.getJsDocTags(this.#checker).some(({ name }) => name === 'internal') ?? false;
   }
@@ -158,7 +162,9 @@ export class TypeChanges {
     for (const [name, now] of nows) {
       const old = olds.get(name);
       const isNewlyRequired = !isOptional(now) && (old === undefined || isOptional(old));
-      if (isNewlyRequired && !(isClass && this.#isInternal(now)))
+      // An interface that extends a class inherits its private members, so no hand-written fake can implement it.
+      const isOfClass = isClass || this.#extendsClass(after);
+      if (isNewlyRequired && !(isOfClass && this.#isInternal(now)))
         this.#found.add(`${path}.${name}: ${isClass ? 'new class member' : 'new required field'}`);
     }
     for (const [name, old] of olds) {

@@ -177,7 +177,7 @@ export class OverloadDrill implements Workload {
   #checkProgress(peak: Offered, after: Offered): void {
     const { load, timeoutMs, fault, hasLateClient } = this.#scenario;
     const required = hasLateClient ? REQUIRED.lateClient : REQUIRED.usual;
-    const dropped = this.#apps.reduce((sum, { client }) => sum + client.stats().dropped, 0);
+    const dropped = this.#apps.reduce((sum, { client }) => sum + (client.stats().dropped ?? 0), 0);
     const calls = this.#apps.flatMap((app) => app.calls);
     const failed = calls.filter(({ error }) => error !== undefined).length;
     this.#tally.add('overload calls ok', calls.length - failed);
