@@ -4,7 +4,7 @@
  * - `held`: the client knows of no loss.
  * - `suspect`: the lock may have fenced a transaction, so only the cluster can show that it is held.
  * - `committing`, `releasing`: a transaction with `releaseOp`, or a release request, has no result yet.
- * - `committingGone`, `releasingGone`: the cluster has also reported the lock as gone. The result will show why.
+ * - `committingGone`, `releasingGone`: the cluster has also reported the lock as gone. Only the result shows why.
  * - `committingExpired`: the lease has ended, which aborts the signals. The transaction may still have come first.
  * - `released`: the lock was held until its holder gave it up. Only this state lets a call succeed.
  * - `unproven`: the holder gave the lock up, and the client cannot show that it was held until then.
@@ -69,8 +69,8 @@ export const TRANSITIONS: { readonly [State in Fate]?: Row } = {
     confirmed: ['released', 'gone'],
     refused: ['evicted', 'gone'],
     guarded: ['evicted', 'gone'],
-    provedByLease: ['evicted', 'gone'],
-    unanswered: ['evicted', 'gone'],
+    provedByLease: ['unproven', 'afterDelay'],
+    unanswered: ['unproven', 'afterDelay'],
   },
   committingExpired: {
     confirmed: ['released', 'gone'],
@@ -93,8 +93,8 @@ export const TRANSITIONS: { readonly [State in Fate]?: Row } = {
     confirmed: ['released', 'gone'],
     absent: ['evicted', 'gone'],
     refused: ['evicted', 'gone'],
-    provedByLease: ['evicted', 'gone'],
-    unanswered: ['evicted', 'gone'],
+    provedByLease: ['unproven', 'gone'],
+    unanswered: ['unproven', 'gone'],
   },
 };
 

@@ -358,8 +358,9 @@ export class GrantWorld {
   #endWithoutResponse(ending: 'unanswered' | 'unknown transaction'): void {
     const { facts } = this;
     if (facts.isExpiredInTxn) facts.loss = 'lost';
-    else if (facts.isGoneReported) facts.loss = 'evicted';
     else facts.ending = ending;
+    // The holder's own release may have removed the lock, or a steal before it.
+    if (facts.isGoneReported) facts.wasProved = false;
     if (ending === 'unknown transaction') this.#releasableAt = this.#clock.now() + DELAY_MS;
   }
 
