@@ -115,10 +115,6 @@ export class TypeChanges {
     return symbol?.declarations[0]?.path.toLowerCase().startsWith(this.#folder) ?? false;
   }
 
-  #extendsClass(type: Pair['after']): boolean {
-    return this.#checker.getPropertiesOfType(type).some(({ name }) => name.includes('#'));
-  }
-
   #isInternal(symbol: TsSymbol | undefined): boolean {
     return symbol?.getJsDocTags(this.#checker).some(({ name }) => name === 'internal') ?? false;
   }
@@ -162,8 +158,8 @@ export class TypeChanges {
     for (const [name, now] of nows) {
       const old = olds.get(name);
       const isNewlyRequired = !isOptional(now) && (old === undefined || isOptional(old));
-      // An interface that extends a class inherits its private members, so no hand-written fake can implement it.
-      const isOfClass = isClass || this.#extendsClass(after);
+      // An interface can inherit the members of a class.
+      const isOfClass = isClass || ((now.getParent()?.flags ?? 0) & SymbolFlags.Class) !== 0;
       if (isNewlyRequired && !(isOfClass && this.#isInternal(now)))
         this.#found.add(`${path}.${name}: ${isClass ? 'new class member' : 'new required field'}`);
     }
