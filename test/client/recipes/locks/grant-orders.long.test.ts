@@ -63,8 +63,11 @@ function mutantsOf({
   // No release is sent once the lease has ended, so those two cleanups would change nothing.
   const cleanups =
     event === 'leaseEnded' || from === 'committingExpired' ? ['cached'] : ['gone', 'cached', 'now', 'afterDelay'];
+  // The end of the lease also fails a pending release, which leads from `committingExpired` to the same final state.
+  const isReleaseEnded = event === 'leaseEnded' && from.startsWith('releasing');
+  const states = Object.keys(table).filter((state) => !isReleaseEnded || state !== 'committingExpired');
   const others = [
-    ...Object.keys(table).map((state) => [state]),
+    ...states.map((state) => [state]),
     ...finals.map((state) => [state, cleanup ?? 'gone']),
     ...(cleanup === undefined ? [] : cleanups.map((other) => [next, other])),
   ];

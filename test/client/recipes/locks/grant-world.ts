@@ -205,7 +205,8 @@ export class GrantWorld {
     const { facts } = this;
     if (this.#clock.now() < this.#releasableAt) this.#violation = 'a release skips the lock-delay';
     const isKnownGone = facts.loss === 'evicted' || facts.ending === 'confirmed' || facts.isCached;
-    if (isKnownGone || (facts.isGoneReported && facts.loss)) this.#violation = 'a needless release';
+    const isOver = facts.loss !== undefined || facts.ending === 'unanswered';
+    if (isKnownGone || (facts.isGoneReported && isOver)) this.#violation = 'a needless release';
     const release = { isHandover: body.includes('successor'), reply: createDeferred<boolean>() };
     this.#releases.add(release);
     return withTimeout(this.#clock, options, release.reply.promise).finally(() => this.#releases.delete(release));
