@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { type Client, put, type QuorateError } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
@@ -94,6 +95,9 @@ describe('a client under overload', () => {
   });
 
   it.each(['lock', 'put'] as const)('rejects a dropped %s call as notApplied, and never sends it', async (name) => {
+    const onDrop = vi.fn<() => void>();
+    subscribe('quorate:drop', onDrop);
+    onTestFinished(() => void unsubscribe('quorate:drop', onDrop));
     const { cluster, bottleneck, client } = await start();
     await offer(cluster, 200, [100, (key) => OPERATIONS[name].call(client, key)]);
     await offer(cluster, 2_000, [3_000, (key) => OPERATIONS[name].call(client, key)]);
@@ -107,6 +111,7 @@ describe('a client under overload', () => {
     );
     expect([...new Set(facts)]).toEqual([['DEADLINE_EXCEEDED', 'notApplied', 0, timeoutReason].join()]);
     expect(client.stats().dropped).toBeGreaterThanOrEqual(failed.length);
+    expect(onDrop.mock.calls.length).toBe(client.stats().dropped);
     expect(bottleneck.requests).not.toContain('void');
     const { entries } = await cluster.advanceUntil(client.kv.list({ prefix: 'name/' }, { keysOnly: true }));
     const keys = new Set(entries.map(({ key }) => String(key)));

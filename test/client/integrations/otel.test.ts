@@ -16,6 +16,7 @@ import {
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, put } from '../../../client/index.js';
+import { dropChannel } from '../../../client/api/tracing.js';
 import { DroppedCalls } from '../../../client/calls/dropped-calls.js';
 import { loadApi } from '../../../client/integrations/otel/api.js';
 import { serverAttributes } from '../../../client/integrations/otel/conventions.js';
@@ -137,7 +138,8 @@ it('OpenTelemetry instrumentation records request durations and lock wait times 
 });
 
 it('OpenTelemetry instrumentation counts the calls that an overloaded client drops', async () => {
-  const dropped = new DroppedCalls({ clock: client.clock, logger: silentLogger, stats: { dropped: 0 } });
+  const onDrop = (): void => dropChannel.publish({});
+  const dropped = new DroppedCalls({ clock: client.clock, logger: silentLogger, stats: { dropped: 0 }, onDrop });
   for (let count = 0; count < 3; count += 1) dropped.add({ deadlineAt: 0, isLock: false, reject: () => undefined });
   expect(Object.values(await valuesOf('calls.dropped'))).toEqual([3]);
 });
