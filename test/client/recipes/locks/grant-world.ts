@@ -1,6 +1,6 @@
 /**
  * One `run` call with a real Grant and Lease, whose cluster is a model that a test moves one event at a time. It knows
- * what really happened to the lock, and checks what the application observes against that.
+ * the lock's actual state in the cluster, and checks the application's results against that state.
  */
 import assert from 'node:assert/strict';
 import { createDeferred, type Deferred } from '../../../../common/deferred.js';
@@ -30,13 +30,13 @@ const STOP_MS = 10;
 const ignore = (): void => undefined;
 
 export class GrantWorld {
-  /** What really happened, and what the client was told. Together with the lock's fate, it identifies a state. */
+  /** The cluster's state, and the responses that the client has received. With the lock's fate, they identify a state. */
   readonly facts = {
     /** The cluster has the request, and its lease. */
     isPresent: true,
     hasLease: true,
     isLeaseEnded: false,
-    /** What the application has begun. A refused handover or transaction resets it. */
+    /** The release that the application has begun. A refused handover or transaction resets it. */
     leaving: undefined as 'release' | 'handover' | 'commit' | undefined,
     hasReturned: false,
     /** The lock ended in the cluster or the client, before the holder began to give it up. */
