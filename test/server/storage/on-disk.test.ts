@@ -2,7 +2,7 @@
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { cp, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -29,6 +29,7 @@ import {
   SYNC,
 } from './member-kit.js';
 import { needsRocksdb } from '../../harness/rocksdb.js';
+import { copyRunning } from '../../harness/running-copy.js';
 
 type Name = (typeof ENGINES)[number];
 const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));
@@ -73,7 +74,7 @@ async function openEngineIn(path: string, name: Name): Promise<Engine> {
 /** Copies the directory, which gives the files that a killed process would leave. */
 async function copyOf(path: string): Promise<string> {
   const copy = await mkdtemp(join(folder, 'copy-'));
-  await cp(path, copy, { recursive: true });
+  await copyRunning(path, copy);
   return copy;
 }
 
@@ -100,8 +101,7 @@ describe.each(ENGINES)('%s on a real disk', (name) => {
       const state = { writes: [putRevision(index + 1)], applied: applied(index, 1) };
       await store.save({ hardState: hard(1, index), entries: [entry(index, 1, DATA)], state }, SYNC);
     }
-    // A copy of a running member's files is equivalent to what SIGKILL leaves.
-    await cp(path, join(killed, 'left'), { recursive: true });
+    await copyRunning(path, join(killed, 'left'));
     await store.close();
   });
 

@@ -14,6 +14,7 @@ import { openDataDirectory } from '../../../../server/storage/data-dir/data-dire
 import { createEngine, type ProductionEngine } from '../../../../server/storage/choose-engine.js';
 import { openMemberStore } from '../../../../server/storage/open-member-store.js';
 import { pick } from '../../../../testing/virtual/draws.js';
+import { copyRunning } from '../../../harness/running-copy.js';
 import { allChunks } from '../member-kit.js';
 
 /** A summary of the data that a member loads at startup. Corruption must never silently reduce it. */
@@ -46,8 +47,7 @@ export async function makeMembers(folder: string, engine: ProductionEngine): Pro
     await Promise.all(
       Array.from({ length: 60 }, (_, key) => client.kv.put(`life ${boot} together ${key}`, 'w'.repeat(50))),
     );
-    // A copy of a running member's files is equivalent to what SIGKILL leaves.
-    if (boot === 3) await cp(running, join(folder, 'killed'), { recursive: true });
+    if (boot === 3) await copyRunning(running, join(folder, 'killed'));
     await client.close();
     await server.stop();
   }
