@@ -81,19 +81,19 @@ export function failoverWith(kind: Failure['kind'], role?: Failure['role']): Foc
 
 /** Lock drills whose scenario has these properties. */
 export function lockDrillWith(wanted: Partial<Scenario>, from: number = LOCK_DRILL_SEEDS.from): Focus {
-  const needs: Condition = ({ seed }) => {
-    const scenario = drawScenario(seed);
-    return Object.entries(wanted).every(([key, value]) => scenario[key as keyof Scenario] === value);
-  };
-  return { from, isNarrow: true, needs };
+  return drillWith(drawScenario, wanted, from);
 }
 
 export function overloadWith(wanted: Partial<OverloadScenario>): Focus {
+  return drillWith(drawOverload, wanted, OVERLOAD_SEEDS.from);
+}
+
+function drillWith<Drill>(draw: (seed: number) => Drill, wanted: Partial<Drill>, from: number): Focus {
   const needs: Condition = ({ seed }) => {
-    const scenario = drawOverload(seed);
-    return Object.entries(wanted).every(([key, value]) => scenario[key as keyof OverloadScenario] === value);
+    const drill = draw(seed);
+    return Object.entries(wanted).every(([key, value]) => drill[key as keyof Drill] === value);
   };
-  return { from: OVERLOAD_SEEDS.from, isNarrow: true, needs };
+  return { from, isNarrow: true, needs };
 }
 
 export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {
