@@ -81,6 +81,24 @@ describe('a lock call that times out before its callback starts', () => {
   });
 });
 
+describe('a callback that returns after its transaction with releaseOp got no response', () => {
+  it('logs that the lock may have been lost, if the lease does not prove the opposite', async () => {
+    const { cluster, client, warnings } = await start();
+    const running = client.locks.request('m', { releaseOnDisconnect: true, ttl: 60_000 }, async (lock) => {
+      cluster.isolate(client);
+      await client
+        .txn()
+        .then(lock.releaseOp())
+        .commit({ timeout: 100 })
+        .catch(() => undefined);
+    });
+    expect(await errorOf(cluster, running)).toMatchObject({ code: 'GRANT_LOST', outcome: 'unknown' });
+    expect(warnings).toEqual([
+      expect.stringMatching(/^may have lost the lock "mutex\/m": the release got no response/),
+    ]);
+  });
+});
+
 describe('a lease that ends under a lock with a lock-delay', () => {
   it.each(['close', 'revoke'])('loses its keys at once on %s, and the lock after the delay', async (ending) => {
     const { cluster, client, other, warnings } = await start();
