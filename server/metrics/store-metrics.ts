@@ -6,6 +6,8 @@ import { byLabel, type MetricSet } from './metric-set.js';
 import type { Sources } from './sources.js';
 
 const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
+/** One page. etcd's database is never empty, so tools take a size of 0 for a member that has not opened it. */
+const DB_BYTES_MIN = 4_096;
 
 export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
   const { node, store, stats, writtenBytes, quotaBytes } = sources;
@@ -36,7 +38,9 @@ export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
     'etcd_debugging_mvcc_db_total_size_in_bytes',
     'etcd_mvcc_db_total_size_in_use_in_bytes',
   ]) {
-    metrics.gauge(name, 'Size of keys, values and history, which the quota limits.', () => node.machine.bytes);
+    metrics.gauge(name, 'Size of keys, values and history, which the quota limits.', () =>
+      Math.max(DB_BYTES_MIN, node.machine.bytes),
+    );
   }
   // Export the quota metric only if a quota is set: a value of 0 would make etcd's alerts fire permanently.
   if (quotaBytes > 0) {

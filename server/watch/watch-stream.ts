@@ -225,8 +225,9 @@ export class WatchStream {
     if (!this.#host.admit(watcher)) return this.#refuse('tooManyWatchers');
     this.#watchers.set(watchId, watcher);
     // Some clients resume from the last revision that they saw in any response. So the `created` response must report a
-    // revision before the watcher's first event, or such a client would skip events after a reconnect.
-    this.#enqueueControl({ kind: 'created', watchId, revision: Math.min(revision, watcher.next - 1) });
+    // revision before the watcher's first event, or such a client would skip events after a reconnect. Revision 1 has
+    // no events.
+    this.#enqueueControl({ kind: 'created', watchId, revision: Math.min(revision, Math.max(1, watcher.next - 1)) });
   }
 
   /** Cancels a watcher. An unknown ID is ignored. */

@@ -199,7 +199,7 @@ export interface SnapshotResponse {
   remainingBytes: bigint;
   /** The next bytes of the backup. */
   blob: Buffer;
-  /** The version of etcd's storage format. Always empty in Quorate. */
+  /** The version of etcd's storage format, as in the member's status. */
   version: string;
 }
 

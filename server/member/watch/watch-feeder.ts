@@ -88,11 +88,13 @@ export class WatchFeeder {
     if (this.#isReading) return;
     do {
       this.#holds.update();
-      this.hub.cancelCompacted(this.#node.machine.compactedRevision);
+      const { compactedRevision } = this.#node.machine;
+      this.hub.cancelCompacted(compactedRevision);
       const from = this.hub.nextBehind();
       if (from === undefined) return;
       const audience = this.hub.audienceAt(from);
-      if (!this.hub.feedRecent(audience)) {
+      // The cached events of the compacted revision still have their compacted previous values.
+      if (from === compactedRevision || !this.hub.feedRecent(audience)) {
         void this.#read(audience);
         return;
       }

@@ -3,6 +3,7 @@ import { MaintenanceDefinition, SnapshotResponse } from '@quorate/proto/etcd/mai
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
+import { etcdClusterVersion } from '../../member/etcd-version.js';
 import type { Admin, Backup } from '../../member/member.js';
 import { audit } from '../call/audit.js';
 import { withRequest } from '../call/message-stream.js';
@@ -68,7 +69,7 @@ async function send(writer: ResponseWriter, backup: Backup, clock: Clock): Promi
     for await (const piece of backup.pieces) {
       // Clamp at 0, because the backup stream ends with a checksum that `backup.bytes` does not count.
       remaining = Math.max(remaining - piece.length, 0);
-      const message = { header, remainingBytes: BigInt(remaining), blob: EMPTY, version: '' };
+      const message = { header, remainingBytes: BigInt(remaining), blob: EMPTY, version: etcdClusterVersion };
       // Appending the blob after its tag and length saves the copy that the generated encoder would make.
       const head = encodeWith((to) => SnapshotResponse.encode(message, to).uint32(BLOB_TAG).uint32(piece.length));
       const stall = clock.setTimer(onStall, STALLED_MS);

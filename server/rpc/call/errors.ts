@@ -141,7 +141,11 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   LEADER_CHANGED: transient(status.UNAVAILABLE, 'etcdserver: leader changed'),
   // etcd declares RESOURCE_EXHAUSTED but sends UNKNOWN by mistake. We send the declared code, so that clients back off.
   TOO_MANY_REQUESTS: transient(status.RESOURCE_EXHAUSTED, 'etcdserver: too many requests'),
-  PROPOSAL_DROPPED: transient(status.UNAVAILABLE, 'etcdserver: leader changed'),
+  // etcd's clients expect "leader changed" only for reads.
+  PROPOSAL_DROPPED: transient(
+    status.UNAVAILABLE,
+    'etcdserver: request timed out, possibly due to previous leader failure',
+  ),
   STOPPED: transient(status.UNAVAILABLE, 'etcdserver: server stopped'),
   NOT_ON_LEARNER: transient(status.FAILED_PRECONDITION, 'etcdserver: rpc not supported for learner'),
   CANCELED: transient(status.CANCELLED, 'context canceled'),

@@ -17,7 +17,7 @@ import { keyValueToWire, rangeToWire } from './kv-response.js';
 import { RequestMemory } from '../../lib/request-memory.js';
 
 export interface RangeStreamDeps extends StreamDeps {
-  readonly member: Pick<Member, 'rangeChunk'>;
+  readonly member: Pick<Member, 'range' | 'rangeChunk'>;
   readonly limiter: RequestLimiter;
 }
 
@@ -59,7 +59,8 @@ export function serveRangeStream(deps: RangeStreamDeps): void {
 
 /** Names the option of `query` that RangeStream rejects, as in etcd's error text. */
 function unsupportedIn(query: RangeQuery): string | undefined {
-  if (query.sortTarget !== 'key' || query.sortOrder === 'descend') return 'custom sort orders';
+  if (query.sortOrder !== 'none' && (query.sortTarget !== 'key' || query.sortOrder === 'descend'))
+    return 'custom sort orders';
   const filters = [query.minModRevision, query.maxModRevision, query.minCreateRevision, query.maxCreateRevision];
   return filters.some((bound) => bound !== 0) ? 'revision filters' : undefined;
 }
@@ -70,6 +71,8 @@ async function* chunksOf(
   query: RangeQuery,
   options: StreamOptions & RequestOptions,
 ): AsyncGenerator<Chunk> {
+  // Chunks follow the order of the keys, so a range with another sort target must be one chunk.
+  if (query.sortTarget !== 'key') return yield await member.range(query, options);
   let chunk = await member.rangeChunk(query, options);
   const { header } = chunk;
   const revision = query.revision > 0 ? query.revision : header.revision;

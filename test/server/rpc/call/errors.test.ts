@@ -100,7 +100,7 @@ const releasedStatuses: Readonly<Record<ErrorCode, readonly [code: number, text:
   NO_LEADER: [14, 'etcdserver: no leader'],
   LEADER_CHANGED: [14, 'etcdserver: leader changed'],
   TOO_MANY_REQUESTS: [8, 'etcdserver: too many requests'],
-  PROPOSAL_DROPPED: [14, 'etcdserver: leader changed'],
+  PROPOSAL_DROPPED: [14, 'etcdserver: request timed out, possibly due to previous leader failure'],
   STOPPED: [14, 'etcdserver: server stopped'],
   NOT_ON_LEARNER: [9, 'etcdserver: rpc not supported for learner'],
   CANCELED: [1, 'context canceled'],

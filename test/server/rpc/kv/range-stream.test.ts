@@ -86,9 +86,17 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s gRPC serve
     for (const { kvs } of chunks) expect(kvs.length).toBeLessThanOrEqual(CHUNK_KEYS_MAX);
   });
 
+  it('returns a range with a sort target and no sort order as a unary Range does, in one chunk', async () => {
+    for (const key of ['sorted/b', 'sorted/c', 'sorted/a']) await member.kv.put(put(key, ''));
+    const request = encoded({ ...under('sorted'), sortTarget: 2 });
+    const chunks = await rest(open(member, request));
+    expect(chunks).toEqual([await range(request)]);
+    expect(chunks[0]?.kvs.map(({ key }) => String(key))).toEqual(['sorted/b', 'sorted/c', 'sorted/a']);
+  });
+
   it.each<[Fields, number, string]>([
     [{ sortOrder: 2 }, 12, 'RangeStream does not support custom sort orders'],
-    [{ sortTarget: 3 }, 12, 'RangeStream does not support custom sort orders'],
+    [{ sortTarget: 3, sortOrder: 1 }, 12, 'RangeStream does not support custom sort orders'],
     [{ maxCreateRevision: 1n }, 12, 'RangeStream does not support revision filters'],
     [{ key: Buffer.alloc(0) }, 3, 'etcdserver: key is not provided'],
     [{ revision: 1_000_000n }, 11, 'etcdserver: mvcc: required revision is a future revision'],
