@@ -7,10 +7,17 @@ case $program in
   actionlint) package=actionlint=1.7.12 folder=actionlint-1.7 ;;
   coredns) package=coredns=1.8.4 folder=coredns-1.8 ;;
   kube-apiserver) package=kubernetes-server=1.34.3 folder=kubernetes-1.34 ;;
-  *) echo "unknown program '$program': use actionlint, coredns or kube-apiserver" >&2 && exit 2 ;;
+  node) package=nodejs=26 folder=node-26 ;;
+  *) echo "unknown program '$program': use actionlint, coredns, kube-apiserver or node" >&2 && exit 2 ;;
 esac
 target=${XDG_CACHE_HOME:-$HOME/.cache}/quorate/$folder
 [ ! -x "$target/$program" ] || exit 0
+
+# Node.js needs the shared libraries of its environment, which cannot be moved.
+if [ "$program" = node ]; then
+  micromamba create --quiet --yes --prefix "$target" --channel conda-forge "$package"
+  exec ln -s bin/node "$target/node"
+fi
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
