@@ -8,6 +8,7 @@ import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease, underSharedLease } from '../runtime/under-lease.js';
 import { enforceStopTimeout, reportOverrun } from '../locks/stop-timeout.js';
 import { afterAbort } from '../runtime/stopping.js';
+import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { CronDeps } from './cron-deps.js';
 import type { Attempt } from './schedule-state.js';
@@ -128,7 +129,15 @@ async function jobEnd(args: RunArgs, attempt: Attempt, grant: Grant): Promise<Ru
 }
 
 /** Settles like the job, but rejects with GRANT_LOST once a stopped job that has a `stopTimeout` loses its lock. */
-async function runJob({ deps, job, signal, stopTimeout }: RunArgs, attempt: Attempt, grant: Grant): Promise<void> {
+async function runJob(
+  { deps, name, job, signal, stopTimeout }: RunArgs,
+  attempt: Attempt,
+  grant: Grant,
+): Promise<void> {
+  const describe = (): CallbackRun => ({
+    owner: ownerOf(name),
+    item: `the run ${slotText(attempt.slot)}`,
+  });
   const timedOut = createDeferred<void>();
   const forget = onAbort(signal, () => {
     if ((stopTimeout ?? Infinity) < Infinity) onAbort(grant.signal, () => timedOut.resolve());
@@ -136,12 +145,18 @@ async function runJob({ deps, job, signal, stopTimeout }: RunArgs, attempt: Atte
   const cancelTimeout = enforceStopTimeout(deps.clock, grant, { signal, stopTimeout });
   const cancelReport = reportOverrun(deps, grant);
   try {
-    await Promise.race([job(new CronRun(attempt, grant)), timedOut.promise.then(() => grant.signal.throwIfAborted())]);
+    const work = runObserved(deps.logger, describe, () => job(new CronRun(attempt, grant)));
+    await Promise.race([work, timedOut.promise.then(() => grant.signal.throwIfAborted())]);
   } finally {
     forget();
     cancelTimeout();
     cancelReport();
   }
+}
+
+/** Names a schedule to a callback observer. */
+export function ownerOf(name: string): string {
+  return `the schedule ${JSON.stringify(name)}`;
 }
 
 function warn({ deps, name }: RunArgs, { slot }: Attempt, what: string, error: unknown): void {

@@ -6,6 +6,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
+import { callbackObservers } from '../../lib/callback-observer.js';
 import { randomId } from '../../lib/random.js';
 import { RangeMirror } from '../runtime/range-mirror.js';
 import { ALARM_PAUSE_MS, isAlarm } from '../runtime/worker.js';
@@ -15,7 +16,7 @@ import { Claim, claimDelayMs, type ClaimArgs } from './claim.js';
 import type { CronDeps } from './cron-deps.js';
 import { ruleSlots } from './crontab.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
-import { perform } from './perform.js';
+import { ownerOf, perform } from './perform.js';
 import { nextStep, type Step } from './plan.js';
 import { isSame, register } from './registration.js';
 import { slotsInForce } from './rule-change.js';
@@ -85,6 +86,7 @@ export class Schedule implements AsyncDisposable {
     this.#time = new TrustedTime(args.deps);
     this.#changes = new ChangeSignal(args.deps.clock);
     this.#claim = randomId(args.deps.random, 2);
+    callbackObservers.get(args.deps.logger)?.expects(ownerOf(args.name), this.#msUntilFirstRun());
     const loops = Promise.allSettled([this.#watch(), this.#follow()]);
     this.#work = args.deps.tasks.track(
       this.#task,
@@ -122,6 +124,13 @@ export class Schedule implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #msUntilFirstRun(): number {
+    const { name, spec, parse, deps } = this.#args;
+    const calendar = new Calendar(name, spec, ruleSlots(spec, parse));
+    const next = calendar.next(deps.clock.wallTime());
+    return next === undefined ? Infinity : calendar.dueAt(next) - deps.clock.wallTime();
   }
 
   /** Mirrors the schedule's keys until the schedule or the client closes, restarting the watch after any error. */

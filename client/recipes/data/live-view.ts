@@ -8,6 +8,7 @@ import { invalid } from '../../core/numbers.js';
 import { warnOrThrow } from '../../core/option-names.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
+import { reportCaught } from '../../lib/callback-observer.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import type { KeyRange } from '../../wire/key-range.js';
 
@@ -87,8 +88,10 @@ export abstract class LiveView<Change> implements AsyncDisposable {
     this.#isSynced = true;
     for (const change of changes) {
       for (const listener of this.#listeners) {
-        const warn = (error: unknown): void =>
-          this.#deps.logger.warn(`a listener of ${this.#name} failed: ${messageOf(error)}`);
+        const warn = (error: unknown): void => {
+          reportCaught(this.#deps.logger, `a listener of ${this.#name}`, error);
+          this.#deps.logger.warn(`a listener of ${this.#name} failed: ${messageOf(error)}`, error);
+        };
         // A listener may be an async function.
         (async () => listener(change))().catch(warn);
       }

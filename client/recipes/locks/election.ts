@@ -9,6 +9,7 @@ import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
+import { reportCaught } from '../../lib/callback-observer.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
@@ -221,7 +222,11 @@ export class Election {
       stopTimeout: forceResign ? stopTimeout : Infinity,
     });
     const work = (async () => body(term))();
-    work.then(cleanUp, cleanUp);
+    work.then(cleanUp, (error: unknown) => {
+      cleanUp();
+      if (grant.signal.aborted || term.isStopped)
+        reportCaught(this.#deps.logger, `an ended term of ${grant.label}`, error);
+    });
     try {
       const result = await this.#settled(work, grant, options);
       const loss = await grant.leave(this.#deps.timeoutMs);

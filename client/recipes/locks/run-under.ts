@@ -3,6 +3,7 @@ import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
+import { reportCaught } from '../../lib/callback-observer.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
@@ -153,6 +154,9 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
         loss = await grant.leave(timeoutMs);
         if (loss === undefined) return result;
       } catch (error) {
+        // After a loss, the call may have rejected without waiting for the callback.
+        if (abandon !== undefined && grant.state === 'lost')
+          reportCaught(deps.logger, `a former holder of ${grant.label}`, error);
         await grant.leave(timeoutMs).catch(() => undefined);
         throw withUnknownOutcome(error);
       }

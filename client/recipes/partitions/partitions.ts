@@ -16,6 +16,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { type LeaseId, revision } from '../../core/ids.js';
 import { checkInteger, checkMs } from '../../core/numbers.js';
+import { type CallbackRun, runObserved } from '../../lib/callback-observer.js';
 import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import { Assignment } from './assignment.js';
@@ -252,13 +253,17 @@ class PartitionWorker {
   }
 
   async #work(partition: Partition): Promise<void> {
-    const { clock, random } = this.#worker.deps;
+    const { clock, logger, random } = this.#worker.deps;
     const { index, signal } = partition;
+    const describe = (): CallbackRun => ({
+      owner: `the partitions ${JSON.stringify(this.#settings.name)}`,
+      item: `partition ${index}`,
+    });
     const stop = (): void => partition.stop('the worker is stopping');
     for (let failures = 1; !signal.aborted && !this.#worker.signal.aborted; failures += 1) {
       try {
         partition.assertHeld();
-        return void (await this.#worker.call(() => this.#body(partition), stop));
+        return void (await this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), stop));
       } catch (error) {
         if (!signal.aborted) this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`);
         await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);

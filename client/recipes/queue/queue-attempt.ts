@@ -3,6 +3,7 @@ import { REMEMBERED_CONSUMERS_MAX, slotOf, type StoredJob, withConsumer } from '
 import { traceWork } from '../../api/tracing.js';
 import type { Op } from '../../api/txn.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
+import { type CallbackRun, reportCaught, runObserved } from '../../lib/callback-observer.js';
 import type { Timer } from '../../lib/clock.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from '../partitions/assignment.js';
@@ -87,6 +88,11 @@ export class Attempt<Value> {
     try {
       value = await this.#supervise(() => decode(job));
     } catch (error) {
+      reportCaught(
+        this.#deps.worker.deps.logger,
+        `the schema of the queue ${JSON.stringify(this.#deps.store.name)}`,
+        error,
+      );
       return this.#reject(messageOf(error));
     }
     if (!this.assignment.isEnded) await this.#runCallback(value);
@@ -113,15 +119,19 @@ export class Attempt<Value> {
 
   async #runCallback(value: Value): Promise<void> {
     const { assignment } = this;
-    const { worker, settings } = this.#deps;
+    const { worker, store, settings } = this.#deps;
     const { id, failures, losses } = this.#job;
     // The process may have been paused for so long that the job has gone to another consumer.
     assignment.assertHeld();
     if (worker.stopSignal.aborted) return this.handBack();
     const ackOp = (): Op<unknown> => this.#endOp(true);
     const given = Object.assign(assignment, { id, value, attempt: failures + losses + 1, ackOp });
+    const describe = (): CallbackRun => ({
+      owner: `the queue ${JSON.stringify(store.name)}`,
+      item: `the job ${JSON.stringify(id)}`,
+    });
     try {
-      await this.#supervise(() => settings.run(given));
+      await this.#supervise(() => runObserved(worker.deps.logger, describe, () => settings.run(given)));
     } catch (error) {
       if (this.#ack !== 'applied') {
         // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.

@@ -12,6 +12,7 @@ import { checkMs, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
+import { reportCaught } from '../../lib/callback-observer.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { checkName, runWorker, type Worker, type WorkDeps } from '../runtime/worker.js';
 import { type DnsRecord, dnsRecordOf, dnsWrites, followDns, type KeyCopies, type Write } from './dns-record.js';
@@ -183,7 +184,10 @@ export class Registration implements AsyncDisposable {
     while (!signal.aborted && !tasks.stopSignal.aborted && !this.#isDraining) {
       const late = new AbortController();
       const checking = (async () => ((await check(late.signal)) === false ? 'it returned false' : undefined))().catch(
-        messageOf,
+        (error: unknown) => {
+          reportCaught(logger, `the check of ${this.#name}`, error);
+          return messageOf(error);
+        },
       );
       const problem = await withTimeout(clock, { timeout, signal }, checking).catch(() => 'it timed out');
       late.abort();
