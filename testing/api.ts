@@ -18,9 +18,12 @@ export interface TestClusterOptions {
    * Gives the code inside `spawn` the timers, clocks and random numbers of its simulated process: `setTimeout`,
    * `setInterval`, `setImmediate`, `node:timers/promises`, `AbortSignal.timeout`, `Date`, `performance.now`,
    * `process.hrtime`, `process.uptime` and `Math.random`. Other code keeps the real ones, and `close` restores them.
-   * An unhandled rejection of an instance then fails the test. Default: false.
+   * An unhandled rejection of an instance then fails the test, and `process.on('SIGTERM')` and `process.exit` apply to the
+   * simulated process. Default: false.
    */
   readonly virtualGlobals?: boolean;
+  /** The time from the SIGTERM of a deploy until the process is killed. Default: 10,000. */
+  readonly gracePeriod?: number;
 }
 
 /** The options of `connect` that apply to a client of a test cluster. By default, warnings go to the timeline. */
@@ -80,6 +83,10 @@ export interface TestProcess {
    * while the process is paused. Rejects with KILLED if the process is killed first.
    */
   readonly run: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result>;
+  /** Registers the instance's shutdown, which a deploy calls. With `virtualGlobals`, the global `process` works too. */
+  readonly on: (signal: 'SIGTERM', listener: () => unknown) => void;
+  /** Ends the process without cleanup. Outside of a deploy, an instance starts again after a second. */
+  readonly exit: (code?: number) => never;
 }
 
 /** The code of one instance of an application. */
@@ -96,7 +103,7 @@ export interface TestCluster extends AsyncDisposable {
   readonly leader: TestMember;
   /** The virtual time since the cluster was created. */
   readonly now: number;
-  /** The last 10,000 events, one per line: faults, Raft leaders, lock holders, clients' warnings and notes. */
+  /** The last 10,000 events, one per line: faults, Raft leaders, locks, jobs, clients' warnings and notes. */
   readonly timeline: readonly string[];
 
   /**
@@ -142,6 +149,11 @@ export interface TestCluster extends AsyncDisposable {
   dropNextReply(client: Client | string, options?: { readonly isolateFor?: number }): void;
   /** Ends a process without cleanup, as SIGKILL does. A client's pending calls never settle, and new ones reject. */
   kill(target: FaultTarget): void;
+  /**
+   * Replaces an instance from `spawn`: sends it SIGTERM, and kills it after the `gracePeriod`. The successor starts when the
+   * instance has closed its client or ended. With `overlap`, it starts now, and SIGTERM follows after that time.
+   */
+  deploy(name: string, options?: { readonly overlap?: number }): void;
   /** Starts a member, or an instance from `spawn`, again after it was killed. */
   restart(target: TestMember | string): void;
   /**
@@ -158,7 +170,13 @@ export interface TestCluster extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** A kind of random fault. `killClient` applies only to instances from `spawn`, which are then restarted. */
+/**
+ * A kind of random fault. `killClient` applies only to instances from `spawn`, which are then restarted. So do these, which
+ * are off by default:
+ * - `stopClient`: a deploy whose successor starts `duration` ms after the old process has shut down.
+ * - `replaceClient`: a deploy whose successor starts `duration` ms before the old process receives SIGTERM.
+ * - `failCall`: a tracked call fails with ECONNRESET, before or after it has taken effect.
+ */
 export type FaultKind =
   | 'pauseClient'
   | 'isolateClient'
@@ -166,7 +184,10 @@ export type FaultKind =
   | 'killClient'
   | 'crashMember'
   | 'pauseMember'
-  | 'partition';
+  | 'partition'
+  | 'stopClient'
+  | 'replaceClient'
+  | 'failCall';
 
 /**
  * An event of a client at which a fault can start.
@@ -193,7 +214,7 @@ export interface Fault {
   /** When the fault starts: a value of `cluster.now`, or an event. */
   readonly at: number | FaultTrigger;
   /**
-   * Postpones a pause or kill with `at: 0` to this step of its target, counting from 1 and across restarts. The steps are
+   * Postpones a fault with `at: 0` to this step of its target, counting from 1 and across restarts. The steps are
    * the application's timers, tracked calls and their results, and checks of locks.
    */
   readonly step?: number;
@@ -202,14 +223,26 @@ export interface Fault {
 /** A fault point is one sort of step at one place in the application's code. */
 export interface FaultPointCounts {
   readonly reached: number;
-  /** The points at which every applicable fault, a pause and a kill, was tried. */
+  /** The points at which every applicable fault was tried. A call without a place in the application never counts. */
   readonly tried: number;
+}
+
+/** An error of a callback that the SDK has caught, so that it did not fail the test. */
+export interface CaughtError {
+  /** The first error that was thrown at this place in the code. `seed`, `client` and `source` belong to it. */
+  readonly error: unknown;
+  readonly seed: number;
+  readonly client: string;
+  /** The callback, such as `the job "17" of the queue "mail"`. */
+  readonly source: string;
+  /** How many errors were thrown at this place. */
+  readonly count: number;
 }
 
 /** What a call of `explore` has tested. The counts are sums over all seeds. */
 export interface ExploreReport {
   readonly seeds: number;
-  /** The seeds in which no fault hit while a client was at work. */
+  /** The seeds in which no fault hit while a client was at work, or a job that was due never started. */
   readonly untestedSeeds: number;
   /** How many faults of each kind had an effect. */
   readonly faults: Readonly<Record<FaultKind, number>>;
@@ -219,16 +252,23 @@ export interface ExploreReport {
   readonly locksLost: number;
   /** Absent with `replay` or `stepFaults: false`. */
   readonly faultPoints?: FaultPointCounts;
+  /** The errors of jobs, listeners and former lock holders, from up to 100 places. */
+  readonly caughtErrors: readonly CaughtError[];
   /** The reasons why the runs may have tested too little. Each is also emitted as a process warning. */
   readonly warnings: readonly string[];
 }
 
 /** Options of `explore`. An unknown or invalid option is rejected with INVALID_ARGUMENT. */
-export interface ExploreOptions extends Pick<TestClusterOptions, 'members' | 'startsAt' | 'virtualGlobals'> {
+export interface ExploreOptions
+  extends Pick<TestClusterOptions, 'members' | 'startsAt' | 'virtualGlobals' | 'gracePeriod'> {
   /** How many seeds to run, counting from 1, or a list of seeds. At most 1,000,000. */
   readonly seeds: number | readonly number[];
-  /** The kinds of faults to inject. Default: all. */
+  /** The kinds of faults to inject. Default: all but those of `deploys` and `callFailures`. */
   readonly faults?: readonly FaultKind[];
+  /** Adds `stopClient` and `replaceClient`, which hit the instances that listen for SIGTERM. Default: false. */
+  readonly deploys?: boolean;
+  /** Adds `failCall`, which needs `stepFaults`. Default: false. */
+  readonly callFailures?: boolean;
   /** Whether faults also start at the requests, replies and grants of clients, besides every few seconds. Default: true. */
   readonly eventFaults?: boolean;
   /**

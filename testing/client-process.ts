@@ -1,15 +1,17 @@
 /** One simulated process of an application: a real client with its own clock, random numbers and connections. */
+import { EventEmitter } from 'node:events';
 import { invalid } from '../client/core/numbers.js';
 import { messageOf, propertyOf } from '../client/core/quorate-error.js';
 import { type Client, type Clock, connect, type Logger, type Random, type Timer } from '../client/index.js';
+import { callbackObservers } from '../client/lib/callback-observer.js';
 import { onAbort } from '../client/lib/on-abort.js';
 import type { TestClientOptions, TestProcess, Trackable } from './api.js';
+import type { CallbackLog } from './caught-errors.js';
 import { ClientTransport, type ClientTransportDeps } from './client-transport.js';
 import { TestClusterError } from './errors.js';
 import { currentInstance, type Instance, placeIn } from './globals/instance.js';
-import type { InstanceWarnings } from './instance-warnings.js';
 import type { Scheduler } from './scheduler.js';
-import { ProcessSteps, type Step } from './steps/process-steps.js';
+import { brokenConnection, ProcessSteps, type Step } from './steps/process-steps.js';
 import type { Timeline } from './timeline.js';
 import { streamOf, withSeededIds } from './virtual/draws.js';
 import { clockOf, type SimProcess } from './virtual/process.js';
@@ -26,11 +28,16 @@ export interface ClientProcessDeps
   readonly onStep: ((step: Step) => void) | undefined;
   readonly scheduler: Scheduler;
   readonly timeline: Timeline;
-  readonly warnings: InstanceWarnings;
+  readonly callbacks: CallbackLog;
+  readonly exit: (process: ClientProcess) => void;
 }
 
 /** The errors that functions passed to `run` have thrown. */
 const thrownInRun = new WeakSet<object>();
+
+const BOUND_METHODS: ProxyHandler<Logger> = {
+  get: (logger, name) => (Reflect.get(logger, name) as Logger['warn'] | undefined)?.bind?.(logger),
+};
 
 export class ClientProcess implements TestProcess, Instance {
   readonly clock: Clock;
@@ -39,6 +46,9 @@ export class ClientProcess implements TestProcess, Instance {
   readonly process: SimProcess;
   readonly steps: ProcessSteps | undefined;
   readonly transport: ClientTransport;
+  readonly signals = new EventEmitter().setMaxListeners(0);
+  /** True once a successor runs under the same name. Faults then hit only the successor. */
+  isReplaced = false;
   /** Undefined until the client has connected. */
   client: Client | undefined;
   readonly #deps: ClientProcessDeps;
@@ -70,6 +80,22 @@ export class ClientProcess implements TestProcess, Instance {
       },
     };
   }
+
+  /** The name in the timeline. */
+  get label(): string {
+    return this.isReplaced ? `the old ${this.name}` : this.name;
+  }
+
+  readonly on: TestProcess['on'] = (signal, listener) => {
+    if (signal !== 'SIGTERM') throw invalid('a simulated process receives only SIGTERM', signal);
+    this.signals.on(signal, listener);
+  };
+
+  readonly exit = (): never => {
+    this.#deps.exit(this);
+    // The code after the call must not run. The errors of an ended process fail no test.
+    throw this.#killedError();
+  };
 
   readonly sleep = (ms: number, signal?: AbortSignal): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -122,14 +148,15 @@ export class ClientProcess implements TestProcess, Instance {
     const { name, transport } = this;
     const clock = clockOf(this.process);
     const random = withSeededIds(streamOf(this.#deps.seed, 'client'));
-    const { logger = this.#timelineLogger() } = options;
+    // Several processes may share the logger of the options.
+    const logger = options.logger === undefined ? this.#timelineLogger() : new Proxy(options.logger, BOUND_METHODS);
+    callbackObservers.set(logger, this.#deps.callbacks.observerOf(name, this.process));
     this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
     return this.client;
   }
 
   kill(): void {
     if (this.process.isEnded) return;
-    this.#deps.timeline.add(`${this.name} is killed`);
     this.process.end();
     this.transport.processEnded();
     this.#sleeps.clear();
@@ -153,7 +180,6 @@ export class ClientProcess implements TestProcess, Instance {
   #timelineLogger(): Logger {
     const ignore = (): void => undefined;
     const log = (message: string, ...[detail]: readonly unknown[]): void => {
-      this.#deps.warnings.logged(this.name, detail);
       // Warnings about lost leases repeat what the timeline shows of faults and lock holders.
       const kind = propertyOf(detail, 'kind');
       if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#deps.timeline.add(`${this.name} logs: ${message}`);
@@ -177,13 +203,18 @@ export function trackIo<Result>(
   work: Trackable<Result>,
   deliver: (callback: () => void) => void,
 ): Promise<Result> {
-  const start = (run: typeof deliver): Promise<Result> =>
+  const start = (run: Parameters<Scheduler['track']>[1]): Promise<Result> =>
     scheduler.track(typeof work === 'function' ? currentInstance.run(undefined, work) : work, run);
   if (instance?.steps === undefined) return start(deliver);
   const { steps, process } = instance;
-  const call = steps.callStep();
-  const finish: typeof deliver = (settle) => deliver(() => steps.take({ kind: 'result', place: call.place }, settle));
+  const call = steps.callStep({ canFail: typeof work === 'function' });
+  const result: Step = { kind: 'result', place: call.place };
+  const run = (): Promise<Result> =>
+    start((settle, reject) =>
+      deliver(() => steps.take(result, () => (steps.takeFailure() ? reject(brokenConnection()) : settle()))),
+    );
   steps.ioStarted();
-  if (typeof work !== 'function' || !steps.isInterruptedAt(call)) return start(finish);
-  return new Promise<void>((resume) => process.run(resume)).then(() => start(finish));
+  if (typeof work === 'function' && steps.isInterruptedAt(call))
+    return new Promise<void>((resume) => process.run(resume)).then(run);
+  return steps.takeFailure() ? scheduler.track(Promise.reject(brokenConnection()), deliver) : run();
 }

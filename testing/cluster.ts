@@ -16,7 +16,9 @@ import type {
   Trackable,
   TrackCallsOptions,
 } from './api.js';
+import { CallbackLog } from './caught-errors.js';
 import { ClientProcess, trackIo } from './client-process.js';
+import { Deploys } from './deploys.js';
 import { TestClusterError } from './errors.js';
 import { currentInstance } from './globals/instance.js';
 import { InstanceScope } from './globals/instance-scope.js';
@@ -39,6 +41,7 @@ const OPTIONS: NamesOf<TestClusterOptions> = {
   startsAt: true,
   stallTimeout: true,
   virtualGlobals: true,
+  gracePeriod: true,
 };
 const CLIENT_OPTIONS: NamesOf<TestClientOptions> = {
   namespace: true,
@@ -57,6 +60,9 @@ const STALL_MS = 2_000;
 /** The longest delay that setTimeout supports. */
 const STALL_MS_MAX = 2 ** 31 - 1;
 export const TIME_LIMIT_MS = 600_000;
+const GRACE_PERIOD_MS = 10_000;
+/** The time until an instance that has exited by itself starts again. */
+const RESTART_MS = 1_000;
 /** How often `recover` checks whether the cluster has recovered. */
 const POLL_MS = 100;
 
@@ -76,6 +82,8 @@ export class VirtualCluster implements TestCluster {
   /** Receives the steps of the applications. Set by `explore`. */
   onStep: ((client: string, step: Step) => void) | undefined;
   readonly warnings = new InstanceWarnings();
+  readonly callbacks: CallbackLog;
+  readonly deploys: Deploys;
   readonly #realCalls: RealCalls;
   readonly #proxies: DependencyProxies;
   /** Without virtual globals, the first instance creates the scope, because its async hook slows all promises. */
@@ -112,10 +120,17 @@ export class VirtualCluster implements TestCluster {
     this.seed = seed;
     this.#random = streamOf(seed, 'cluster');
     this.#wallAheadMs = startsAt.getTime() - WALL_START;
-    this.scheduler = new Scheduler(stallTimeout, (...failure) =>
-      this.clients.forEach((one) => one.abandon(...failure)),
-    );
+    this.scheduler = new Scheduler(stallTimeout, (...failure) => this.#all.forEach((one) => one.abandon(...failure)));
     this.events = new Timeline(this.scheduler.time);
+    const { scheduler, events: timeline, warnings } = this;
+    this.callbacks = new CallbackLog({ seed, timeline, warnings, now: () => this.now });
+    this.deploys = new Deploys({
+      scheduler,
+      timeline,
+      gracePeriodMs: checkedSpan('gracePeriod', options.gracePeriod ?? GRACE_PERIOD_MS),
+      kill: (process) => this.#kill(process),
+      succeed: (process) => this.#succeed(process),
+    });
     const isAnyPaused = (): boolean => [...this.clients.values()].some(({ process }) => process.isPaused);
     this.#realCalls = new RealCalls(this.scheduler, this.warnings, isAnyPaused);
     this.#proxies = new DependencyProxies(this.#realCalls, this.warnings);
@@ -128,7 +143,7 @@ export class VirtualCluster implements TestCluster {
       timeline: this.events,
       peers: this.#peers,
       newProcess: () => this.#newProcess(),
-      onEnded: (process: SimProcess) => this.clients.forEach(({ transport }) => transport.memberEnded(process)),
+      onEnded: (process: SimProcess) => this.#all.forEach(({ transport }) => transport.memberEnded(process)),
     };
     this.members = [new MemberHost(1n, deps), ...ids.slice(1).map((id) => new MemberHost(id, deps))];
   }
@@ -143,6 +158,11 @@ export class VirtualCluster implements TestCluster {
   }
   get timeline(): readonly string[] {
     return this.events.lines;
+  }
+
+  /** The latest processes, and those that a deploy has not ended yet. */
+  get #all(): ReadonlySet<ClientProcess> {
+    return new Set([...this.clients.values(), ...this.deploys.stopping]);
   }
 
   findLeader(): MemberHost | undefined {
@@ -216,7 +236,7 @@ export class VirtualCluster implements TestCluster {
     if (close !== undefined) {
       if (typeof close !== 'function') throw invalid('close must be a function', close);
       const owner = currentInstance.getStore()?.process;
-      this.#realCalls.connections.set(dependency, { owner, close: () => close(dependency) });
+      this.#realCalls.connections.set(dependency, { owner, close: () => close(dependency), isOwn: true });
     }
     return this.#proxies.proxyOf(dependency);
   }
@@ -254,7 +274,7 @@ export class VirtualCluster implements TestCluster {
     this.events.add(`${subject} cut off`);
     this.#partitions.set(side, heal);
     for (const [from, to] of links) this.#peers.cut(from, to);
-    for (const { transport } of this.clients.values()) transport.breakCutStreams();
+    for (const { transport } of this.#all) transport.breakCutStreams();
     return heal;
   }
 
@@ -279,33 +299,44 @@ export class VirtualCluster implements TestCluster {
   }
 
   kill(target: FaultTarget): void {
-    this.#find(target).kill();
-    this.#realCalls.closeOrphans();
+    const found = this.#find(target);
+    if (found instanceof ClientProcess && !found.process.isEnded) this.events.add(`${found.name} is killed`);
+    this.#kill(found);
+  }
+
+  deploy(name: string, options: { readonly overlap?: number } = {}): void {
+    checkOptions(DEFAULT_POLICY, 'cluster.deploy', options, { overlap: true }, rejectAll);
+    const found = this.#find(name);
+    if (found instanceof MemberHost || !this.instances.has(found.name))
+      throw invalid('only instances from spawn can be deployed', found.name);
+    if (this.deploys.stopping.has(found)) throw invalid('the instance is already being deployed', found.name);
+    if (options.overlap === undefined) this.deploys.stop(found, 0);
+    else this.deploys.replace(found, checkedSpan('overlap', options.overlap));
   }
 
   restart(target: TestMember | string): void {
     const found = this.#find(target);
     if (found instanceof MemberHost) return found.start();
-    const start = this.instances.get(found.name);
-    if (start === undefined) throw invalid('only members and instances from spawn can restart', found.name);
-    if (!found.process.isEnded) return;
-    this.events.add(`${found.name} restarts`);
-    start();
+    if (!this.instances.has(found.name)) throw invalid('only members and instances from spawn can restart', found.name);
+    if (found.process.isEnded) this.#succeed(found);
   }
 
   async recover(): Promise<void> {
     this.isFaulty = false;
     this.heal();
-    for (const { transport } of this.clients.values()) transport.endFaults();
+    for (const { transport } of this.#all) transport.endFaults();
     for (const name of [...this.members.map((member) => member.name), ...this.clients.keys()]) this.resume(name);
     for (const target of [...this.members, ...this.instances.keys()]) this.restart(target);
     const isConnected = ({ process, client }: ClientProcess): boolean =>
       process.isEnded || client?.state === 'connected' || client?.state === 'closed';
     const isRecovered = (): boolean => {
+      // A deploy may have ended an instance since.
+      for (const name of this.instances.keys()) this.restart(name);
       const leader = this.findLeader()?.id;
       return (
         this.members.every(({ serving }) => leader !== undefined && serving?.node.leader === leader) &&
-        [...this.clients.values()].every(isConnected)
+        [...this.clients.values()].every(isConnected) &&
+        [...this.deploys.stopping].every(({ process, isReplaced }) => process.isEnded && isReplaced)
       );
     };
     const recovered = new Promise<void>((resolve) => {
@@ -330,7 +361,7 @@ export class VirtualCluster implements TestCluster {
     } finally {
       // Promise callbacks that are already queued must not see their calls rejected, so let them run first.
       await drive(() => false);
-      for (const { process, client } of this.clients.values()) {
+      for (const { process, client } of this.#all) {
         process.end();
         client?.abandon();
       }
@@ -343,6 +374,18 @@ export class VirtualCluster implements TestCluster {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #kill(target: MemberHost | ClientProcess): void {
+    target.kill();
+    this.#realCalls.closeOrphans();
+  }
+
+  #succeed(old: ClientProcess): void {
+    if (old.isReplaced) return;
+    old.isReplaced = true;
+    this.events.add(old.process.isEnded ? `${old.name} restarts` : `a new process of ${old.name} starts`);
+    this.instances.get(old.name)?.();
   }
 
   #openScope(isVirtual: boolean): InstanceScope {
@@ -375,18 +418,22 @@ export class VirtualCluster implements TestCluster {
     const isSpawned = this.instances.has(name);
     const scope = isSpawned ? this.#openScope(false) : undefined;
     const { onEvent, onStep } = this;
+    // A fault at an event of a process that still runs beside its successor would hit the successor.
+    const isShadowed = (): boolean => process.isReplaced && this.deploys.stopping.has(process);
     const process: ClientProcess = new ClientProcess(name, {
       scheduler: this.scheduler,
       timeline: this.events,
-      warnings: this.warnings,
+      callbacks: this.callbacks,
+      exit: (old) => this.deploys.exit(old, RESTART_MS),
       seed: this.#random.below(2 ** 32),
       isSpawned,
       hasVirtualGlobals: scope?.isVirtual ?? false,
       fail: (error) => this.fail(error),
-      onStep: onStep && ((step) => onStep(name, step)),
+      onStep: onStep && ((step) => void (process.isReplaced || onStep(name, step))),
       process: this.#newProcess(scope && ((callback) => scope.enter(process, callback))),
       listenerFor: (address) =>
-        onEvent && ((event) => onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' })),
+        onEvent &&
+        ((event) => void (isShadowed() || onEvent({ ...event, client: name, member: memberAt(address)?.name ?? '' }))),
       memberAt: (address) => memberAt(address)?.serving,
       isCutOff: (address) =>
         [...this.#partitions.keys()].some((side) => side.has(name) !== side.has(memberAt(address)?.name ?? '')),

@@ -25,6 +25,7 @@ interface FailedRun {
   readonly faults: readonly Fault[];
   readonly timeline: { readonly lines: readonly string[]; summary(): string };
   readonly cause: unknown;
+  readonly preface: string;
   readonly advice: string;
 }
 
@@ -39,8 +40,8 @@ export class ScenarioError extends Error {
   readonly #timeline: readonly string[];
 
   /** @internal */
-  constructor({ seed, faults, timeline, cause, advice }: FailedRun) {
-    super(`Seed ${seed} failed: ${String(cause)}\n\n${timeline.summary()}\n\n${advice}`, { cause });
+  constructor({ seed, faults, timeline, cause, preface, advice }: FailedRun) {
+    super(`${preface}Seed ${seed} failed: ${String(cause)}\n\n${timeline.summary()}\n\n${advice}`, { cause });
     this.seed = seed;
     this.#faults = faults;
     this.#timeline = timeline.lines;

@@ -1,13 +1,20 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
 import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
-import type { ExploreOptions, ExploreReport, Fault, TestCluster } from './api.js';
+import type { ExploreOptions, ExploreReport, Fault, FaultKind, TestCluster } from './api.js';
 import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
 import { Coverage } from './exploration/coverage.js';
 import type { FaultPlan } from './exploration/injector.js';
 import { type EventScope, randomPlan } from './exploration/random-plan.js';
-import { checkReplay, FAULT_KINDS, formatFault, replayPlan } from './exploration/replay.js';
+import {
+  checkReplay,
+  DEFAULT_KINDS,
+  DEPLOY_KINDS,
+  FAULT_KINDS,
+  formatFault,
+  replayPlan,
+} from './exploration/replay.js';
 import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
 import { type Run, runScenario, type Setup } from './exploration/run.js';
 import { shrink } from './exploration/shrink.js';
@@ -17,6 +24,9 @@ const OPTIONS: NamesOf<ExploreOptions> = {
   seeds: true,
   virtualGlobals: true,
   faults: true,
+  deploys: true,
+  gracePeriod: true,
+  callFailures: true,
   eventFaults: true,
   stepFaults: true,
   replay: true,
@@ -34,8 +44,20 @@ export async function runSeeds(
   scenario: (cluster: TestCluster) => unknown,
 ): Promise<ExploreReport> {
   checkArguments(options, scenario);
-  const { seeds, faults = FAULT_KINDS, eventFaults = true, replay, shrink: shrinks = true, ...rest } = options;
-  const { timeLimit = TIME_LIMIT_MS, stepFaults = eventFaults, ...cluster } = rest;
+  const {
+    seeds,
+    faults: listed = DEFAULT_KINDS,
+    eventFaults = true,
+    replay,
+    shrink: shrinks = true,
+    ...rest
+  } = options;
+  const { timeLimit = TIME_LIMIT_MS, stepFaults = eventFaults, deploys, callFailures, ...cluster } = rest;
+  const added: readonly FaultKind[] = [
+    ...(deploys ? DEPLOY_KINDS : []),
+    ...(callFailures ? (['failCall'] as const) : []),
+  ];
+  const faults = [...listed, ...added.filter((kind) => !listed.includes(kind))];
   const setup: Setup = { scenario, cluster, timeLimit };
   const builder = new ReportBuilder();
   const runSeed = (seed: number, coverage: Coverage): Promise<Run> => {
@@ -76,9 +98,8 @@ function checkArguments(options: ExploreOptions, scenario: unknown): void {
   if (typeof scenario !== 'function') throw invalid('the scenario must be a function', scenario);
   const { faults = [], timeLimit = TIME_LIMIT_MS, replay } = options;
   checkedSpan('timeLimit', timeLimit);
-  checkFlag('eventFaults', options.eventFaults);
-  checkFlag('stepFaults', options.stepFaults);
-  checkFlag('shrink', options.shrink);
+  for (const name of ['deploys', 'callFailures', 'eventFaults', 'stepFaults', 'shrink'] as const)
+    checkFlag(name, options[name]);
   if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
     throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);
   if (replay !== undefined) checkReplay(replay);
@@ -137,9 +158,13 @@ async function explain(
     ...(smallest === undefined ? [NOT_REPEATED] : []),
     howToRepeat(seed, run.faults, failed.faults.length, needsReplay),
   ];
-  return new ScenarioError({ seed, ...run, cause: run.failure?.error, advice: advice.join('\n\n') });
+  const preface = run.faults.length === 0 ? WITHOUT_FAULTS : '';
+  return new ScenarioError({ seed, ...run, preface, cause: run.failure?.error, advice: advice.join('\n\n') });
 }
 
+const WITHOUT_FAULTS =
+  'The scenario fails without any fault. If the code is correct, a real clock is a likely cause: virtual time does not ' +
+  'advance the clock of a dependency, such as for the expiry of a Redis key or now() in SQL.\n\n';
 const NOT_REPEATED = `The failure did not occur again with the same faults, so it depends on ${UNCONTROLLED}.`;
 
 /** `needsReplay` is true if the faults of the seed depended on the earlier seeds. */
@@ -149,7 +174,7 @@ function howToRepeat(seed: number, faults: readonly Fault[], originalCount: numb
     return `To repeat this run, ${original}`;
   if (faults.length === 0)
     return (
-      `The scenario also fails without any fault. To repeat the run${needsReplay ? '' : ' with faults'}, ${original} ` +
+      `To repeat the run${needsReplay ? '' : ' with faults'}, ${original} ` +
       `If that passes, the scenario depends on ${UNCONTROLLED}.`
     );
   const count = faults.length < originalCount ? `Shrunk from ${originalCount} faults to ${faults.length}. ` : '';

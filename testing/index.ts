@@ -25,9 +25,9 @@ export function testCluster(options: TestClusterOptions = {}): Promise<TestClust
 }
 
 /**
- * Wraps a real dependency, such as a `pg` pool, an `ioredis` client or `fetch`. Each call that returns a promise takes one
- * virtual millisecond, and is a fault point of `explore`. The objects that calls return are wrapped too. A killed instance
- * loses the connections that it has taken from a pool.
+ * Wraps a real dependency, such as a query builder, an `ioredis` client or `fetch`. Each query, promise or Node.js callback takes
+ * one virtual millisecond, and is a fault point of `explore`. The objects that calls return or pass to a callback are wrapped
+ * too. A killed instance loses its transactions, and the connections that it has taken from a pool.
  *
  * @throws INVALID_ARGUMENT if `dependency` is no object or function, or is frozen.
  * @example

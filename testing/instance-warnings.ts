@@ -1,12 +1,15 @@
 /** Collects the signs that an instance's code escaped the test, so that a passing run may have missed a bug. */
 import { messageOf, propertyOf } from '../client/core/quorate-error.js';
-import { applicationFrame } from './application-frame.js';
+import { applicationFrame, signatureOf } from './application-frame.js';
 import type { RealWait } from './globals/real-waits.js';
 
 const REMEDIES: Readonly<Record<RealWait, string>> = {
   'a real timer': 'Pass { virtualGlobals: true } to explore',
   'real I/O': 'Replace the I/O with a fake, or wrap it in trackCalls or process.track',
 };
+const PROGRAMMING_ERRORS: ReadonlySet<string> = new Set(['TypeError', 'ReferenceError', 'RangeError', 'SyntaxError']);
+const FRAMES_MAX = 5;
+const WARNINGS_MAX = 20;
 
 export class InstanceWarnings {
   /** The first warning of each sort. */
@@ -23,11 +26,10 @@ export class InstanceWarnings {
   }
 
   untrackedCallback(method: string, place: string): void {
-    const remedy =
-      'A callback runs outside of virtual time and faults. Use a form without one, or wrap the pool below it';
     this.#add(
       'callback',
-      `${JSON.stringify(method)} of a dependency was called with a callback at ${place}. ${remedy}`,
+      `${JSON.stringify(method)} of a dependency was called with a callback at ${place}, and did not call it in time. ` +
+        'Virtual time does not wait for that callback. Register a listener with "on", or wrap a slow call in cluster.track',
     );
   }
 
@@ -35,18 +37,27 @@ export class InstanceWarnings {
     this.#add('close', `closing a dependency of trackCalls failed, so its connection may be open: ${messageOf(error)}`);
   }
 
-  /** Receives what a client logs besides the message, such as the error of a cron job. */
-  logged(client: string, detail: unknown): void {
-    // Jest's errors have no name of their own.
-    if (propertyOf(detail, 'name') !== 'AssertionError' && propertyOf(detail, 'matcherResult') === undefined) return;
+  /** Receives an error that the SDK has caught. Other errors than assertions and programming errors may be intended. */
+  caught(client: string, source: string, error: unknown): void {
+    const name = String(propertyOf(error, 'name'));
+    // Jest's errors have no name of their own, and `fetch` reports a network error as a TypeError with a cause.
+    const isAssertion = name.endsWith('AssertionError') || propertyOf(error, 'matcherResult') !== undefined;
+    if (!isAssertion && (!PROGRAMMING_ERRORS.has(name) || propertyOf(error, 'cause') !== undefined)) return;
+    const frames = String(propertyOf(error, 'stack'))
+      .split('\n')
+      .filter((line) => /^\s+at /.test(line));
     this.#add(
-      'assertion',
-      `an assertion failed in a job of ${JSON.stringify(client)}, where the SDK catches it: ` +
-        `${messageOf(detail).split('\n')[0]}. Report it with cluster.fail(error)`,
+      `caught ${signatureOf(error)}`,
+      `${isAssertion ? 'an assertion failed' : `a ${name} was thrown`} in a job of ${JSON.stringify(client)}, where the ` +
+        `SDK catches it: ${messageOf(error).split('\n')[0]}. Report it with cluster.fail(error). It was in ${source}` +
+        frames
+          .slice(0, FRAMES_MAX)
+          .map((frame) => `\n${frame}`)
+          .join(''),
     );
   }
 
   #add(sort: string, text: string): void {
-    if (!this.texts.has(sort)) this.texts.set(sort, text);
+    if (!this.texts.has(sort) && this.texts.size < WARNINGS_MAX) this.texts.set(sort, text);
   }
 }

@@ -131,14 +131,17 @@ export class Scheduler {
   }
 
   /** `run` runs the callback that settles the returned promise, in the process that awaits it. */
-  track<Result>(work: PromiseLike<Result>, run: (callback: () => void) => void): Promise<Result> {
+  track<Result>(
+    work: PromiseLike<Result>,
+    run: (callback: () => void, reject: (error: Error) => void) => void,
+  ): Promise<Result> {
     if (this.#end !== undefined) return Promise.resolve(work);
     const tracked: Tracked = { since: this.time.now };
     this.#tracked.add(tracked);
     this.#wake();
     return new Promise((resolve, reject) => {
       const finish = (settle: () => void): void => {
-        tracked.deliver = () => run(settle);
+        tracked.deliver = () => run(settle, reject);
         if (this.#end === undefined) this.#wake();
         else tracked.deliver();
       };

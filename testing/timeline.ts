@@ -1,4 +1,4 @@
-/** The timeline of a test cluster: its faults, Raft leaders and lock holders, as lines of text. */
+/** The timeline of a test cluster: its faults, Raft leaders, locks and jobs, as lines of text. */
 import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
 import type { GrantEntry } from '../server/state/model/grant-entry.js';
 import type { StateMachine } from '../server/state/state-machine.js';
@@ -7,12 +7,14 @@ import type { VirtualTime } from './virtual/time.js';
 const ENTRIES_MAX = 10_000;
 const TEXT_LENGTH_MAX = 200;
 const SUMMARY_LINES_MAX = 40;
-/** A summary shows a longer series of routine entries as its first and last entry. */
-const ROUTINE_MAX = 3;
+/** A summary shows a longer series of routine entries as its first entry and its last three. */
+const ROUTINE_MAX = 5;
+/** Further waiters of a lock appear when they have moved up. */
+const WAITERS_MAX = 16;
 
 interface Entry {
   readonly line: string;
-  /** Acquiring and releasing a lock are routine, unlike faults and their consequences. */
+  /** The use of locks and the start and end of jobs are routine, unlike faults and their consequences. */
   readonly isRoutine: boolean;
 }
 
@@ -22,6 +24,8 @@ export class Timeline {
   readonly #time: VirtualTime;
   readonly #entries: Entry[] = [];
   readonly #holders = new Map<ByteString, readonly GrantEntry[]>();
+  readonly #waiters = new Map<ByteString, readonly GrantEntry[]>();
+  #lastDeadlock = '';
   /** The locks that are in a lock-delay. */
   readonly #delayed = new Set<ByteString>();
   #lockChanges = 0;
@@ -85,7 +89,38 @@ export class Timeline {
         this.add(`${textOf(metadata)} acquires ${textOf(name)} with token ${token}`, isRelease || before.length === 0);
       if (after.length === 0) this.#holders.delete(name);
       else this.#holders.set(name, after);
+      const waiting = grants.queue(name)?.waiting.slice(0, WAITERS_MAX) ?? [];
+      const known = new Set(this.#waiters.get(name)?.map(({ place }) => place));
+      if (waiting.length === 0) this.#waiters.delete(name);
+      else this.#waiters.set(name, waiting);
+      for (const { metadata } of waiting.filter(({ place }) => !known.has(place))) {
+        this.add(`${textOf(metadata)} waits for ${textOf(name)}`, true);
+        this.#noteDeadlock(metadata, name);
+      }
     }
+  }
+
+  /** Reports a cycle of waits between clients. It is only a possible deadlock, because a client may work on in other tasks. */
+  #noteDeadlock(first: ByteString, wanted: ByteString): void {
+    const seen = new Set<ByteString>();
+    const search = (client: ByteString, lock: ByteString): readonly string[] | undefined => {
+      // Candidates of several elections wait for each other without harm.
+      if (seen.has(lock) || lock.includes('election/')) return undefined;
+      seen.add(lock);
+      for (const { metadata: holder } of this.#holders.get(lock) ?? []) {
+        const link = `${textOf(client)} waits for ${textOf(lock)}, which ${textOf(holder)} holds`;
+        if (holder === client) continue;
+        if (holder === first) return [link];
+        for (const [next, waiters] of this.#waiters) {
+          const rest = waiters.some(({ metadata }) => metadata === holder) ? search(holder, next) : undefined;
+          if (rest !== undefined) return [link, ...rest];
+        }
+      }
+      return undefined;
+    };
+    const text = search(first, wanted)?.join('; ') ?? this.#lastDeadlock;
+    if (text !== this.#lastDeadlock) this.add(`possible deadlock: ${text}`);
+    this.#lastDeadlock = text;
   }
 
   /** Returns the end of the timeline, with long series of routine entries shortened. */
@@ -94,7 +129,7 @@ export class Timeline {
     let routine: string[] = [];
     const endSeries = (): void => {
       if (routine.length > ROUTINE_MAX)
-        routine.splice(1, routine.length - 2, `${' '.repeat(12)}... ${routine.length - 2} more lock changes`);
+        routine.splice(1, routine.length - 4, `${' '.repeat(12)}... ${routine.length - 4} more lock changes or jobs`);
       lines.push(...routine);
       routine = [];
     };

@@ -96,6 +96,7 @@ describe('a client of an in-memory test cluster', () => {
     expect(events(cluster).slice(1)).toEqual([
       'a acquires mutex/m with token 1',
       'a is paused',
+      'b waits for mutex/m',
       'a loses mutex/m',
       'b acquires mutex/m with token 2',
       'a resumes',

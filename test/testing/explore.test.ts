@@ -138,7 +138,12 @@ describe('a fault at an event', () => {
       await lock.release();
       await b.mutex('m').acquire();
     });
-    expect(lines.slice(3, 7)).toEqual(['a begins', 'a starts to use mutex/m', 'a is paused', 'a loses mutex/m']);
+    expect(lines.filter((line) => !line.includes('waits for')).slice(3, 7)).toEqual([
+      'a begins',
+      'a starts to use mutex/m',
+      'a is paused',
+      'a loses mutex/m',
+    ]);
     expect(report).toMatchObject({ lockHandovers: 2, locksLost: 1, faults: { pauseClient: 1, killClient: 0 } });
   });
 
@@ -405,7 +410,7 @@ describe('shrinking', () => {
 
   it('reports a failure that needs no fault', async () => {
     const error = await failureOf(options, (cluster) => cluster.advance(20_000).then(() => assert.fail()));
-    expect(error).toMatchObject({ faults: [], message: expect.stringContaining('also fails without any fault') });
+    expect(error).toMatchObject({ faults: [], message: expect.stringContaining('fails without any fault') });
   });
 
   it('reports a failure that does not repeat', async () => {
@@ -429,7 +434,7 @@ it.each([
   ['stepFaults must be true or false', { stepFaults: 1 }],
   ["a fault's step must be a whole number from 1", { replay: [{ ...pause, step: 0 }] }],
   ['must have at: 0, not 5', { replay: [{ ...pause, at: 5, step: 1 }] }],
-  ['must be pauseClient or killClient', { replay: [{ ...pause, kind: 'dropReply', step: 1 }] }],
+  ['a fault at a step must be one of', { replay: [{ ...pause, kind: 'dropReply', step: 1 }] }],
   ['not "commit"', { replay: [{ ...pause, at: { client: 'a', event: 'commit', count: 1 } }] }],
 ])('explore rejects bad input: %s', async (message, options) => {
   const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };

@@ -1,4 +1,5 @@
-import type { InstanceMain, TestCluster } from '../../testing/index.js';
+import { expect } from 'vitest';
+import { explore, type InstanceMain, type ScenarioError, type TestCluster } from '../../testing/index.js';
 
 export const OPTIONS = { members: 1, virtualGlobals: true } as const;
 
@@ -7,3 +8,9 @@ export const finish = (cluster: TestCluster, name: string, main: InstanceMain) =
   cluster.advanceUntil(new Promise((done) => cluster.spawn(name, async (...args) => done(await main(...args)))), {
     timeLimit: 300_000,
   });
+
+export const failureOf = (...args: Parameters<typeof explore>): Promise<ScenarioError> =>
+  explore(...args).then(
+    () => expect.fail('no seed failed'),
+    (error: ScenarioError) => error,
+  );

@@ -1,6 +1,6 @@
 /** Uses `quorate/testing` from the packed package: the example with planted bugs, determinism, and the test runners. */
 import { execFile } from 'node:child_process';
-import { copyFile, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -18,9 +18,7 @@ const JEST = 'jest@30.2.0';
 
 beforeAll(async () => {
   await unpackPackage(await pack(project), project);
-  const entryPoints = ['shop-service', 'shop-failover', 'stock-database'].map((name) =>
-    join(root, `examples/${name}.ts`),
-  );
+  const entryPoints = ['shop-service', 'shop-failover'].map((name) => join(root, `examples/${name}.ts`));
   await build({ entryPoints, outdir: project, format: 'esm' });
   await copyFile(join(import.meta.dirname, 'failover-services.cjs'), join(project, 'services.cjs'));
   await copyFile(join(import.meta.dirname, 'service-helpers.cjs'), join(project, 'service-helpers.cjs'));
@@ -42,10 +40,14 @@ it('the first example of the testing guide prints its timeline, and passes with 
   const guide = await readFile(join(root, 'docs/guides/testing.md'), 'utf8');
   const [program = '', printed = '', fix = ''] = [...guide.matchAll(/```\w+\n([^]*?)```/g)].map(([, text]) => text);
   expect(await readFile(join(root, 'README.md'), 'utf8')).toContain(printed);
-  await writeFile(join(project, 'stock.js'), program);
-  expect(await node(['stock.js'])).toEqual({ code: 1, output: expect.stringContaining(printed.trimEnd()) });
-  await writeFile(join(project, 'stock.js'), program.replace(/ {2}const stock = [^]*?\n(?=\})/, fix));
-  expect(await node(['stock.js'])).toEqual({ code: 0, output: '' });
+  await symlink(join(root, 'node_modules/vitest'), join(project, 'node_modules/vitest'));
+  const vitest = async (text: string) => {
+    await writeFile(join(project, 'stock.test.js'), text);
+    return node(['node_modules/vitest/vitest.mjs', 'run', 'stock.test.js']);
+  };
+  expect(await vitest(program)).toEqual({ code: 1, output: expect.stringContaining(printed.trimEnd()) });
+  const fixed = await vitest(program.replace(/ {2}const stock = [^]*?\n(?=\})/, fix));
+  expect(fixed).toEqual({ code: 0, output: expect.not.stringContaining('Warning') });
 });
 
 describe('the fault injection test of the example application', () => {

@@ -7,18 +7,13 @@ import { runInThisContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
 import type { AcquireOptions, Client } from '../../client/index.js';
 import { Grant } from '../../client/recipes/locks/grant.js';
-import { explore, type Fault, type ScenarioError, type TestCluster, type TestProcess } from '../../testing/index.js';
+import { explore, type Fault, type TestCluster, type TestProcess } from '../../testing/index.js';
+import { failureOf, OPTIONS } from './instance-fixture.js';
 
 type Body = (lock: Grant, process: TestProcess, client: Client) => Promise<unknown>;
 
-const OPTIONS = { members: 1, virtualGlobals: true } as const;
 const savedSleep = promisify(setTimeout);
 const atStep = (kind: Fault['kind'], step: number): Fault => ({ kind, targets: ['a'], duration: 5_000, at: 0, step });
-const failureOf = (...args: Parameters<typeof explore>): Promise<ScenarioError> =>
-  explore(...args).then(
-    () => expect.fail('no seed failed'),
-    (error: ScenarioError) => error,
-  );
 
 /** Runs `body` under one lock in two instances, and resolves when each has finished once. */
 function underLock(cluster: TestCluster, body: Body, options: AcquireOptions = {}): Promise<unknown> {

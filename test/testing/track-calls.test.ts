@@ -2,6 +2,7 @@
 import { EventEmitter, once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runInThisContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { explore, trackCalls } from '../../testing/index.js';
 import { startCluster } from '../client/fixture.js';
@@ -30,8 +31,14 @@ class Store {
   fail() {
     return Promise.reject(new Error('refused'));
   }
-  withCallback(callback: () => void) {
-    callback();
+  addWithCallback(item: unknown, callback: (error: null, size: number) => void) {
+    void this.add(item).then((size) => callback(null, size));
+  }
+  async transaction<Result>(work: (tx: Store) => Promise<Result>) {
+    await this.add('begun');
+    const result = await work(this).catch(() => undefined);
+    this.#items.push(result === undefined ? 'rolled back' : 'committed');
+    return result;
   }
 }
 
@@ -130,11 +137,76 @@ describe('a dependency from trackCalls', () => {
     await expect(calls).rejects.toThrow('10001 calls of trackCalls are pending, at most 10000');
   });
 
-  it('causes a warning for a call with a callback', async () => {
-    const { warnings } = await explore({ ...OPTIONS, seeds: 1, faults: [] }, (cluster) =>
-      finish(cluster, 'a', () => trackCalls(cluster, new Store()).withCallback(() => undefined)),
+  it('has a place for each query of a query builder', async () => {
+    const { faultPoints } = await explore({ ...OPTIONS, seeds: 10 }, (cluster) => {
+      const store = trackCalls(cluster, new Store());
+      return finish(cluster, 'a', async () => {
+        await store.lazyAdd('x');
+        await Promise.resolve().then(() => store.lazyAdd('y'));
+      });
+    });
+    expect(faultPoints).toEqual({ reached: 4, tried: 4 });
+  });
+
+  it('does not count a call without a place in the application as tried', async () => {
+    const library = runInThisContext(
+      '(add) => new Promise((done) => setImmediate(() => Promise.resolve().then(add).then(() => done())))',
+      {
+        filename: '/app/node_modules/library.js',
+      },
     );
-    expect(warnings).toEqual([expect.stringMatching(/"withCallback" .* callback at \S*track-calls.test.ts:\d+/)]);
+    const { faultPoints, warnings } = await explore({ ...OPTIONS, seeds: 10 }, (cluster) =>
+      finish(cluster, 'a', () => library(trackCalls(cluster, async () => undefined))),
+    );
+    expect(faultPoints).toEqual({ reached: 3, tried: 1 });
+    expect(warnings).toEqual([expect.stringContaining("no place in the application's code")]);
+  });
+
+  it('calls a Node.js callback after a virtual millisecond, but not during a pause', async () => {
+    const cluster = await startCluster(OPTIONS);
+    const store = trackCalls(cluster, new Store());
+    const times: number[] = [];
+    const add = () => store.addWithCallback('x', () => times.push(Math.round(performance.now())) < 20 && add());
+    await finish(cluster, 'a', add);
+    await cluster.advance(5);
+    cluster.pause('a');
+    const { length } = times;
+    await cluster.advance(1_000);
+    expect([times.length, times.map((ms) => ms - (times[0] ?? 0))]).toEqual([length, [...times.keys()]]);
+    cluster.resume('a');
+    await cluster.advance(100);
+    expect(times).toHaveLength(20);
+  });
+
+  it('passes a synchronous callback through, and warns of a callback that is never called', async () => {
+    const { warnings } = await explore({ ...OPTIONS, seeds: 2, faults: [] }, async (cluster) => {
+      const store = trackCalls(cluster, {
+        now: (callback: () => number) => callback(),
+        never: (_callback: unknown) => undefined,
+      });
+      expect(await finish(cluster, 'a', () => [store.now(() => 7), store.never(() => 8)])).toEqual([7, undefined]);
+      await cluster.advance(5_000);
+    });
+    expect(warnings).toEqual([expect.stringMatching(/"never" .* callback at \S*track-calls.test.ts:\d+/)]);
+  });
+
+  it('runs the callback of a transaction in virtual time, and rejects it at a kill', async () => {
+    const cluster = await startCluster(OPTIONS);
+    const real = new Store();
+    const store = trackCalls(cluster, real);
+    const result = new Store();
+    const work = (name: string) =>
+      store.transaction(async (tx) => {
+        await tx.add(name);
+        await sleep(60_000);
+        return result;
+      });
+    expect(await finish(cluster, 'a', async () => (await work('a')) === result)).toBe(true);
+    cluster.spawn('b', () => work('b'));
+    await cluster.advance(1_000);
+    cluster.kill('b');
+    await cluster.advance(1);
+    expect([real.has('committed'), real.has('b'), real.has('rolled back')]).toEqual([true, true, true]);
   });
 
   it.each([

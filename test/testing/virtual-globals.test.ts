@@ -206,6 +206,19 @@ describe('virtual timers', () => {
 });
 
 describe('virtual clocks and random numbers', () => {
+  it('include Temporal.Now, where it exists', async () => {
+    const now = Reflect.get(globalThis, 'Temporal')?.Now;
+    const read = () => [
+      now?.instant(),
+      now?.plainDateTimeISO('Asia/Tokyo'),
+      now?.zonedDateTimeISO('UTC'),
+      now?.plainDateISO('UTC'),
+    ];
+    const times = (await inInstance(await start(), read)).map((time) => time?.toString().slice(0, 16));
+    const virtual = ['2020-01-01T00:00', '2020-01-01T09:00', '2020-01-01T00:00', '2020-01-01'];
+    expect(times).toEqual(virtual.map((time) => now && time));
+  });
+
   it('count virtual time, and uptime from the start of the process', async () => {
     const cluster = await start();
     await cluster.advance(20_000);

@@ -1,6 +1,6 @@
 /** The fault points that the seeds of one `explore` call have reached, and which faults they have tried at each. */
 import type { FaultKind, FaultPointCounts } from '../api.js';
-import type { Step } from '../steps/process-steps.js';
+import { canFail, type Step } from '../steps/process-steps.js';
 
 /** One kind of fault at one point. */
 export interface Pair {
@@ -29,6 +29,9 @@ export function pointOf({ kind, place }: Step): string {
 export class Coverage {
   /** True once a client has sent a request. Until then, random faults have no events at which to start. */
   hasEvents = false;
+  /** The first reads of the instances, and how many seeds have had coincidences. */
+  readonly firstReads = new Set<string>();
+  coincidences = 0;
   readonly #pairs = new Map<string, Pair>();
   #run = 0;
 
@@ -41,10 +44,16 @@ export class Coverage {
     return this.#inCode.filter((pair) => pair.tries === 0 && !this.isRare(pair));
   }
 
+  /** True if a tracked call had no frame of the application in its stack. */
+  get hasUnknownCalls(): boolean {
+    return this.#inCode.some(isUnknownCall);
+  }
+
   get counts(): FaultPointCounts {
     const pairs = this.#inCode;
     const reached = new Set(pairs.map(({ point }) => point)).size;
-    const open = new Set(pairs.filter(({ tries }) => tries === 0).map(({ point }) => point)).size;
+    const open = new Set(pairs.filter((pair) => pair.tries === 0 || isUnknownCall(pair)).map(({ point }) => point))
+      .size;
     return { reached, tried: reached - open };
   }
 
@@ -76,8 +85,7 @@ export class Coverage {
     const isAddable = step.mayBeSynchronous !== true && this.#pairs.size < PAIRS_MAX;
     return kinds.flatMap((kind) => {
       const key = `${kind} ${point}`;
-      // A check changes nothing, so a kill after it equals a kill at the previous step.
-      if ((kind === 'killClient' && step.kind === 'check') || (!isAddable && !this.#pairs.has(key))) return [];
+      if (!isUseful(kind, step) || (!isAddable && !this.#pairs.has(key))) return [];
       const pair = this.#pairs.get(key) ?? { point, kind, step, rank: 1, tries: 0, runs: 0, lastRun: 0, visits: 0 };
       this.#pairs.set(key, pair);
       pair.rank = Math.min(pair.rank, rankOf(step, kind, isHolder));
@@ -94,9 +102,22 @@ export function costOf({ tries, rank }: Pair): number {
   return tries + rank;
 }
 
+/** An unknown place may stand for many calls, so it never counts as tried. */
+function isUnknownCall({ step }: Pair): boolean {
+  return step.place.isUnknown === true && (step.kind === 'call' || step.kind === 'result');
+}
+
+function isUseful(kind: FaultKind, step: Step): boolean {
+  if (kind === 'failCall') return canFail(step);
+  // A process receives a signal only while it waits.
+  if (kind === 'stopClient') return step.kind !== 'check' && step.kind !== 'call';
+  // A check changes nothing, so a kill after it equals a kill at the previous step.
+  return kind !== 'killClient' || step.kind !== 'check';
+}
+
 function rankOf(step: Step, kind: FaultKind, isHolder: boolean): number {
   if (kind === 'pauseClient' && (step.kind === 'check' || step.isAfterCheck === true)) return 0;
-  if (kind === 'dropReply') return 0.125;
+  if (kind !== 'pauseClient' && kind !== 'killClient') return 0.125;
   // A fault at a result usually has the same effect as one at the next call.
   return (step.kind === 'result' ? 0.5 : 0.125) + (isHolder ? 0 : 0.125);
 }

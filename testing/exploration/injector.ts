@@ -2,7 +2,7 @@
 import type { Fault, FaultKind, FaultTrigger } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import type { ClientEvent } from '../session-events.js';
-import type { Step, StepKind } from '../steps/process-steps.js';
+import { canFail, type Step, type StepKind } from '../steps/process-steps.js';
 import { UNITS_PER_MS } from '../virtual/time.js';
 import { pointOf } from './coverage.js';
 
@@ -26,6 +26,8 @@ const STEP_TEXTS: Readonly<Record<StepKind, string>> = {
   check: 'has checked its lock',
   reply: 'waits for a reply',
 };
+/** The faults that hit only instances from `spawn`. */
+export const INSTANCE_KINDS: readonly FaultKind[] = ['killClient', 'stopClient', 'replaceClient', 'failCall'];
 /** A long fault outlasts the default TTL, and the TTL of the leases in use up to the maximum. */
 const LEASE_TTL_MS = { min: 10_000, max: 120_000 } as const;
 /** The handovers of further locks are not counted. */
@@ -77,34 +79,47 @@ export class Injector {
   inject(fault: Fault, cause?: string): void {
     const { cluster } = this;
     const { kind, targets, duration } = fault;
-    if (!cluster.isFaulty || !targets.every((name) => isApplicable(cluster, kind, name))) return;
+    if (!cluster.isFaulty || !targets.every((name) => this.isApplicable(kind, name))) return;
     if (cause !== undefined) cluster.events.add(cause);
     this.started.push(fault);
     const [name = ''] = targets;
     if (kind === 'dropReply') return cluster.loseNextReply(name, duration, () => this.hits.push(fault));
     this.hits.push(fault);
-    const end = start(cluster, kind, name, targets);
-    if (duration < Infinity) this.at(cluster.now + duration, end);
+    const end = start(cluster, { ...fault, kind });
+    if (end !== undefined && duration < Infinity) this.at(cluster.now + duration, end);
+  }
+
+  isApplicable(kind: FaultKind, name: string): boolean {
+    const { cluster } = this;
+    const member = cluster.members.find((one) => one.name === name);
+    const client = cluster.clients.get(name);
+    if (kind === 'partition') return member !== undefined || client !== undefined;
+    if (INSTANCE_KINDS.includes(kind) && !cluster.instances.has(name)) return false;
+    if (kind === 'stopClient' || kind === 'replaceClient')
+      return client !== undefined && cluster.deploys.canStop(client);
+    const process = kind === 'crashMember' || kind === 'pauseMember' ? member?.process : client?.process;
+    if (process === undefined || process.isEnded) return false;
+    return !process.isPaused || (kind !== 'pauseClient' && kind !== 'pauseMember');
   }
 
   injectAtStep(kind: FaultKind, step: ClientStep, duration: number): Fault {
     const fault = { kind, targets: [step.client], duration, at: 0, step: step.count };
+    if (kind === 'failCall' && !canFail(step)) return fault;
     this.points.set(fault, step.point);
     this.inject(fault, `${step.client} ${describeStep(step)}`);
     this.isTested = true;
     return fault;
   }
 
-  /** Starts a pause without a duration. Returns a function that ends it within a millisecond, and returns its duration. */
-  pauseAtStep(step: ClientStep): () => number {
+  /** Takes a pause that starts now. Returns a function that ends it within a millisecond, and returns its duration. */
+  leaveOpen(fault: Fault): () => number {
     const { cluster } = this;
     const startedAt = cluster.now;
-    const fault = this.injectAtStep('pauseClient', step, Infinity);
     this.#endPause = () => {
       const duration = Math.floor(cluster.now - startedAt) + 1;
       this.#endPause = undefined;
       Object.assign(fault, { duration });
-      this.at(startedAt + duration, () => cluster.resume(step.client));
+      this.at(startedAt + duration, () => cluster.resume(fault.targets[0] ?? ''));
       return duration;
     };
     return this.#endPause;
@@ -160,24 +175,22 @@ export class Injector {
   }
 }
 
-function isApplicable(cluster: VirtualCluster, kind: FaultKind, name: string): boolean {
-  const member = cluster.members.find((one) => one.name === name);
-  const client = cluster.clients.get(name);
-  if (kind === 'partition') return member !== undefined || client !== undefined;
-  if (kind === 'killClient' && !cluster.instances.has(name)) return false;
-  const process = kind === 'crashMember' || kind === 'pauseMember' ? member?.process : client?.process;
-  if (process === undefined || process.isEnded) return false;
-  return !process.isPaused || (kind !== 'pauseClient' && kind !== 'pauseMember');
-}
-
-/** Starts a fault, and returns the function that ends it. */
+/** Starts a fault, and returns the function that ends it, unless the fault ends by itself. */
 function start(
   cluster: VirtualCluster,
-  kind: Exclude<FaultKind, 'dropReply'>,
-  name: string,
-  targets: readonly string[],
-): () => void {
+  { kind, targets, duration }: Fault & { readonly kind: Exclude<FaultKind, 'dropReply'> },
+): (() => void) | undefined {
+  const [name = ''] = targets;
+  const client = cluster.clients.get(name);
   switch (kind) {
+    case 'stopClient':
+    case 'replaceClient':
+      if (client !== undefined) cluster.deploys[kind === 'stopClient' ? 'stop' : 'replace'](client, duration);
+      return undefined;
+    case 'failCall':
+      cluster.events.add(`the call of ${name} fails with ECONNRESET`);
+      client?.steps?.failCall();
+      return undefined;
     case 'pauseClient':
     case 'pauseMember':
       cluster.pause(name);

@@ -3,7 +3,7 @@ import type { Random } from '../../server/lib/random.js';
 import type { FaultEvent, FaultKind } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
-import type { FaultPlan, Injector } from './injector.js';
+import { type FaultPlan, type Injector, INSTANCE_KINDS } from './injector.js';
 
 /** The clients at whose events faults are placed. */
 export type EventScope = 'all' | 'instances' | 'none';
@@ -24,10 +24,21 @@ const EVENT_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS, LONG_MS, LONG_MS, LONG_MS
 const EVENT_KINDS: Readonly<Record<FaultEvent, readonly FaultKind[]>> = {
   request: [
     ...(['pauseClient', 'pauseClient', 'killClient', 'killClient', 'isolateClient'] as const),
+    ...(['stopClient', 'replaceClient'] as const),
     ...(['crashMember', 'pauseMember', 'partition'] as const),
   ],
   reply: ['dropReply', 'dropReply', 'dropReply', 'killClient', 'killClient', 'pauseClient', 'crashMember'],
-  grant: ['pauseClient', 'pauseClient', 'pauseClient', 'pauseClient', 'isolateClient', 'killClient', 'partition'],
+  grant: [
+    'pauseClient',
+    'pauseClient',
+    'pauseClient',
+    'pauseClient',
+    'isolateClient',
+    'killClient',
+    'partition',
+    'stopClient',
+    'replaceClient',
+  ],
 };
 /** How likely a fault is at each sort of event. Each seed raises one of these to 1. */
 const EVENT_WEIGHTS: Readonly<Record<FaultEvent, number>> = { request: 0.3, reply: 0.3, grant: 0.6 };
@@ -47,7 +58,8 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope, isAll
     const isSequential = chance(random, 0.5);
     let busyUntil = 0;
     const hasRoom = (): boolean => isAllowed() && (!isSequential || cluster.now >= busyUntil);
-    if (kinds.length > 0) injectTimedFaults(injector, kinds, hasRoom);
+    const timedKinds = kinds.filter((kind) => kind !== 'failCall');
+    if (timedKinds.length > 0) injectTimedFaults(injector, timedKinds, hasRoom);
     const atEvent: ReturnType<FaultPlan>['atEvent'] = (at, { member, isLockStep }) => {
       const isInstance = cluster.instances.has(at.client);
       if (scope === 'none' || (scope === 'instances' && !isInstance) || cluster.now < busyUntil || !isAllowed())
@@ -56,7 +68,7 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope, isAll
       // and the number of faults grows only with the logarithm of the number of events.
       const probability = (weights[at.event] * (isLockStep ? LOCK_STEP_WEIGHT : 1) * 2) / (at.count + 2);
       const possible = EVENT_KINDS[at.event].filter(
-        (kind) => kinds.includes(kind) && (isInstance || kind !== 'killClient'),
+        (kind) => kinds.includes(kind) && (isInstance || !INSTANCE_KINDS.includes(kind)),
       );
       if (!chance(random, probability) || possible.length === 0) return [];
       const kind = pick(random, possible);
@@ -105,7 +117,7 @@ function drawTargets(cluster: VirtualCluster, random: Random, kind: FaultKind): 
   const clients = [...cluster.clients.values()]
     .filter(({ process, client }) => !process.isEnded && client?.state !== 'closed')
     .map(({ name }) => name)
-    .filter((name) => kind !== 'killClient' || cluster.instances.has(name));
+    .filter((name) => !INSTANCE_KINDS.includes(kind) || cluster.instances.has(name));
   // Some clients stay with the member that is cut off, and can reach only that member.
   if (kind === 'partition') return [anyMember(cluster, random), ...clients.filter(() => chance(random, 0.25))];
   if (clients.length === 0) return [];

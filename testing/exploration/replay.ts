@@ -5,7 +5,7 @@ import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
 import { checkedSpan } from '../cluster.js';
 import type { ClientStep, FaultPlan } from './injector.js';
 
-export const FAULT_KINDS: readonly FaultKind[] = [
+export const DEFAULT_KINDS: readonly FaultKind[] = [
   'pauseClient',
   'isolateClient',
   'dropReply',
@@ -14,6 +14,9 @@ export const FAULT_KINDS: readonly FaultKind[] = [
   'pauseMember',
   'partition',
 ];
+export const DEPLOY_KINDS: readonly FaultKind[] = ['stopClient', 'replaceClient'];
+export const FAULT_KINDS: readonly FaultKind[] = [...DEFAULT_KINDS, ...DEPLOY_KINDS, 'failCall'];
+const STEP_KINDS: readonly FaultKind[] = ['pauseClient', 'killClient', ...DEPLOY_KINDS, 'failCall'];
 const EVENTS: readonly FaultEvent[] = ['request', 'reply', 'grant'];
 const FAULT_FIELDS: NamesOf<Fault> = { kind: true, targets: true, duration: true, at: true, step: true };
 const TRIGGER_FIELDS: NamesOf<FaultTrigger> = { client: true, event: true, count: true };
@@ -66,9 +69,8 @@ function checkFault(fault: Fault): void {
   if (step !== undefined) {
     checkInteger("a fault's step", step, 1);
     if (at !== 0) throw invalid('a fault at a step must have at: 0', at);
-    if (kind !== 'pauseClient' && kind !== 'killClient')
-      throw invalid('a fault at a step must be pauseClient or killClient', kind);
-  }
+    if (!STEP_KINDS.includes(kind)) throw invalid(`a fault at a step must be one of ${STEP_KINDS.join(', ')}`, kind);
+  } else if (kind === 'failCall') throw invalid('failCall needs a step', step);
   if (typeof at !== 'object' || at === null) return void checkedSpan("a fault's time", at);
   checkOptions(DEFAULT_POLICY, "a fault's event", at, TRIGGER_FIELDS, rejectAll);
   if (typeof at.client !== 'string') throw invalid("the client of a fault's event must be a name", at.client);

@@ -1,19 +1,25 @@
 /** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
 import type { ExploreReport, Fault, FaultKind } from '../api.js';
+import { CaughtErrors } from '../caught-errors.js';
 import type { Coverage } from './coverage.js';
 import { describeStep } from './injector.js';
-import { FAULT_KINDS, formatFault } from './replay.js';
+import { DEFAULT_KINDS, DEPLOY_KINDS, FAULT_KINDS, formatFault } from './replay.js';
 import type { Run } from './run.js';
 
 /** With fewer seeds that use locks, it is normal that none is lost. */
 const LOCK_SEEDS_MIN = 30;
+const WARNINGS_MAX = 50;
 
 export const UNCONTROLLED = 'state from an earlier run, real time or real random numbers';
 
 export class ReportBuilder {
   readonly #faults = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<FaultKind, number>;
   #seeds = 0;
-  #untestedSeeds = 0;
+  /** The seeds in which a fault hit: their duration, and the schedules, queues and partition sets that ran a job. */
+  readonly #hit: { readonly virtualMs: number; readonly owners: readonly string[] }[] = [];
+  /** The earliest time in any seed at which a job of each of those started or was due. */
+  readonly #firstStarts = new Map<string, number>();
+  readonly #caught = new CaughtErrors();
   #lockHandovers = 0;
   #locksLost = 0;
   #lockSeeds = 0;
@@ -23,7 +29,11 @@ export class ReportBuilder {
   /** Counts the passed run of a seed. */
   add(run: Run): void {
     this.#seeds += 1;
-    if (!run.isTested) this.#untestedSeeds += 1;
+    const owners = [...run.firstJobs].filter(([, { hasStarted }]) => hasStarted).map(([owner]) => owner);
+    if (run.isTested) this.#hit.push({ virtualMs: run.virtualMs, owners });
+    for (const [owner, { atMs }] of run.firstJobs)
+      this.#firstStarts.set(owner, Math.min(atMs, this.#firstStarts.get(owner) ?? atMs));
+    for (const caught of run.caughtErrors) this.#caught.add(caught);
     for (const { kind } of run.hits) this.#faults[kind] += 1;
     if (run.hasGrants) this.#lockSeeds += 1;
     this.#lockHandovers += run.lockHandovers;
@@ -67,6 +77,21 @@ export class ReportBuilder {
           `${describeStep(untried.step)}. Run more seeds`,
       );
     }
+    if (coverage?.hasUnknownCalls === true) {
+      this.#warn(
+        'places',
+        "some tracked calls have no place in the application's code, so a fault may not have hit each of them. Wrap the " +
+          'object that the application calls, such as a query builder, instead of the pool below it',
+      );
+    }
+    if (DEPLOY_KINDS.some((kind) => kinds.includes(kind)) && DEPLOY_KINDS.every((kind) => this.#faults[kind] === 0))
+      this.#warn('deploys', 'no instance was deployed. A deploy needs an instance with a listener for SIGTERM');
+    if (kinds.includes('failCall') && this.#faults.failCall === 0)
+      this.#warn(
+        'failCall',
+        'no call failed. That needs tracked calls of an instance, stepFaults, and more than one seed',
+      );
+    const untestedSeeds = this.#untestedSeeds();
     if (kinds.includes('pauseClient') && this.#lockSeeds >= LOCK_SEEDS_MIN && this.#locksLost === 0) {
       this.#warn(
         'locks',
@@ -74,25 +99,38 @@ export class ReportBuilder {
           'before it calls recover, or use a shorter TTL',
       );
     }
-    if (kinds.length > 0 && this.#untestedSeeds * 2 > this.#seeds) {
+    if (kinds.length > 0 && untestedSeeds * 2 > this.#seeds) {
       this.#warn(
         'untested',
-        `${this.#untestedSeeds} of ${this.#seeds} seeds tested nothing, because no fault hit while a client was at ` +
-          'work. Let the scenario wait for its instances, or run more seeds or kinds of faults',
+        `${untestedSeeds} of ${this.#seeds} seeds tested nothing, because no fault hit while a client was at ` +
+          'work, or the faults kept a job from starting. Let the scenario wait for its instances, or run more seeds or kinds of faults',
       );
     }
+    // A test that expects a hit of every kind must not fail for the kinds that it has not asked for.
+    for (const kind of FAULT_KINDS.filter((one) => !DEFAULT_KINDS.includes(one) && !kinds.includes(one)))
+      Object.defineProperty(this.#faults, kind, { enumerable: this.#faults[kind] > 0 });
     return {
       seeds: this.#seeds,
-      untestedSeeds: this.#untestedSeeds,
+      untestedSeeds,
       faults: this.#faults,
       lockHandovers: this.#lockHandovers,
       locksLost: this.#locksLost,
       ...(coverage !== undefined && { faultPoints: coverage.counts }),
+      caughtErrors: this.#caught.list,
       warnings: [...this.#warnings.values()],
     };
   }
 
+  /** A seed has not tested a job that it never started, although it lasted until that job could have started. */
+  #untestedSeeds(): number {
+    const starts = [...this.#firstStarts];
+    const tested = this.#hit.filter(({ virtualMs, owners }) =>
+      starts.every(([owner, ms]) => owners.includes(owner) || virtualMs <= ms),
+    );
+    return this.#seeds - tested.length;
+  }
+
   #warn(sort: string, text: string): void {
-    if (!this.#warnings.has(sort)) this.#warnings.set(sort, text);
+    if (!this.#warnings.has(sort) && this.#warnings.size < WARNINGS_MAX) this.#warnings.set(sort, text);
   }
 }

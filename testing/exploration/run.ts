@@ -1,6 +1,7 @@
 /** Runs a scenario once, on a new cluster with the faults of a plan. */
 import { isQuorateError } from '../../client/core/quorate-error.js';
-import type { Fault, TestCluster, TestClusterOptions } from '../api.js';
+import type { CaughtError, Fault, TestCluster, TestClusterOptions } from '../api.js';
+import type { FirstJob } from '../caught-errors.js';
 import { isFromInstance } from '../client-process.js';
 import { VirtualCluster } from '../cluster.js';
 import { TestClusterError } from '../errors.js';
@@ -28,6 +29,8 @@ export interface Run {
   readonly hasInstances: boolean;
   /** The warnings about the instances, by their sort. */
   readonly warnings: ReadonlyMap<string, string>;
+  readonly caughtErrors: readonly CaughtError[];
+  readonly firstJobs: ReadonlyMap<string, FirstJob>;
   readonly timeline: Timeline;
   readonly virtualMs: number;
   /** The number of the clients' requests, replies and grants. */
@@ -71,6 +74,8 @@ export async function runScenario(setup: Setup, seed: number, plan: FaultPlan): 
     hasGrants,
     hasInstances,
     warnings: warnings.texts,
+    caughtErrors: cluster.callbacks.errors.list,
+    firstJobs: cluster.callbacks.firstJobs,
     timeline,
     virtualMs,
     eventCount: injector.eventCount,

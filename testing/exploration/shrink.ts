@@ -1,7 +1,6 @@
 /** Shrinks a failed run: drops faults, in halves and then in smaller groups, as long as the same failure occurs. */
-import { propertyOf } from '../../client/core/quorate-error.js';
 import type { Fault, FaultEvent, FaultKind } from '../api.js';
-import { applicationFrame } from '../application-frame.js';
+import { signatureOf } from '../application-frame.js';
 import type { ReplayedFault } from './replay.js';
 import type { Run } from './run.js';
 
@@ -24,7 +23,7 @@ export async function shrink(
   failed: Run,
   replay: (faults: readonly ReplayedFault[]) => Promise<Run>,
 ): Promise<Run | undefined> {
-  const signature = signatureOf(failed);
+  const signature = signatureOf(failed.failure?.error);
   const tried = new Set<string>();
   let virtualMs = 0;
   const attempt = async (faults: readonly Fault[]): Promise<Run | undefined> => {
@@ -33,7 +32,7 @@ export async function shrink(
     tried.add(key);
     const run = await replay(faults);
     virtualMs += run.virtualMs;
-    return run.failure !== undefined && signatureOf(run) === signature ? run : undefined;
+    return run.failure !== undefined && signatureOf(run.failure.error) === signature ? run : undefined;
   };
   const dropAny = async (larger: Run): Promise<Run | undefined> => {
     for (const fewer of reductions(larger)) {
@@ -80,12 +79,4 @@ function* atEarlyEvents({ step: _step, ...fault }: Fault): Generator<Fault> {
   const events: readonly FaultEvent[] = kind === 'dropReply' ? ['reply'] : ['grant', 'request'];
   for (let count = 1; count <= EARLY_EVENTS; count += 1)
     for (const event of events) yield { ...fault, at: { client, event, count } };
-}
-
-/** Identifies a failure by the place in the application that threw it. Messages differ in names and numbers. */
-function signatureOf({ failure }: Run): string {
-  const stack = propertyOf(failure?.error, 'stack');
-  if (typeof stack !== 'string') return String(failure?.error).replaceAll(/\d+/g, '');
-  const place = applicationFrame(stack);
-  return [propertyOf(failure?.error, 'name'), propertyOf(failure?.error, 'code'), place].map(String).join();
 }

@@ -2,15 +2,18 @@
  * Pauses and kills processes at their own steps, and prefers the pairs of point and fault that earlier seeds have tried
  * least. A *guided* seed starts with only these faults, one at a time, because most bugs show only if the rest of the
  * system works meanwhile. The other seeds have random faults, and try the rare points to which those faults lead.
+ * Once all common points are tried, half of those seeds start with coincidences.
  */
 import type { Random } from '../../server/lib/random.js';
 import type { Fault, FaultKind, FaultTrigger } from '../api.js';
 import type { ClientEvent } from '../session-events.js';
 import type { Step } from '../steps/process-steps.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
+import { Coincidences, FirstReads } from './coincidences.js';
 import { type Coverage, costOf, type Pair } from './coverage.js';
 import type { ClientStep, FaultPlan, Injector } from './injector.js';
 import { type EventScope, randomPlan } from './random-plan.js';
+import { DEPLOY_KINDS } from './replay.js';
 import { Takeover } from './takeover.js';
 
 export interface StepPlanOptions {
@@ -26,7 +29,7 @@ const FAULTS_MAX = { any: 3, untried: 6 } as const;
 const FAULTY_MS_MAX = 60_000;
 /** The time in which a process finishes its interrupted work before the next fault. */
 const SETTLE_MS = 500;
-/** The same after a lost reply, which includes a reconnect. An earlier kill would hide how the process handles it. */
+/** The same after a lost reply or a deploy, which include a reconnect. An earlier kill would hide how the process handles it. */
 const RECONNECT_MS = 3_000;
 /** A guided seed continues with random faults after this long without a fault. */
 const GUIDED_MS = 5_000;
@@ -55,6 +58,8 @@ class StepPlanner {
   readonly #random: Random;
   /** The first seed only finds the points, so it runs the same with or without other seeds. */
   readonly #mode: 'first' | 'guided' | 'random';
+  readonly #coincidences: Coincidences | undefined;
+  readonly #firstReads = new FirstReads();
   /** How often each process has reached each point since the last fault. */
   readonly #repetitions = new Map<string, number>();
   /** How many more visits each pair lets pass in this run. */
@@ -74,11 +79,14 @@ class StepPlanner {
     this.#random = streamOf(seed, 'step faults');
     const isGuided = coverage.untried.length > 0 ? seed % 4 !== 1 : seed % 2 === 0;
     this.#mode = coverage.isEmpty ? 'first' : isGuided || !coverage.hasEvents ? 'guided' : 'random';
+    const hasCoincidences = this.#mode === 'random' && seed % 4 === 3 && options.eventScope !== 'none';
+    this.#coincidences = hasCoincidences ? new Coincidences(injector, options.kinds, coverage) : undefined;
     coverage.startRun();
     this.#lowestCost = coverage.lowestCost();
   }
 
   get allowsRandomFaults(): boolean {
+    if (this.#coincidences?.allowsRandomFaults === false) return false;
     return this.#injector.cluster.now >= this.#busyUntil + (this.#mode === 'guided' ? GUIDED_MS : 0);
   }
 
@@ -87,28 +95,51 @@ class StepPlanner {
     const isInstance = injector.cluster.instances.has(step.client);
     this.#duringPause?.(step.point);
     if (this.#options.stepScope === 'instances' && !isInstance) return;
-    const pair = this.#choose(step.client, step, isInstance ? ['pauseClient', 'killClient'] : ['pauseClient']);
+    if (injector.cluster.now >= this.#busyUntil) this.#coincidences?.atStep(step);
+    const kinds = isInstance
+      ? (['pauseClient', 'killClient', 'stopClient', 'failCall'] as const)
+      : (['pauseClient'] as const);
+    const pair =
+      this.#choose(step.client, step, kinds) ??
+      (step.kind === 'call' ? undefined : this.#chooseReplacement(step.client));
     if (pair?.kind === 'pauseClient') this.#pause(step, this.#isVaried(pair));
     else if (pair !== undefined) injector.injectAtStep(pair.kind, step, this.#drawDuration(pair, step.client));
   }
 
   /** Guided seeds have few random faults, so they also cover the replies to each sort of write. */
-  atEvent(at: FaultTrigger, { client, event, subject, isWritten }: ClientEvent): readonly Fault[] | undefined {
+  atEvent(at: FaultTrigger, details: ClientEvent): readonly Fault[] | undefined {
+    const { client, event, subject, isWritten } = details;
+    const read = this.#firstReads.nameOf(this.#injector, details);
+    if (read !== undefined) this.#options.coverage.firstReads.add(read);
     this.#options.coverage.hasEvents = true;
+    const coinciding = this.#injector.cluster.now >= this.#busyUntil && this.#coincidences?.atEvent(at, details, read);
+    if (coinciding) return coinciding;
     const isCovered = this.#options.eventScope !== 'none' && this.#injector.cluster.instances.has(client);
     if (!isCovered || event !== 'reply' || isWritten !== true) return undefined;
     const step = { kind: event, place: { id: subject, text: subject } };
-    const pair = this.#choose(client, step, ['dropReply', 'killClient']);
+    const pair =
+      this.#choose(client, step, ['dropReply', 'killClient', 'stopClient']) ?? this.#chooseReplacement(client);
     return pair && [{ kind: pair.kind, targets: [client], duration: this.#drawDuration(pair, client), at }];
+  }
+
+  /** The SIGTERM of a replacement comes later, so the step does not matter, and each instance is one point. */
+  #chooseReplacement(client: string): Pair | undefined {
+    if (!this.#options.kinds.includes('replaceClient')) return undefined;
+    return this.#choose(client, { kind: 'reply', place: { id: `instance ${client}`, text: client } }, [
+      'replaceClient',
+    ]);
   }
 
   /** Records a step, and returns the pair to try at it, if any. */
   #choose(client: string, step: Step, possible: readonly FaultKind[]): Pair | undefined {
     const { cluster } = this.#injector;
     const { coverage } = this.#options;
-    const kinds = possible.filter((kind) => this.#options.kinds.includes(kind));
+    const isPossible = (kind: FaultKind): boolean =>
+      !DEPLOY_KINDS.includes(kind) || this.#injector.isApplicable(kind, client);
+    const kinds = possible.filter((kind) => this.#options.kinds.includes(kind) && isPossible(kind));
     const pairs = coverage.reach(step, kinds, cluster.events.isHolder(client));
     if (this.#mode === 'first' || cluster.now < this.#busyUntil || this.#faultyMs >= FAULTY_MS_MAX) return undefined;
+    if (this.#coincidences?.allowsRandomFaults === false) return undefined;
     const key = `${client} ${pairs[0]?.point}`;
     const repetitions = this.#repetitions.get(key) ?? 0;
     this.#repetitions.set(key, repetitions + 1);
@@ -146,13 +177,17 @@ class StepPlanner {
     return tries > 1 && chance(this.#random, 0.5);
   }
 
-  /** Draws the duration of a kill or a lost reply, and keeps further faults out of that time. */
+  /** Draws the duration of a fault other than a pause, and keeps further faults out of that time. */
   #drawDuration(pair: Pair, client: string): number {
     const { cluster, leaseTtlMs } = this.#injector;
+    if (pair.kind === 'failCall') {
+      this.#busyUntil = cluster.now + SETTLE_MS;
+      return 0;
+    }
     const isLong = pair.kind === 'dropReply' || this.#isVaried(pair);
     const duration = Math.round(between(this.#random, ...RESTART_MS)) + (isLong ? leaseTtlMs : 0);
     this.#faultyMs += isLong || cluster.events.isHolder(client) ? leaseTtlMs : duration;
-    this.#busyUntil = cluster.now + duration + (pair.kind === 'dropReply' ? RECONNECT_MS : 0);
+    this.#busyUntil = cluster.now + duration + (pair.kind === 'killClient' ? 0 : RECONNECT_MS);
     return duration;
   }
 
@@ -161,7 +196,7 @@ class StepPlanner {
     const injector = this.#injector;
     const { cluster } = injector;
     const takeover = new Takeover(injector, step.client, step.point);
-    const resume = injector.pauseAtStep(step);
+    const resume = injector.leaveOpen(injector.injectAtStep('pauseClient', step, Infinity));
     let isOver = false;
     const end = (): void => {
       isOver = true;

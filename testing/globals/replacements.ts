@@ -1,5 +1,5 @@
 /**
- * Replaces the global timers, clocks and `Math.random` with proxies. A proxy serves an instance from its simulated
+ * Replaces the global timers, clocks, signals and `Math.random` with proxies. A proxy serves an instance from its simulated
  * process, and passes every other call on to the function that it replaced, which may be a test runner's fake.
  */
 import { syncBuiltinESMExports } from 'node:module';
@@ -24,7 +24,13 @@ const REAL = Symbol('real');
 export function replaceGlobals(onSocketWrite: WriteListener): () => void {
   // A function with two names gets one proxy, so that `date.constructor === Date` still holds.
   const proxies = new Map<unknown, AnyFunction>();
-  const all = [...timerReplacements(), ...clockReplacements(), ...otherReplacements(), socketWrite(onSocketWrite)];
+  const all = [
+    ...timerReplacements(),
+    ...clockReplacements(),
+    ...temporalReplacements(),
+    ...otherReplacements(),
+    socketWrite(onSocketWrite),
+  ];
   const restores = all.map((replacement) => replace(replacement, proxies));
   syncBuiltinESMExports();
   return () => {
@@ -140,6 +146,34 @@ function clockReplacements(): readonly Replacement[] {
   ];
 }
 
+interface TemporalApi {
+  readonly Now: { timeZoneId(): string };
+  readonly Instant: {
+    fromEpochMilliseconds(ms: number): { toZonedDateTimeISO(zone: unknown): Record<string, AnyFunction> };
+  };
+}
+
+/** `Temporal` exists from Node.js 26 on. */
+function temporalReplacements(): readonly Replacement[] {
+  const temporal = Reflect.get(globalThis, 'Temporal') as TemporalApi | undefined;
+  if (temporal === undefined) return [];
+  const { Now, Instant } = temporal;
+  const conversions = {
+    instant: 'toInstant',
+    zonedDateTimeISO: undefined,
+    plainDateTimeISO: 'toPlainDateTime',
+    plainDateISO: 'toPlainDate',
+    plainTimeISO: 'toPlainTime',
+  };
+  return Object.entries(conversions).map(([name, conversion]): Replacement => {
+    const now = ({ clock }: Instance, zone: unknown = Now.timeZoneId()): unknown => {
+      const zoned = Instant.fromEpochMilliseconds(Math.floor(clock.wallTime())).toZonedDateTimeISO(zone);
+      return conversion === undefined ? zoned : zoned[conversion]?.();
+    };
+    return [Now, name, calling(now)];
+  });
+}
+
 function otherReplacements(): readonly Replacement[] {
   // Node.js emits this event in the async context of the promise. A listener could not hide it from the test runner.
   const emit = calling(({ crash }, event: unknown, reason: unknown) => {
@@ -147,7 +181,18 @@ function otherReplacements(): readonly Replacement[] {
     crash(reason);
     return true;
   });
+  const listening = ['on', 'once', 'off', 'prependListener', 'prependOnceListener'] as const;
+  const aliases = { addListener: 'on', removeListener: 'off' } as const;
+  const signalling = (method: (typeof listening)[number]): ProxyHandler<AnyFunction> =>
+    calling(({ signals }, event: unknown, listener: AnyFunction) => {
+      if (event !== 'SIGTERM') return REAL;
+      signals[method](event, listener);
+      return process;
+    });
   return [
+    ...listening.map((name): Replacement => [process, name, signalling(name)]),
+    ...Object.entries(aliases).map(([name, method]): Replacement => [process, name, signalling(method)]),
+    [process, 'exit', calling(({ exit }) => exit())],
     [Math, 'random', calling(({ random }) => random())],
     // In Jest, the global `process` is a copy that receives no events.
     [runInThisContext('process') as object, 'emit', emit],

@@ -1,48 +1,37 @@
-/** The proxies of `trackCalls`. They know no library: a call is I/O if it returns a promise. */
-import { types } from 'node:util';
+/** The proxies of `trackCalls`. They know no library: a call is I/O if it returns a promise or takes a Node.js callback. */
 import { currentInstance } from '../globals/instance.js';
 import type { InstanceWarnings } from '../instance-warnings.js';
-import { currentPlace } from '../steps/place.js';
-import type { Step } from '../steps/process-steps.js';
+import type { Place } from '../steps/place.js';
+import { brokenConnection, type Step } from '../steps/process-steps.js';
 import type { RealCalls } from './real-calls.js';
+import { isCallback, TrackedCall } from './tracked-call.js';
+import { copyOf, hasMethods, isThenable, type Method, originals, unwrap } from './values.js';
 
-type Method = (...args: unknown[]) => unknown;
-
-/** The methods with which an application gives up a connection from a pool. */
+/** The methods with which an application gives up a connection from a pool, or a transaction that has none. */
 const RETURNING: readonly PropertyKey[] = ['release', 'destroy', 'close', Symbol.dispose, Symbol.asyncDispose];
+const ENDING: readonly PropertyKey[] = ['commit', 'rollback'];
+const AWAITING: readonly PropertyKey[] = ['then', 'catch', 'finally'];
 const LISTENING = /^(on|once|off)$|Listener$/;
-/** How deep the arguments of a postponed call are copied. */
-const COPY_DEPTH_MAX = 8;
-/** Objects with methods that are plain values. */
-const VALUE_TESTS = [
-  Array.isArray,
-  types.isAnyArrayBuffer,
-  types.isArrayBufferView,
-  types.isDate,
-  types.isMap,
-  types.isSet,
-  types.isRegExp,
-  types.isNativeError,
-  types.isPromise,
-];
-
-/** The object behind each proxy. */
-const originals = new WeakMap<object, object>();
+const SCENARIO = {};
 
 export class DependencyProxies {
   readonly #calls: RealCalls;
   readonly #warnings: InstanceWarnings;
+  /** The proxy of each object. An object of the application stands for itself. */
   readonly #proxies = new WeakMap<object, object>();
   /** The name of the property under which each method was last read. */
   readonly #names = new WeakMap<object, PropertyKey>();
-  /** Counts the synchronous calls of each process. */
-  readonly #synchronousCalls = new WeakMap<object, number>();
+  /** Where the application has last changed each query builder. Its `then` is called without a stack. */
+  readonly #builtAt = new WeakMap<object, Place>();
+  readonly #synchronousCalls = new WeakMap<object, { count: number }>();
   /** The listeners that each process has registered, with the functions that run them in that process. */
   readonly #listeners = new WeakMap<object, WeakMap<object, Method>>();
+  /** Above 0 while a dependency calls a callback of the application. */
+  #depth = 0;
   readonly #handler: ProxyHandler<object> = {
     get: (target, name) => this.#get(target, name),
     set: (target, name, value) => Reflect.set(target, name, unwrap(value)),
-    apply: (method, self, args) => this.#apply(method as Method, unwrap(self), args.map(unwrap)),
+    apply: (method, self, args) => this.#apply(method as Method, unwrap(self, 0), args),
   };
 
   constructor(calls: RealCalls, warnings: InstanceWarnings) {
@@ -51,16 +40,27 @@ export class DependencyProxies {
   }
 
   proxyOf<Target extends object>(wrapped: Target): Target {
-    const target = unwrap(wrapped) as object;
+    const target = unwrap(wrapped, 0) as object;
     const proxy = this.#proxies.get(target) ?? new Proxy(target, this.#handler);
     this.#proxies.set(target, proxy);
-    originals.set(proxy, target);
+    if (proxy !== target) originals.set(proxy, target);
     return proxy as Target;
   }
 
-  #wrap(value: unknown): unknown {
-    return hasMethods(value) ? this.proxyOf(value) : value;
-  }
+  readonly #wrap = (value: unknown): unknown => (hasMethods(value) ? this.proxyOf(value) : value);
+
+  readonly #keep = (value: unknown): void => {
+    if (hasMethods(value) && !originals.has(value) && !this.#proxies.has(value)) this.#proxies.set(value, value);
+  };
+
+  readonly #callBack = (callback: () => unknown): unknown => {
+    this.#depth += 1;
+    try {
+      return callback();
+    } finally {
+      this.#depth -= 1;
+    }
+  };
 
   #get(target: object, name: PropertyKey): unknown {
     const value: unknown = Reflect.get(target, name);
@@ -71,7 +71,14 @@ export class DependencyProxies {
     // `call`, `apply` and `bind` must get the proxy of their function.
     if (typeof target === 'function' && ['call', 'apply', 'bind'].includes(String(name))) return value;
     // A query builder starts its I/O when it is awaited.
-    if (name === 'then') return (...args: []) => (this.#call(async () => target, []) as Promise<unknown>).then(...args);
+    if (AWAITING.includes(name) && isThenable(target)) {
+      const start = (): object =>
+        this.#call('then', undefined, async () => target, [], this.#builtAt.get(target)) as object;
+      return (...args: unknown[]) => {
+        const promise = start();
+        return Reflect.apply(Reflect.get(promise, name) as Method, promise, args);
+      };
+    }
     this.#names.set(value, name);
     return this.proxyOf(value);
   }
@@ -79,19 +86,32 @@ export class DependencyProxies {
   #apply(method: Method, self: unknown, given: unknown[]): unknown {
     const name = this.#names.get(method) ?? method.name;
     const text = String(name);
-    if (LISTENING.test(text)) return this.#wrap(Reflect.apply(method, self, given.map(this.#bindListener)));
-    const result = this.#call((...args) => {
-      if (RETURNING.includes(name)) this.#calls.connections.delete(self as object);
-      if (text.startsWith('release')) this.#calls.connections.delete(args[0] as object);
+    if (LISTENING.test(text))
+      return this.#wrap(
+        Reflect.apply(
+          method,
+          self,
+          given.map((arg) => this.#bindListener(unwrap(arg))),
+        ),
+      );
+    const invoke: Method = (...args) => {
+      const isEnd = RETURNING.includes(name) || (ENDING.includes(name) && !('release' in Object(self)));
+      // The driver's callback `done` is the connection's method `release`.
+      const owner = self ?? [...this.#calls.connections.keys()].find((one) => Reflect.get(one, 'release') === method);
+      const returned = [
+        isEnd || self === undefined ? owner : undefined,
+        text.startsWith('release') ? args[0] : undefined,
+      ];
+      for (const connection of returned) this.#calls.connections.delete(connection as object);
+      // The pool has already taken a broken connection back.
+      if (!ENDING.includes(name) && returned.some((one) => this.#calls.aborted.has(one as object))) return undefined;
       return Reflect.apply(method, self, args);
-    }, given);
-    if (typeof given.at(-1) === 'function' && name !== 'forEach' && (result === undefined || types.isPromise(result)))
-      this.#warnings.untrackedCallback(text, currentPlace().text);
-    return result;
+    };
+    return this.#call(text, self, invoke, given);
   }
 
   /** Makes an event listener of an instance wait during a pause, and end with a kill. */
-  readonly #bindListener = (listener: unknown): unknown => {
+  #bindListener(listener: unknown): unknown {
     const process = currentInstance.getStore()?.process;
     if (process === undefined || typeof listener !== 'function') return listener;
     const known = this.#listeners.get(process) ?? new WeakMap<object, Method>();
@@ -102,86 +122,59 @@ export class DependencyProxies {
       };
     this.#listeners.set(process, known.set(listener, bound));
     return bound;
-  };
+  }
 
-  #call(invoke: Method, args: unknown[]): unknown {
+  #call(name: string, self: unknown, invoke: Method, args: unknown[], builtAt?: Place): unknown {
     const { process, steps } = currentInstance.getStore() ?? {};
-    const step = steps?.callStep(true);
-    if (step !== undefined) steps?.isInterruptedAt(step);
-    if (process === undefined || process.isRunning) return this.#start(() => invoke(...args), step);
+    const last = args.at(-1);
+    // A Node.js callback has an error and a result. How another call with a function reports a failure is unknown.
+    const callback = isCallback(last) && last.length > 1 ? last : undefined;
+    const canFail = callback !== undefined || !args.some(isCallback);
+    const isNested = this.#depth > 0;
+    const step = steps?.callStep({ mayBeSynchronous: true, canFail, isNested }, builtAt);
+    if (step !== undefined && !isNested) steps?.isInterruptedAt(step);
+    if (steps?.takeFailure() === true) {
+      this.#calls.abort(self);
+      const failure = this.#start(name, self, () => Promise.reject(brokenConnection()), [], undefined);
+      return callback === undefined ? failure : void (failure as Promise<never>).catch(callback);
+    }
+    if (process === undefined || process.isRunning || isNested) return this.#start(name, self, invoke, args, step);
     // The application runs on until its next `await`. Meanwhile it can change the arguments, or continue a chain of
     // calls such as `multi().incr(key)`.
-    const copies = copyOf(args, COPY_DEPTH_MAX) as unknown[];
+    const copies = copyOf(args) as unknown[];
     let result: Record<PropertyKey, Method> | undefined;
-    const start = (): unknown => this.#start(() => (result = invoke(...copies) as typeof result), step);
+    const start = (): unknown =>
+      this.#start(name, self, (...given) => (result = invoke(...given) as typeof result), copies, step);
     return new Proxy(new Promise<void>((resume) => process.run(resume)).then(start), {
-      get: (promise, name) => {
-        const own: unknown = Reflect.get(promise, name);
-        if (own !== undefined || typeof name === 'symbol') return typeof own === 'function' ? own.bind(promise) : own;
-        return (...chained: unknown[]) => this.#call((...later) => result?.[name]?.(...later), chained.map(unwrap));
+      get: (promise, next) => {
+        const own: unknown = Reflect.get(promise, next);
+        if (own !== undefined || typeof next === 'symbol') return typeof own === 'function' ? own.bind(promise) : own;
+        return (...chained: unknown[]) =>
+          this.#call(next, undefined, (...later) => result?.[next]?.(...later), chained);
       },
     });
   }
 
-  #start(invoke: () => unknown, step: Step | undefined): unknown {
-    const { process, steps } = currentInstance.getStore() ?? {};
-    const count = this.#synchronousCalls.get(process ?? this) ?? 0;
-    // Outside of the instance, the dependency gets real timers.
-    const returned = currentInstance.run(undefined, invoke);
-    this.#synchronousCalls.set(process ?? this, count + Number(!types.isPromise(returned)));
-    if (!types.isPromise(returned)) return this.#wrap(returned);
-    steps?.ioStarted();
-    const work = currentInstance.run(undefined, async () => {
-      const result = await returned;
-      if (process !== undefined && isPooled(result))
-        this.#calls.connections.set(result, { owner: process, close: () => discard(result) });
-      return this.#wrap(result);
-    });
-    return new Promise((resolve) => {
-      const settle = (): void => {
-        if (steps === undefined || step === undefined) return resolve(work);
-        // Postponing a call postpones the later calls of the same tick too, and a synchronous one must return its result.
-        const call = this.#synchronousCalls.get(process ?? this) === count ? step : undefined;
-        steps.take({ kind: 'result', place: step.place, call }, () => resolve(work));
-      };
-      this.#calls.add(work, process, () => (process === undefined ? settle() : process.run(settle)));
-    });
+  #start(name: string, self: unknown, invoke: Method, args: readonly unknown[], step: Step | undefined): unknown {
+    const owner = currentInstance.getStore()?.process ?? SCENARIO;
+    const synchronousCalls = this.#synchronousCalls.get(owner) ?? { count: 0 };
+    this.#synchronousCalls.set(owner, synchronousCalls);
+    const [calls, warnings, wrap, keep, callBack] = [
+      this.#calls,
+      this.#warnings,
+      this.#wrap,
+      this.#keep,
+      this.#callBack,
+    ];
+    const result = new TrackedCall({ calls, warnings, wrap, keep, callBack, synchronousCalls }, step, self).start(
+      name,
+      invoke,
+      args,
+    );
+    const builder = originals.get(result as object);
+    // The call that has built the query is another point, at which nothing can be postponed.
+    if (builder !== undefined && step !== undefined)
+      this.#builtAt.set(builder, { ...step.place, id: `${step.place.id} then` });
+    return result;
   }
-}
-
-function unwrap(value: unknown): unknown {
-  return originals.get(value as object) ?? value;
-}
-
-/** Copies the arrays, Buffers and plain objects in `value`. A frozen array may be a template, which needs its `raw`. */
-function copyOf(value: unknown, depth: number): unknown {
-  if (Buffer.isBuffer(value)) return Buffer.from(value);
-  if (depth === 0 || typeof value !== 'object' || value === null || Object.isFrozen(value)) return value;
-  if (Array.isArray(value)) return value.map((item) => copyOf(item, depth - 1));
-  if (hasMethods(value) || VALUE_TESTS.some((isValue) => isValue(value))) return value;
-  const fields = Object.entries(value).map(([name, field]) => [name, copyOf(field, depth - 1)] as const);
-  return { ...(value as object), ...Object.fromEntries(fields) };
-}
-
-/** Returns whether `value` is a function, a class instance other than a plain value, or an object with a function. */
-function hasMethods(value: unknown): value is object {
-  if (typeof value !== 'object' || value === null) return typeof value === 'function';
-  if (VALUE_TESTS.some((isValue) => isValue(value))) return false;
-  const prototype = Reflect.getPrototypeOf(value);
-  if (prototype !== null && Reflect.getPrototypeOf(prototype) !== null) return true;
-  return Object.values(value).some((property) => typeof property === 'function');
-}
-
-interface Pooled {
-  release(isBroken: true): unknown;
-  destroy?(): unknown;
-}
-
-function isPooled(value: unknown): value is Pooled {
-  return typeof (value as Partial<Pooled> | null | undefined)?.release === 'function';
-}
-
-/** Closes a connection instead of returning it to its pool, so that the server ends its transaction. */
-function discard(connection: Pooled): unknown {
-  return connection.destroy === undefined ? connection.release(true) : connection.destroy();
 }

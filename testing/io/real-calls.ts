@@ -23,10 +23,19 @@ const GRACE_MS = 25;
 /** The stride while a process is paused. Otherwise it is GRACE_MS, so that a slow call takes its real time. */
 const PAUSE_STRIDE_MS = 1_000;
 const BLOCKED_MS_MAX = 30_000;
+/** A callback that has not been called after this time belongs to a listener, which may never be called. */
+const LISTENER_MS = 1_000;
 const PENDING_CALLS_MAX = 10_000;
 
 /** The process that made a call or holds a connection. Undefined stands for the scenario. */
 export type Owner = SimProcess | undefined;
+
+interface Connection {
+  readonly owner: Owner;
+  readonly close: () => unknown;
+  /** True for the dependency itself, which a failed call does not close. */
+  readonly isOwn?: boolean;
+}
 
 interface Call {
   readonly owner: Owner;
@@ -34,11 +43,21 @@ interface Call {
   deliver?: () => void;
   /** Set once the call counts as blocked: the real time that it has got while no process was paused. */
   blockedMs?: number;
+  /** For a call with a callback: called instead of `deliver` if the callback is not called in time. */
+  readonly giveUp: (() => void) | undefined;
+}
+
+/** Lets virtual time pass while a call waits for the application, as a transaction does for its callback. */
+export interface PendingIo {
+  suspend(): void;
+  resume(): void;
 }
 
 export class RealCalls {
   /** The connections that end with their owner, as a real process's sockets do. */
-  readonly connections = new Map<object, { readonly owner: Owner; readonly close: () => unknown }>();
+  readonly connections = new Map<object, Connection>();
+  /** The connections that a failed call has closed. */
+  readonly aborted = new WeakSet<object>();
   readonly #scheduler: Scheduler;
   readonly #warnings: InstanceWarnings;
   readonly #isAnyPaused: () => boolean;
@@ -54,10 +73,25 @@ export class RealCalls {
   }
 
   /** Calls `deliver` in virtual time after `work` has settled. Concurrent calls finish in the order of their starts. */
-  add(work: Promise<unknown>, owner: Owner, deliver: () => void): void {
-    const call: Call = { owner };
+  add(work: Promise<unknown>, owner: Owner, deliver: () => void, giveUp?: () => void): PendingIo {
+    const call: Call = { owner, giveUp };
+    let isSuspended = false;
+    const resume = (): void => {
+      if (!isSuspended) return;
+      isSuspended = false;
+      delete call.blockedMs;
+      this.#calls.push(call);
+      this.#hold();
+    };
+    const suspend = (): void => {
+      if (call.deliver !== undefined) return;
+      isSuspended = true;
+      this.#calls = this.#calls.filter((other) => other !== call);
+      this.#onFinished?.();
+    };
     const finish = (): void => {
       call.deliver = deliver;
+      resume();
       this.closeOrphans();
       this.#onFinished?.();
       this.#hold();
@@ -68,25 +102,40 @@ export class RealCalls {
     }
     work.then(finish, finish);
     this.#hold();
+    return { suspend, resume };
+  }
+
+  /** Closes `connection` if it is from a pool or a transaction, because one of its calls has failed. */
+  abort(connection: unknown): void {
+    if (this.connections.get(connection as object)?.isOwn === true || !this.connections.has(connection as object))
+      return;
+    this.aborted.add(connection as object);
+    this.#close(connection as object);
   }
 
   /** Closes the connections of ended processes, or all connections. */
   closeOrphans(isAll = false): void {
-    for (const [connection, { owner, close }] of this.connections) {
-      if (!isAll && owner?.isEnded !== true) continue;
-      this.connections.delete(connection);
-      const closing = currentInstance.run(undefined, async () => close());
-      closing.catch((error: unknown) => this.#warnings.closeFailed(error));
-      this.add(closing, owner, () => undefined);
-    }
+    for (const [connection, { owner }] of this.connections)
+      if (isAll || owner?.isEnded === true) this.#close(connection);
   }
 
   /** Closes all connections, and lets the pending calls finish, so that they do not reach into the next run. */
   async close(): Promise<void> {
-    for (const call of this.#calls) delete call.blockedMs;
+    for (const call of this.#calls) {
+      if (call.blockedMs !== undefined) call.giveUp?.();
+      delete call.blockedMs;
+    }
     this.closeOrphans(true);
     if (this.#calls.length > 0) this.#hold();
     await this.#waiting;
+  }
+
+  #close(connection: object): void {
+    const { owner, close } = this.connections.get(connection) ?? {};
+    this.connections.delete(connection);
+    const closing = currentInstance.run(undefined, async () => close?.());
+    closing.catch((error: unknown) => this.#warnings.closeFailed(error));
+    this.add(closing, owner, () => undefined);
   }
 
   #hold(): void {
@@ -104,7 +153,9 @@ export class RealCalls {
       await this.#untilNone(isPending, GRACE_MS);
     } while (this.#calls.some(isNew));
     const finished = this.#calls.flatMap(({ deliver }) => deliver ?? []);
-    this.#calls = this.#calls.filter(isPending);
+    const isListener = ({ giveUp, blockedMs = 0 }: Call): boolean => giveUp !== undefined && blockedMs > LISTENER_MS;
+    for (const call of this.#calls) if (isPending(call) && isListener(call)) call.giveUp?.();
+    this.#calls = this.#calls.filter((call) => isPending(call) && !isListener(call));
     this.#waiting = undefined;
     for (const deliver of finished) {
       if (this.#scheduler.isEnded) deliver();

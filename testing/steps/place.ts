@@ -7,6 +7,8 @@ export interface Place {
   readonly id: string;
   /** The files and lines, innermost first, such as `db.js:7 < shop.js:31 < 12`. */
   readonly text: string;
+  /** True if the stack has no frame of the application, so that the place may stand for many. */
+  readonly isUnknown?: boolean;
 }
 
 type AnyFunction = (...args: never[]) => unknown;
@@ -23,7 +25,7 @@ const root = callSites(callSites, 1)[0]
   ?.getFileName()
   ?.replace(/testing[/\\]steps[/\\][^/\\]*$/, '');
 
-/** Returns the place from which the application has called. Without a frame of the application, a library's counts. */
+/** Returns the place from which the application has called. Without a frame of the application, a library's is the ID. */
 export function currentPlace(): Place {
   const sites = callSites(currentPlace, DEPTH_MAX);
   const chosen = chooseFrames(sites);
@@ -32,7 +34,12 @@ export function currentPlace(): Place {
   if (known !== undefined) return known;
   const lines = String(captureStack(currentPlace, DEPTH_MAX)).split('\n');
   const texts = chosen.map((site) => fileAndLine(lines[sites.indexOf(site) + 1] ?? ''));
-  const place = { id, text: chainOf([...new Set(texts)].slice(0, SHOWN_FRAMES_MAX)) };
+  const isUnknown = chosen.every((site) => isLibrary(site.getFileName() ?? ''));
+  const place = {
+    id,
+    text: isUnknown ? 'an unknown place' : chainOf([...new Set(texts)].slice(0, SHOWN_FRAMES_MAX)),
+    isUnknown,
+  };
   if (places.size >= CACHED_PLACES_MAX) places.clear();
   places.set(id, place);
   return place;
@@ -51,9 +58,13 @@ function chooseFrames(sites: readonly NodeJS.CallSite[]): readonly NodeJS.CallSi
     // The frames below a callback depend on the path that the SDK took, such as a retry.
     if (isOwnFile(file) && application.length > 0) break;
     if (isOwnFile(file) || file.startsWith('node:')) continue;
-    (file.includes('node_modules') ? libraries : application).push(site);
+    (isLibrary(file) ? libraries : application).push(site);
   }
   return application.length > 0 ? application.slice(0, FRAMES_MAX) : libraries.slice(0, 1);
+}
+
+function isLibrary(file: string): boolean {
+  return file.includes('node_modules');
 }
 
 function isOwnFile(file: string): boolean {
@@ -66,7 +77,7 @@ function chainOf(frames: readonly string[]): string {
   const short = frames.map((frame, at) =>
     fileOf(frame) === fileOf(frames[at - 1]) ? frame.slice(fileOf(frame).length + 1) : frame,
   );
-  return short.join(' < ') || 'an unknown place';
+  return short.join(' < ');
 }
 
 function fileAndLine(frame: string): string {

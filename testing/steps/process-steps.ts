@@ -18,8 +18,21 @@ export interface Step {
   readonly isAfterCheck?: boolean;
   /** True for a call of a wrapped method, which can be postponed only if it returns a promise. */
   readonly mayBeSynchronous?: boolean;
+  /** False for a call that cannot fail before it starts. */
+  readonly canFail?: boolean;
+  /** True for a call in a callback that must return to its dependency. It is no step of its own, but has a result. */
+  readonly isNested?: boolean;
   /** For the result of a wrapped method: its call, if that could have been postponed. */
   readonly call?: Step | undefined;
+}
+
+/** Returns the error of a call that `explore` lets fail. */
+export function brokenConnection(): Error {
+  return Object.assign(new Error('the connection to the dependency broke (simulated)'), { code: 'ECONNRESET' });
+}
+
+export function canFail({ kind, canFail }: Step): boolean {
+  return kind === 'result' || (kind === 'call' && canFail === true);
 }
 
 export class ProcessSteps {
@@ -29,6 +42,7 @@ export class ProcessSteps {
   /** True from a fault at a step until the process resumes. */
   #isInterrupted = false;
   #check: Place | undefined;
+  #isFailing = false;
 
   constructor(process: SimProcess, scheduler: Scheduler, listener: (step: Step) => void) {
     this.#process = process;
@@ -55,9 +69,21 @@ export class ProcessSteps {
     else proceed();
   }
 
-  /** Returns the step of a call that the application is making. */
-  callStep(mayBeSynchronous = false): Step {
-    return { kind: 'call', place: currentPlace(), isAfterCheck: this.#check !== undefined, mayBeSynchronous };
+  /** Returns the step of a call that the application is making, or has prepared at `place`. */
+  callStep(facts: Pick<Step, 'mayBeSynchronous' | 'canFail' | 'isNested'>, place: Place = currentPlace()): Step {
+    return { kind: 'call', place, isAfterCheck: this.#check !== undefined, ...facts };
+  }
+
+  /** Lets the call of the current step fail. */
+  failCall(): void {
+    this.#isFailing = true;
+  }
+
+  /** Returns whether the call of the step that was just reported must fail. */
+  takeFailure(): boolean {
+    const isFailing = this.#isFailing;
+    this.#isFailing = false;
+    return isFailing;
   }
 
   /** Records that I/O has started. Its call was the first suspension after any earlier check. */

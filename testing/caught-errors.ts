@@ -1,0 +1,89 @@
+/** Collects the errors of the application's callbacks that the SDK has caught, and puts the jobs into the timeline. */
+import { messageOf } from '../client/core/quorate-error.js';
+import type { CallbackObserver } from '../client/lib/callback-observer.js';
+import type { CaughtError } from './api.js';
+import { signatureOf } from './application-frame.js';
+import type { InstanceWarnings } from './instance-warnings.js';
+import type { Timeline } from './timeline.js';
+import type { SimProcess } from './virtual/process.js';
+
+/** Errors from further places are not listed. */
+const SIGNATURES_MAX = 100;
+const OWNERS_MAX = 100;
+/** A run of a schedule starts within this time after it is due, unless a fault delays it. */
+const CLAIM_MS = 1_000;
+
+export interface FirstJob {
+  readonly atMs: number;
+  readonly hasStarted: boolean;
+}
+
+/** Keeps the first error from each place in the code, and counts the others. */
+export class CaughtErrors {
+  readonly #bySignature = new Map<string, CaughtError>();
+
+  get list(): readonly CaughtError[] {
+    return [...this.#bySignature.values()];
+  }
+
+  add(caught: CaughtError): void {
+    const signature = signatureOf(caught.error);
+    const known = this.#bySignature.get(signature);
+    if (known !== undefined) this.#bySignature.set(signature, { ...known, count: known.count + caught.count });
+    else if (this.#bySignature.size < SIGNATURES_MAX) this.#bySignature.set(signature, caught);
+  }
+}
+
+interface CallbackLogDeps {
+  readonly seed: number;
+  readonly timeline: Timeline;
+  readonly warnings: InstanceWarnings;
+  readonly now: () => number;
+}
+
+/** The callbacks of all clients of one cluster. */
+export class CallbackLog {
+  readonly errors = new CaughtErrors();
+  /** For each schedule, queue and partition set: when its first job started or was due, and whether one has started. */
+  readonly firstJobs = new Map<string, FirstJob>();
+  readonly #deps: CallbackLogDeps;
+
+  constructor(deps: CallbackLogDeps) {
+    this.#deps = deps;
+  }
+
+  observerOf(client: string, process: SimProcess): CallbackObserver {
+    const { seed, timeline, warnings, now } = this.#deps;
+    const caught = (source: string, error: unknown): void => {
+      if (process.isEnded) return;
+      timeline.add(`${client} fails in ${source}: ${messageOf(error)}`);
+      this.errors.add({ seed, client, source, error, count: 1 });
+      warnings.caught(client, source, error);
+    };
+    return {
+      caught,
+      expects: (owner, ms) => this.#noteJob(owner, { atMs: now() + ms + CLAIM_MS, hasStarted: false }),
+      run: ({ owner, item }, callback) => {
+        const source = `${item} of ${owner}`;
+        this.#noteJob(owner, { atMs: now(), hasStarted: true });
+        timeline.add(`${client} starts ${source}`, true);
+        try {
+          const work = Promise.resolve(callback());
+          const finished = (): unknown => process.isEnded || timeline.add(`${client} finishes ${source}`, true);
+          work.then(finished, (error: unknown) => caught(source, error));
+          return work;
+        } catch (error) {
+          caught(source, error);
+          throw error;
+        }
+      },
+    };
+  }
+
+  #noteJob(owner: string, job: FirstJob): void {
+    const known = this.firstJobs.get(owner);
+    if (known === undefined && this.firstJobs.size >= OWNERS_MAX) return;
+    const { atMs, hasStarted } = known ?? job;
+    this.firstJobs.set(owner, { atMs: Math.min(atMs, job.atMs), hasStarted: hasStarted || job.hasStarted });
+  }
+}
