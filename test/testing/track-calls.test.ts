@@ -33,6 +33,7 @@ class Store {
   }
   addWithCallback(item: unknown, callback: (error: null, size: number) => void) {
     void this.add(item).then((size) => callback(null, size));
+    return callback.length > 1 ? this : undefined;
   }
   async transaction<Result>(work: (tx: Store) => Promise<Result>) {
     await this.add('begun');
@@ -162,21 +163,26 @@ describe('a dependency from trackCalls', () => {
     expect(warnings).toEqual([expect.stringContaining("no place in the application's code")]);
   });
 
-  it('calls a Node.js callback after a virtual millisecond, but not during a pause', async () => {
-    const cluster = await startCluster(OPTIONS);
-    const store = trackCalls(cluster, new Store());
-    const times: number[] = [];
-    const add = () => store.addWithCallback('x', () => times.push(Math.round(performance.now())) < 20 && add());
-    await finish(cluster, 'a', add);
-    await cluster.advance(5);
-    cluster.pause('a');
-    const { length } = times;
-    await cluster.advance(1_000);
-    expect([times.length, times.map((ms) => ms - (times[0] ?? 0))]).toEqual([length, [...times.keys()]]);
-    cluster.resume('a');
-    await cluster.advance(100);
-    expect(times).toHaveLength(20);
-  });
+  it.each([0, 2])(
+    'calls a callback with %i parameters after a virtual millisecond, but not during a pause',
+    async (parameters) => {
+      const cluster = await startCluster(OPTIONS);
+      const store = trackCalls(cluster, new Store());
+      const times: number[] = [];
+      const next = () => times.push(Math.round(performance.now())) < 20 && add();
+      const add = (): void =>
+        void store.addWithCallback('x', Object.defineProperty(next, 'length', { value: parameters }));
+      await finish(cluster, 'a', add);
+      await cluster.advance(5);
+      cluster.pause('a');
+      const { length } = times;
+      await cluster.advance(1_000);
+      expect([times.length, times.map((ms) => ms - (times[0] ?? 0))]).toEqual([length, [...times.keys()]]);
+      cluster.resume('a');
+      await cluster.advance(100);
+      expect(times).toHaveLength(20);
+    },
+  );
 
   it('passes a synchronous callback through, and warns of a callback that is never called', async () => {
     const { warnings } = await explore({ ...OPTIONS, seeds: 2, faults: [] }, async (cluster) => {
@@ -188,6 +194,22 @@ describe('a dependency from trackCalls', () => {
       await cluster.advance(5_000);
     });
     expect(warnings).toEqual([expect.stringMatching(/"never" .* callback at \S*track-calls.test.ts:\d+/)]);
+  });
+
+  it('keeps the order of the calls of a listener, and does not wait for that of a killed instance', async () => {
+    const cluster = await startCluster(OPTIONS);
+    const [listeners, seen]: [((item: number) => unknown)[], number[]] = [[], []];
+    const bus = trackCalls(cluster, {
+      subscribe: (listener: (item: number) => unknown) => void listeners.push(listener),
+      publish: (item: number) => Promise.all(listeners.map((listener) => listener(item))),
+    });
+    await finish(cluster, 'a', () => {
+      bus.subscribe((item) => seen.push(item));
+      return Promise.all([bus.publish(1), bus.publish(2)]);
+    });
+    cluster.kill('a');
+    await bus.publish(3);
+    expect(seen).toEqual([1, 2]);
   });
 
   it('runs the callback of a transaction in virtual time, and rejects it at a kill', async () => {

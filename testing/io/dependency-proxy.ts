@@ -4,19 +4,27 @@ import type { InstanceWarnings } from '../instance-warnings.js';
 import type { Place } from '../steps/place.js';
 import { brokenConnection, type Step } from '../steps/process-steps.js';
 import type { RealCalls } from './real-calls.js';
-import { isCallback, TrackedCall } from './tracked-call.js';
-import { copyOf, hasMethods, isThenable, type Method, originals, unwrap } from './values.js';
+import { type CallDeps, TrackedCall } from './tracked-call.js';
+import {
+  copyOf,
+  hasMethods,
+  isCallback,
+  isNodeCallback,
+  isThenable,
+  type Method,
+  originals,
+  unwrap,
+} from './values.js';
 
 /** The methods with which an application gives up a connection from a pool, or a transaction that has none. */
 const RETURNING: readonly PropertyKey[] = ['release', 'destroy', 'close', Symbol.dispose, Symbol.asyncDispose];
 const ENDING: readonly PropertyKey[] = ['commit', 'rollback'];
 const AWAITING: readonly PropertyKey[] = ['then', 'catch', 'finally'];
 const LISTENING = /^(on|once|off)$|Listener$/;
-const SCENARIO = {};
 
 export class DependencyProxies {
   readonly #calls: RealCalls;
-  readonly #warnings: InstanceWarnings;
+  readonly #callDeps: CallDeps;
   /** The proxy of each object. An object of the application stands for itself. */
   readonly #proxies = new WeakMap<object, object>();
   /** The name of the property under which each method was last read. */
@@ -36,7 +44,13 @@ export class DependencyProxies {
 
   constructor(calls: RealCalls, warnings: InstanceWarnings) {
     this.#calls = calls;
-    this.#warnings = warnings;
+    this.#callDeps = {
+      calls,
+      warnings,
+      wrap: (value) => this.#wrap(value),
+      keep: (value) => this.#keep(value),
+      callBack: (callback) => this.#callBack(callback),
+    };
   }
 
   proxyOf<Target extends object>(wrapped: Target): Target {
@@ -47,20 +61,22 @@ export class DependencyProxies {
     return proxy as Target;
   }
 
-  readonly #wrap = (value: unknown): unknown => (hasMethods(value) ? this.proxyOf(value) : value);
+  #wrap(value: unknown): unknown {
+    return hasMethods(value) ? this.proxyOf(value) : value;
+  }
 
-  readonly #keep = (value: unknown): void => {
+  #keep(value: unknown): void {
     if (hasMethods(value) && !originals.has(value) && !this.#proxies.has(value)) this.#proxies.set(value, value);
-  };
+  }
 
-  readonly #callBack = (callback: () => unknown): unknown => {
+  #callBack(callback: () => unknown): unknown {
     this.#depth += 1;
     try {
       return callback();
     } finally {
       this.#depth -= 1;
     }
-  };
+  }
 
   #get(target: object, name: PropertyKey): unknown {
     const value: unknown = Reflect.get(target, name);
@@ -86,14 +102,10 @@ export class DependencyProxies {
   #apply(method: Method, self: unknown, given: unknown[]): unknown {
     const name = this.#names.get(method) ?? method.name;
     const text = String(name);
-    if (LISTENING.test(text))
-      return this.#wrap(
-        Reflect.apply(
-          method,
-          self,
-          given.map((arg) => this.#bindListener(unwrap(arg))),
-        ),
-      );
+    if (LISTENING.test(text)) {
+      const args = given.map((arg) => this.#bindListener(unwrap(arg)));
+      return this.#wrap(Reflect.apply(method, self, args));
+    }
     const invoke: Method = (...args) => {
       const isEnd = RETURNING.includes(name) || (ENDING.includes(name) && !('release' in Object(self)));
       // The driver's callback `done` is the connection's method `release`.
@@ -127,8 +139,8 @@ export class DependencyProxies {
   #call(name: string, self: unknown, invoke: Method, args: unknown[], builtAt?: Place): unknown {
     const { process, steps } = currentInstance.getStore() ?? {};
     const last = args.at(-1);
-    // A Node.js callback has an error and a result. How another call with a function reports a failure is unknown.
-    const callback = isCallback(last) && last.length > 1 ? last : undefined;
+    const callback = isNodeCallback(last) ? last : undefined;
+    // How a call with another kind of function reports a failure is unknown.
     const canFail = callback !== undefined || !args.some(isCallback);
     const isNested = this.#depth > 0;
     const step = steps?.callStep({ mayBeSynchronous: true, canFail, isNested }, builtAt);
@@ -156,21 +168,10 @@ export class DependencyProxies {
   }
 
   #start(name: string, self: unknown, invoke: Method, args: readonly unknown[], step: Step | undefined): unknown {
-    const owner = currentInstance.getStore()?.process ?? SCENARIO;
+    const owner = currentInstance.getStore()?.process ?? this;
     const synchronousCalls = this.#synchronousCalls.get(owner) ?? { count: 0 };
     this.#synchronousCalls.set(owner, synchronousCalls);
-    const [calls, warnings, wrap, keep, callBack] = [
-      this.#calls,
-      this.#warnings,
-      this.#wrap,
-      this.#keep,
-      this.#callBack,
-    ];
-    const result = new TrackedCall({ calls, warnings, wrap, keep, callBack, synchronousCalls }, step, self).start(
-      name,
-      invoke,
-      args,
-    );
+    const result = new TrackedCall(this.#callDeps, synchronousCalls, step, self).start(name, invoke, args);
     const builder = originals.get(result as object);
     // The call that has built the query is another point, at which nothing can be postponed.
     if (builder !== undefined && step !== undefined)

@@ -7,7 +7,7 @@ import type { InstanceWarnings } from '../instance-warnings.js';
 import { currentPlace } from '../steps/place.js';
 import { brokenConnection, type Step } from '../steps/process-steps.js';
 import type { PendingIo, RealCalls } from './real-calls.js';
-import { aborterOf, isStarted, isThenable, type Method, originals, unwrap } from './values.js';
+import { aborterOf, isCallback, isNodeCallback, isStarted, isThenable, type Method, unwrap } from './values.js';
 
 export interface CallDeps {
   readonly calls: RealCalls;
@@ -17,8 +17,6 @@ export interface CallDeps {
   readonly keep: (value: unknown) => void;
   /** Calls a callback of the application. The calls that it makes before it returns cannot be postponed. */
   readonly callBack: (callback: () => unknown) => unknown;
-  /** Counts the synchronous calls of the current process. */
-  readonly synchronousCalls: { count: number };
 }
 
 /** The places at which a callback was not called in time, so that later runs do not wait for a listener again. */
@@ -31,6 +29,8 @@ const SCENARIO = {};
 export class TrackedCall {
   readonly #deps: CallDeps;
   readonly #instance: Instance | undefined = currentInstance.getStore();
+  /** Counts the synchronous calls of the process. */
+  readonly #synchronousCalls: { count: number };
   readonly #step: Step | undefined;
   readonly #self: unknown;
   /** `starting` while the method runs, and then what it has returned. */
@@ -39,26 +39,32 @@ export class TrackedCall {
   /** How many callbacks of the application are still running. */
   #running = 0;
   #pending: PendingIo | undefined;
+  /** Further calls of a Node.js callback, which must not overtake its first call. */
+  readonly #repeated: (() => unknown)[] = [];
   #onCallback: ((callback: (...args: unknown[]) => void, args: unknown[]) => void) | undefined;
 
-  constructor(deps: CallDeps, step: Step | undefined, self: unknown) {
+  constructor(deps: CallDeps, synchronousCalls: { count: number }, step: Step | undefined, self: unknown) {
     this.#deps = deps;
+    this.#synchronousCalls = synchronousCalls;
     this.#step = step;
     this.#self = self;
   }
 
   start(name: string, invoke: Method, args: readonly unknown[]): unknown {
-    const { wrap, synchronousCalls } = this.#deps;
-    const { count } = synchronousCalls;
+    const { count } = this.#synchronousCalls;
     const given = args.map((arg) => (isCallback(arg) ? this.#bind(arg) : unwrap(arg)));
     // Outside of the instance, the dependency gets real timers.
     const returned = currentInstance.run(undefined, () => invoke(...given));
     if (isStarted(returned)) return this.#await(returned, count);
     this.#form = isThenable(returned) ? 'builder' : 'done';
-    const mayCallBack = isCallback(args.at(-1)) && !this.#hasCalledBack && name !== 'forEach';
-    if (mayCallBack && this.#form === 'done' && returned === undefined) this.#awaitCallback(name, count);
-    else synchronousCalls.count += 1;
-    return wrap(returned);
+    // Some drivers return the query or themselves, whereas a subscription returns a function that ends it.
+    const last = args.at(-1);
+    const mayCallBack =
+      returned === undefined ? isCallback(last) : isNodeCallback(last) && typeof returned !== 'function';
+    if (mayCallBack && this.#form === 'done' && !this.#hasCalledBack && name !== 'forEach')
+      this.#awaitCallback(name, count);
+    else this.#synchronousCalls.count += 1;
+    return this.#deps.wrap(returned);
   }
 
   #await(returned: Promise<unknown>, count: number): Promise<unknown> {
@@ -85,9 +91,9 @@ export class TrackedCall {
       this.#onCallback = (callback, args) => {
         const results = args.map((arg) => this.#receive(arg));
         deliver = (error) => {
-          if (error === undefined) return callback(...results);
-          this.#deps.calls.abort(args[1]);
-          callback(error);
+          if (error !== undefined) this.#deps.calls.abort(args[1]);
+          callback(...(error === undefined ? results : [error]));
+          for (const repeat of this.#repeated.splice(0)) repeat();
         };
         resolve();
       };
@@ -99,14 +105,14 @@ export class TrackedCall {
 
   /** Calls `deliver` in virtual time, with an error if `explore` lets the call fail. */
   #track(work: Promise<unknown>, count: number, deliver: (error?: Error) => void, giveUp?: () => void): void {
-    const { calls, synchronousCalls } = this.#deps;
+    const { calls } = this.#deps;
     const { process, steps } = this.#instance ?? {};
     const settle = (): void => {
       this.#form = 'done';
       const step = this.#step;
       if (steps === undefined || step === undefined) return deliver();
       // Postponing a call postpones the later calls of the same tick too, and a synchronous one must return its result.
-      const call = synchronousCalls.count === count && step.isNested !== true ? step : undefined;
+      const call = this.#synchronousCalls.count === count && step.isNested !== true ? step : undefined;
       steps.take({ kind: 'result', place: step.place, call }, () => {
         const fails = steps.takeFailure();
         if (fails) calls.abort(this.#self);
@@ -157,6 +163,9 @@ export class TrackedCall {
     if (onCallback !== undefined && args.length > 1 && args[0] === null) listenerPlaces.clear();
     const run = (): unknown => unwrap(callBack(() => call(...args.map(wrap))));
     const process = instance?.process;
+    if (this.#form === 'callback') return void this.#repeated.push(run);
+    // A dependency must not wait for the listener of a paused or killed process.
+    if (this.#form === 'done' && process?.isRunning === false) return process.run(run);
     const canRun = process === undefined || process.isRunning || this.#form === 'starting';
     const result = canRun ? run() : new Promise((resolve) => process.run(() => resolve((async () => run())())));
     return isStarted(result) && this.#form !== 'done' ? this.#awaitApplication(result) : result;
@@ -193,10 +202,4 @@ export class TrackedCall {
       );
     });
   }
-}
-
-export function isCallback(value: unknown): value is Method {
-  return (
-    typeof value === 'function' && !originals.has(value) && !/^class\b/.test(Function.prototype.toString.call(value))
-  );
 }

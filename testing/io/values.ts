@@ -80,3 +80,15 @@ export function aborterOf(value: unknown): (() => unknown) | undefined {
   // Some query builders return a command, which must be executed.
   return async () => (Object(await rollback.call(value)) as { execute?: Method }).execute?.();
 }
+
+/** Returns whether `value` is a function of the application that a dependency may call. */
+export function isCallback(value: unknown): value is Method {
+  return (
+    typeof value === 'function' && !originals.has(value) && !/^class\b/.test(Function.prototype.toString.call(value))
+  );
+}
+
+/** Returns whether `value` has parameters for an error and a result. */
+export function isNodeCallback(value: unknown): value is Method {
+  return isCallback(value) && value.length > 1;
+}
