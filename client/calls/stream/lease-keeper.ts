@@ -70,7 +70,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#options = options;
     this.#clock = options.clock;
     if (options.session !== undefined)
-      options.session.beforeFrame = (now) => now - this.#checkedAt > 2 * this.#checkIntervalMs && this.#checkClocks();
+      options.session.beforeFrame = (now) => now - this.#checkedAt > this.#checkIntervalMs && this.#checkClocks();
     this.#streams = new RenewalStreams(options, {
       onOpened: (stream) => this.#onOpened(stream),
       onResponse: (stream, renewal, response) => {
