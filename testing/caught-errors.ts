@@ -52,11 +52,19 @@ export class CallbackLog {
     this.#deps = deps;
   }
 
-  observerOf(client: string, process: SimProcess): CallbackObserver {
+  observerOf({
+    name: client,
+    label,
+    process,
+  }: {
+    readonly name: string;
+    readonly label: string;
+    readonly process: SimProcess;
+  }): CallbackObserver {
     const { seed, timeline, warnings, now } = this.#deps;
     const caught = (source: string, error: unknown): void => {
       if (process.isEnded) return;
-      timeline.add(`${client} fails in ${source}: ${messageOf(error)}`);
+      timeline.add(`${label} fails in ${source}: ${messageOf(error)}`);
       this.errors.add({ seed, client, source, error, count: 1 });
       warnings.caught(client, source, error);
     };
@@ -66,10 +74,10 @@ export class CallbackLog {
       run: ({ owner, item }, callback) => {
         const source = `${item} of ${owner}`;
         this.#noteJob(owner, { atMs: now(), hasStarted: true });
-        timeline.add(`${client} starts ${source}`, true);
+        timeline.add(`${label} starts ${source}`, true);
         try {
           const work = Promise.resolve(callback());
-          const finished = (): unknown => process.isEnded || timeline.add(`${client} finishes ${source}`, true);
+          const finished = (): unknown => process.isEnded || timeline.add(`${label} finishes ${source}`, true);
           work.then(finished, (error: unknown) => caught(source, error));
           return work;
         } catch (error) {

@@ -23,6 +23,8 @@ export interface ClientProcessDeps
   /** True for a process from `spawn`, whose calls the test does not await itself. */
   readonly isSpawned: boolean;
   readonly hasVirtualGlobals: boolean;
+  /** How many deploys the instance has had. */
+  readonly deploys: number;
   readonly fail: (error: unknown) => void;
   /** Receives the steps of the application, if `explore` needs them. */
   readonly onStep: ((step: Step) => void) | undefined;
@@ -40,6 +42,8 @@ const BOUND_METHODS: ProxyHandler<Logger> = {
 };
 
 export class ClientProcess implements TestProcess, Instance {
+  /** The name of the client. A deploy adds a number, such as `a (2)`, because two processes can then run at once. */
+  readonly label: string;
   readonly clock: Clock;
   readonly startedAt: number;
   readonly isVirtual: boolean;
@@ -65,6 +69,7 @@ export class ClientProcess implements TestProcess, Instance {
   ) {
     const { seed, scheduler, process } = deps;
     this.#deps = deps;
+    this.label = deps.deploys === 0 ? name : `${name} (${deps.deploys + 1})`;
     this.#random = streamOf(seed, 'application');
     this.process = process;
     this.startedAt = process.now();
@@ -79,11 +84,6 @@ export class ClientProcess implements TestProcess, Instance {
         return this.setTimer(callback, Math.max(1, ms), placeIn(this));
       },
     };
-  }
-
-  /** The name in the timeline. */
-  get label(): string {
-    return this.isReplaced ? `the old ${this.name}` : this.name;
   }
 
   readonly on: TestProcess['on'] = (signal, listener) => {
@@ -145,12 +145,12 @@ export class ClientProcess implements TestProcess, Instance {
   };
 
   async connect(addresses: readonly string[], options: TestClientOptions): Promise<Client> {
-    const { name, transport } = this;
+    const { label: name, transport } = this;
     const clock = clockOf(this.process);
     const random = withSeededIds(streamOf(this.#deps.seed, 'client'));
     // Several processes may share the logger of the options.
     const logger = options.logger === undefined ? this.#timelineLogger() : new Proxy(options.logger, BOUND_METHODS);
-    callbackObservers.set(logger, this.#deps.callbacks.observerOf(name, this.process));
+    callbackObservers.set(logger, this.#deps.callbacks.observerOf(this));
     this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
     return this.client;
   }
@@ -182,7 +182,7 @@ export class ClientProcess implements TestProcess, Instance {
     const log = (message: string, ...[detail]: readonly unknown[]): void => {
       // Warnings about lost leases repeat what the timeline shows of faults and lock holders.
       const kind = propertyOf(detail, 'kind');
-      if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#deps.timeline.add(`${this.name} logs: ${message}`);
+      if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#deps.timeline.add(`${this.label} logs: ${message}`);
     };
     return { debug: ignore, info: ignore, warn: log, error: log };
   }

@@ -427,6 +427,7 @@ export class VirtualCluster implements TestCluster {
       exit: (old) => this.deploys.exit(old, RESTART_MS),
       seed: this.#random.below(2 ** 32),
       isSpawned,
+      deploys: this.deploys.counts.get(name) ?? 0,
       hasVirtualGlobals: scope?.isVirtual ?? false,
       fail: (error) => this.fail(error),
       onStep: onStep && ((step) => void (process.isReplaced || onStep(name, step))),

@@ -18,6 +18,8 @@ interface DeployDeps {
 export class Deploys {
   /** The processes that a deploy is replacing. */
   readonly stopping = new Set<ClientProcess>();
+  /** The number of deploys of each instance. */
+  readonly counts = new Map<string, number>();
   readonly #deps: DeployDeps;
 
   constructor(deps: DeployDeps) {
@@ -35,13 +37,14 @@ export class Deploys {
       if (old.process.isEnded || old.client?.state === 'closed') this.#after(delayMs, () => this.#deps.succeed(old));
       else this.#after(POLL_MS, poll);
     };
+    this.#begin(old);
     this.#terminate(old);
     poll();
   }
 
   /** Starts the successor now, and sends SIGTERM after `delayMs`. */
   replace(old: ClientProcess, delayMs: number): void {
-    this.stopping.add(old);
+    this.#begin(old);
     this.#deps.succeed(old);
     this.#after(delayMs, () => this.#terminate(old));
   }
@@ -49,14 +52,18 @@ export class Deploys {
   /** Ends a process that has called `process.exit`. Outside of a deploy, it restarts as a container does. */
   exit(old: ClientProcess, restartMs: number): void {
     if (old.process.isEnded) return;
-    this.#deps.timeline.add(`${old.name} exits`);
+    this.#deps.timeline.add(`${old.label} exits`);
     this.#deps.kill(old);
     if (!this.stopping.has(old)) this.#after(restartMs, () => this.#deps.succeed(old));
   }
 
+  #begin(old: ClientProcess): void {
+    this.stopping.add(old);
+    this.counts.set(old.name, (this.counts.get(old.name) ?? 0) + 1);
+  }
+
   #terminate(old: ClientProcess): void {
     const { timeline, gracePeriodMs, kill } = this.#deps;
-    this.stopping.add(old);
     timeline.add(`${old.label} receives SIGTERM`);
     old.process.run(() => {
       try {

@@ -33,6 +33,13 @@ export class InstanceWarnings {
     );
   }
 
+  asyncPart(place: string): void {
+    this.#add(
+      'async part',
+      `a query builder got an async function at ${place}, which runs outside of virtual time and faults`,
+    );
+  }
+
   closeFailed(error: unknown): void {
     this.#add('close', `closing a dependency of trackCalls failed, so its connection may be open: ${messageOf(error)}`);
   }

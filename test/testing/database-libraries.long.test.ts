@@ -1,34 +1,21 @@
-/** Tests `trackCalls` around real database libraries, which only this test installs. */
+/** Tests `trackCalls` around real database libraries. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { explore, type TestCluster, testCluster, trackCalls } from '../../testing/index.js';
 import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
 import { openPool } from '../client/integrations/fence/postgres-register.js';
-import { cacheFolder, checkoutCache } from '../harness/cached-folder.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
-import { npmEnvironment } from '../harness/package.js';
 import { runs } from '../harness/seed.js';
+import { loadLibrary } from './installed-libraries.js';
 import { failureOf, finish, OPTIONS } from './instance-fixture.js';
 
 type Operation = (db: object, number?: number, pause?: () => Promise<unknown>) => Promise<number>;
 type Library = { db: object; close: () => unknown } & Record<'read' | 'write' | 'increment', Operation>;
 
-const PACKAGES = ['postgres@4.4.0', 'knex@3.3.0', 'drizzle-orm@0.45.4', 'kysely@0.28.21'];
-const folder = join(checkoutCache, PACKAGES.join('+'));
-await cacheFolder(folder, async (prefix) => {
-  await writeFile(join(prefix, 'load.cjs'), 'module.exports = (name) => import(name);');
-  await promisify(execFile)('npm', ['install', '--no-audit', '--ignore-scripts', '--prefix', prefix, ...PACKAGES], {
-    env: npmEnvironment(),
-  });
-});
 const require = createRequire(import.meta.url);
 const libraries: Record<
   string,
@@ -41,7 +28,7 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
   describe.each(Object.entries(libraries))('around %s', (name, create) => {
     const port = name === 'ioredis' ? ports.redis : ports.postgres;
     const open = (at: number, max: number) =>
-      create(require(join(folder, 'load.cjs')), {
+      create(loadLibrary, {
         host: '127.0.0.1',
         port: at,
         user: 'postgres',
@@ -123,6 +110,19 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
       expect(message).toMatch(/lost update[^]*the call at test\/testing\/database-libraries.cjs:\d+ < /);
     });
 
+    it.runIf(name !== 'ioredis')('runs a transaction in virtual time, and rolls it back at a kill', async () => {
+      const { db: real, read, increment } = await started();
+      await using cluster = await testCluster(OPTIONS);
+      const db = trackCalls(cluster, real);
+      const add = () => increment(db, 0, () => sleep(60_000));
+      await finish(cluster, 'a', add);
+      cluster.spawn('b', add);
+      await cluster.advance(1_000);
+      cluster.kill('b');
+      await finish(cluster, 'c', add);
+      expect([await read(db), cluster.now > 120_000]).toEqual([2, true]);
+    });
+
     it.runIf(name !== 'ioredis')('leaves no transaction open after kills and failed calls', async () => {
       const { db: real, read, write, increment } = await started();
       const scenario = async (cluster: TestCluster) => {
@@ -145,7 +145,7 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
   it('lets a Knex service pass whose pool is wrapped', async () => {
     const pool = openPool(ports.postgres());
     onTestFinished(() => pool.end());
-    const { default: knex } = await require(join(folder, 'load.cjs'))('knex');
+    const { default: knex } = await loadLibrary('knex');
     await explore({ ...OPTIONS, seeds: 1, faults: [] }, async (cluster) => {
       const tracked = trackCalls(cluster, pool);
       let count = 0;

@@ -43,7 +43,7 @@ describe('a deploy', () => {
     cluster.deploy('a', { overlap: 2_000 });
     await cluster.advance(10_500);
     expect(ticks).toEqual([6, 10]);
-    expect(textsOf(cluster).at(-1)).toBe('the old a is killed after the grace period of 3000 ms');
+    expect(textsOf(cluster).at(-1)).toBe('a is killed after the grace period of 3000 ms');
   });
 
   it('is not needed for process.exit, after which an instance restarts', async () => {

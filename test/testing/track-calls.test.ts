@@ -196,6 +196,17 @@ describe('a dependency from trackCalls', () => {
     expect(warnings).toEqual([expect.stringMatching(/"never" .* callback at \S*track-calls.test.ts:\d+/)]);
   });
 
+  it('warns of an async function that a query builder calls', async () => {
+    const { warnings } = await explore({ ...OPTIONS, seeds: 1, faults: [] }, (cluster) => {
+      // oxlint-disable-next-line unicorn/no-thenable -- Query builders are thenables.
+      const each = trackCalls(cluster, (part: () => Promise<void>) => ({
+        then: (done: () => void) => part().then(done),
+      }));
+      return finish(cluster, 'a', () => each(async () => undefined));
+    });
+    expect(warnings).toEqual([expect.stringMatching(/async function at \S*track-calls.test.ts/)]);
+  });
+
   it('keeps the order of the calls of a listener, and does not wait for that of a killed instance', async () => {
     const cluster = await startCluster(OPTIONS);
     const [listeners, seen]: [((item: number) => unknown)[], number[]] = [[], []];

@@ -44,6 +44,10 @@ export class Coverage {
     return this.#inCode.filter((pair) => pair.tries === 0 && !this.isRare(pair));
   }
 
+  get hasCalls(): boolean {
+    return this.#inCode.some(({ step }) => step.kind === 'result');
+  }
+
   /** True if a tracked call had no frame of the application in its stack. */
   get hasUnknownCalls(): boolean {
     return this.#inCode.some(isUnknownCall);

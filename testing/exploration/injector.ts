@@ -107,6 +107,9 @@ export class Injector {
     if (kind === 'failCall' && !canFail(step)) return fault;
     this.points.set(fault, step.point);
     this.inject(fault, `${step.client} ${describeStep(step)}`);
+    const when = step.kind === 'call' ? 'before it takes' : 'after it has taken';
+    if (kind === 'failCall' && this.started.at(-1) === fault)
+      this.cluster.events.add(`the call fails with ECONNRESET ${when} effect`);
     this.isTested = true;
     return fault;
   }
@@ -188,7 +191,6 @@ function start(
       if (client !== undefined) cluster.deploys[kind === 'stopClient' ? 'stop' : 'replace'](client, duration);
       return undefined;
     case 'failCall':
-      cluster.events.add(`the call of ${name} fails with ECONNRESET`);
       client?.steps?.failCall();
       return undefined;
     case 'pauseClient':

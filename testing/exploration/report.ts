@@ -86,11 +86,10 @@ export class ReportBuilder {
     }
     if (DEPLOY_KINDS.some((kind) => kinds.includes(kind)) && DEPLOY_KINDS.every((kind) => this.#faults[kind] === 0))
       this.#warn('deploys', 'no instance was deployed. A deploy needs an instance with a listener for SIGTERM');
-    if (kinds.includes('failCall') && this.#faults.failCall === 0)
-      this.#warn(
-        'failCall',
-        'no call failed. That needs tracked calls of an instance, stepFaults, and more than one seed',
-      );
+    if (kinds.includes('failCall') && this.#faults.failCall === 0) {
+      const cause = coverage?.hasCalls === true ? 'there were too few seeds' : 'no instance made a tracked call';
+      this.#warn('failCall', `no call failed, because ${coverage === undefined ? 'stepFaults is off' : cause}`);
+    }
     const untestedSeeds = this.#untestedSeeds();
     if (kinds.includes('pauseClient') && this.#lockSeeds >= LOCK_SEEDS_MIN && this.#locksLost === 0) {
       this.#warn(

@@ -33,6 +33,8 @@ const SETTLE_MS = 500;
 const RECONNECT_MS = 3_000;
 /** A guided seed continues with random faults after this long without a fault. */
 const GUIDED_MS = 5_000;
+/** The share of failed calls after which their seed has no further fault. */
+const LAST_FAULT_SHARE = 0.75;
 const POLL_MS = 100;
 /** A killed instance restarts at once, or after its leases have expired. */
 const RESTART_MS = [100, 1_000] as const;
@@ -147,8 +149,8 @@ class StepPlanner {
     if (due.length === 0) return undefined;
     const pair = pick(this.#random, due);
     // A later fault counts less, because the other instances may have finished, so that none takes over. A reply counts
-    // less because it stands for several places.
-    const weight = this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5;
+    // less because it stands for several places, and a failed call because its effect depends on the visit.
+    const weight = (this.#faults === 0 && step.kind !== 'reply' ? 1 : 0.5) * (pair.kind === 'failCall' ? 0.5 : 1);
     // No process can take over from the only instance, so its kills are repeated more often than its pauses.
     pair.tries += pair.kind === 'pauseClient' && cluster.instances.size === 1 ? weight * 3 : weight;
     this.#faults += 1;
@@ -169,7 +171,9 @@ class StepPlanner {
   /** A first pause takes the first visit, when the others still have work. Other faults try later states too. */
   #drawSkips({ kind, tries, visits, runs }: Pair): number {
     if (kind === 'pauseClient' && tries < 1) return 0;
-    return this.#random.below(Math.min(VISITS_MAX, Math.floor(visits / runs)));
+    const usual = Math.min(VISITS_MAX, Math.floor(visits / runs));
+    // A later call often repairs the failure of an earlier one.
+    return kind === 'failCall' && chance(this.#random, 0.5) ? usual - 1 : this.#random.below(usual);
   }
 
   /** Half of the further tries of a pair have another duration than the first. */
@@ -181,7 +185,8 @@ class StepPlanner {
   #drawDuration(pair: Pair, client: string): number {
     const { cluster, leaseTtlMs } = this.#injector;
     if (pair.kind === 'failCall') {
-      this.#busyUntil = cluster.now + SETTLE_MS;
+      // A later restart would often repair the state that the failed call has left.
+      this.#busyUntil = chance(this.#random, LAST_FAULT_SHARE) ? Infinity : cluster.now + SETTLE_MS;
       return 0;
     }
     const isLong = pair.kind === 'dropReply' || this.#isVaried(pair);

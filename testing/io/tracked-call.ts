@@ -56,6 +56,12 @@ export class TrackedCall {
     // Outside of the instance, the dependency gets real timers.
     const returned = currentInstance.run(undefined, () => invoke(...given));
     if (isStarted(returned)) return this.#await(returned, count);
+    // A transaction has begun before it is awaited, unlike a query builder.
+    if (isThenable(returned) && aborterOf(returned) !== undefined)
+      return this.#await(
+        currentInstance.run(undefined, async () => returned),
+        count,
+      );
     this.#form = isThenable(returned) ? 'builder' : 'done';
     // Some drivers return the query or themselves, whereas a subscription returns a function that ends it.
     const last = args.at(-1);
@@ -152,7 +158,11 @@ export class TrackedCall {
     const instance = this.#instance;
     this.#hasCalledBack = true;
     // A query builder calls the parts of a query when it compiles the query.
-    if (this.#form === 'builder') return unwrap(Reflect.apply(callback, self, args));
+    if (this.#form === 'builder') {
+      const part = unwrap(Reflect.apply(callback, self, args));
+      if (isStarted(part)) this.#deps.warnings.asyncPart(this.#step?.place.text ?? 'an unknown place');
+      return part;
+    }
     const call = (...given: unknown[]): unknown =>
       currentInstance.run(instance, () => Reflect.apply(callback, wrap(self), given));
     const onCallback = this.#onCallback;
