@@ -53,6 +53,18 @@ describe('a deploy', () => {
     expect(textsOf(cluster)).toEqual(['a exits', 'a restarts']);
   });
 
+  it('lets an instance without virtual globals exit in its listener and in a timer', async () => {
+    const cluster = await startCluster();
+    cluster.spawn('a', (client, { on, exit, clock }) => {
+      on('SIGTERM', () => client.close().then(() => exit()));
+      clock.setTimer(exit, 2_000);
+    });
+    await cluster.advance(1_000);
+    cluster.deploy('a');
+    await cluster.advance(2_500);
+    expect(textsOf(cluster)).toEqual(['a receives SIGTERM', 'a exits', 'a restarts', 'a (2) exits']);
+  });
+
   it('is refused for bad input', async () => {
     const cluster = await startCluster(OPTIONS);
     await cluster.connect('client');

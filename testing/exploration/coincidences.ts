@@ -53,7 +53,8 @@ export class Coincidences {
   atEvent(at: FaultTrigger, event: ClientEvent, read: string | undefined): readonly Fault[] | undefined {
     const { cluster } = this.#injector;
     if (event.isWritten === true) this.#writtenAt = cluster.now;
-    if (read !== undefined && read === this.#read && cluster.now >= this.#busyUntil) return [this.#hold(at)];
+    const isDue = read !== undefined && read === this.#read && cluster.now >= this.#busyUntil;
+    if (isDue && this.#injector.isApplicable('pauseClient', at.client)) return [this.#hold(at)];
     const takeover = event.event === 'grant' || event.isWritten === true ? this.#takeover(at.client) : undefined;
     return takeover && [{ ...takeover, targets: [at.client], at }];
   }
