@@ -89,7 +89,7 @@ module.exports = ({ sdk, trackCalls, knex, drizzle }) => {
         for (const region of ['eu', 'us'])
           cluster.spawn(region, async (client) => {
             const [key, pod] = [`routes/${region}`, ++newest[region]];
-            process.once('SIGTERM', async () => {
+            const shutDown = async () => {
               const removal = isFixed
                 ? client
                     .txn()
@@ -99,7 +99,8 @@ module.exports = ({ sdk, trackCalls, knex, drizzle }) => {
                 : client.kv.delete(key);
               await removal.catch(tolerate);
               await client.close();
-            });
+            };
+            process.once('SIGTERM', () => void shutDown());
             const replaceOlder = (route) => (Number(route?.text() ?? 0) < pod ? String(pod) : undefined);
             await retry(() => client.kv.update(key, replaceOlder)).catch(tolerate);
           });

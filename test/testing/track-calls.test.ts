@@ -198,8 +198,8 @@ describe('a dependency from trackCalls', () => {
 
   it('warns of an async function that a query builder calls', async () => {
     const { warnings } = await explore({ ...OPTIONS, seeds: 1, faults: [] }, (cluster) => {
-      // oxlint-disable-next-line unicorn/no-thenable -- Query builders are thenables.
       const each = trackCalls(cluster, (part: () => Promise<void>) => ({
+        // oxlint-disable-next-line unicorn/no-thenable -- Query builders are thenables.
         then: (done: () => void) => part().then(done),
       }));
       return finish(cluster, 'a', () => each(async () => undefined));
