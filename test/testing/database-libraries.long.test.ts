@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import { Redis } from 'ioredis';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { explore, type TestCluster, testCluster, trackCalls } from '../../testing/index.js';
+import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
+import { startCluster } from '../client/fixture.js';
 import { requireDatabase, useDatabase } from '../client/integrations/fence/databases.js';
 import { openPool } from '../client/integrations/fence/postgres-register.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
@@ -70,10 +71,11 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
         }
         return JSON.stringify(results);
       };
-      await using cluster = await testCluster(OPTIONS);
+      const cluster = await startCluster(OPTIONS);
       const results = await (isTracked ? finish(cluster, 'a', () => run(trackCalls(cluster, db))) : run(db));
       // Knex numbers its savepoints across all connections, and a message starts with its length.
       const statements = sent.replaceAll(/.((?:RELEASE )?SAVEPOINT trx)\d+/gs, '$1');
+      await cluster.close();
       await close();
       await proxy.refuse();
       return { results, statements };
@@ -112,7 +114,7 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
 
     it.runIf(name !== 'ioredis')('runs a transaction in virtual time, and rolls it back at a kill', async () => {
       const { db: real, read, increment } = await started();
-      await using cluster = await testCluster(OPTIONS);
+      const cluster = await startCluster(OPTIONS);
       const db = trackCalls(cluster, real);
       const add = () => increment(db, 0, () => sleep(60_000));
       await finish(cluster, 'a', add);
