@@ -130,7 +130,8 @@ class RecordCheck {
     if (compactRevision === 0) return;
     const isKnown = compactRevision <= this.#compactedRevision;
     if (!isKnown) this.#violated('protocol', `canceled as compacted at ${compactRevision}, which is not compacted`);
-    const next = Math.max(firstRevision(this.#record), this.#bookmark + 1);
+    // A watch from revision 1 is confirmed with that revision, but still starts there, as in etcd.
+    const next = Math.max(firstRevision(this.#record), this.#bookmark > 1 ? this.#bookmark + 1 : 0);
     if (next >= compactRevision) {
       this.#violated('reliable', `canceled as compacted at ${compactRevision}, and ${next} is what it needs`);
     }
