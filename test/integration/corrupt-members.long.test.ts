@@ -117,7 +117,13 @@ it(`a running member detects a bit flip on disk within a minute, and serves no c
     await running.get('c')?.stop();
     const c = await start('c');
     await untilVoting(c, a);
-    const what = await flipBit(join(folder, 'c'), random, /\.(sst|ldb)$/);
+    // LevelDB keeps compacted tables for a while, and nothing reads them. The newest table is in use.
+    const files = await readdir(join(folder, 'c'), { recursive: true });
+    const newest = files
+      .filter((name) => /\.(sst|ldb)$/.test(name))
+      .sort()
+      .at(-1);
+    const what = await flipBit(join(folder, 'c'), random, new RegExp(`^${newest}$`));
     const end = c.done;
     const timeout = AbortSignal.timeout(60_000);
     while (!timeout.aborted && (await Promise.race([end, delay(1_000, 'runs')])) === 'runs') {

@@ -84,7 +84,9 @@ describe('@quorate/client with quorate/testing', () => {
     const flags = '--strict --skipLibCheck --experimentalDecorators --types node --module nodenext --target es2023';
     expect.soft(await outputOf(both, join(root, tsc), ...flags.split(' '), file)).toBe('');
     const compiled = file.replace(/ts$/, 'js');
-    expect(await outputOf(both, process.execPath, '--no-experimental-require-module', compiled)).toBe('passed\n');
+    expect(
+      await outputOf(both, process.execPath, '--no-experimental-require-module', '--disable-warning=DEP0205', compiled),
+    ).toBe('passed\n');
   });
 });
 
