@@ -83,10 +83,6 @@ export interface TestProcess {
    * while the process is paused. Rejects with KILLED if the process is killed first.
    */
   readonly run: <Result>(work: () => Result | PromiseLike<Result>) => Promise<Result>;
-  /** Registers the instance's shutdown, which a deploy calls. With `virtualGlobals`, the global `process` works too. */
-  readonly on: (signal: 'SIGTERM', listener: () => unknown) => void;
-  /** Ends the process without cleanup. Outside of a deploy, an instance starts again after a second. */
-  readonly exit: (code?: number) => never;
 }
 
 /** The code of one instance of an application. */
@@ -149,11 +145,6 @@ export interface TestCluster extends AsyncDisposable {
   dropNextReply(client: Client | string, options?: { readonly isolateFor?: number }): void;
   /** Ends a process without cleanup, as SIGKILL does. A client's pending calls never settle, and new ones reject. */
   kill(target: FaultTarget): void;
-  /**
-   * Replaces an instance from `spawn`: sends it SIGTERM, and kills it after the `gracePeriod`. The successor starts when the
-   * instance has closed its client or ended. With `overlap`, it starts now, and SIGTERM follows after that time.
-   */
-  deploy(name: string, options?: { readonly overlap?: number }): void;
   /** Starts a member, or an instance from `spawn`, again after it was killed. */
   restart(target: TestMember | string): void;
   /**
@@ -170,13 +161,7 @@ export interface TestCluster extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/**
- * A kind of random fault. `killClient` applies only to instances from `spawn`, which are then restarted. So do these, which
- * are off by default:
- * - `stopClient`: a deploy whose successor starts `duration` ms after the old process has shut down.
- * - `replaceClient`: a deploy whose successor starts `duration` ms before the old process receives SIGTERM.
- * - `failCall`: a tracked call fails with ECONNRESET, before or after it has taken effect.
- */
+/** A kind of random fault. `killClient` applies only to instances from `spawn`, which are then restarted. */
 export type FaultKind =
   | 'pauseClient'
   | 'isolateClient'
@@ -184,10 +169,7 @@ export type FaultKind =
   | 'killClient'
   | 'crashMember'
   | 'pauseMember'
-  | 'partition'
-  | 'stopClient'
-  | 'replaceClient'
-  | 'failCall';
+  | 'partition';
 
 /**
  * An event of a client at which a fault can start.
@@ -215,9 +197,15 @@ export interface Fault {
   readonly at: number | FaultTrigger;
   /**
    * Postpones a fault with `at: 0` to this step of its target, counting from 1 and across restarts. The steps are
-   * the application's timers, tracked calls and their results, and checks of locks.
+   * the application's timers, tracked calls and their results, and checks of locks. At a step, `dropReply` lets the
+   * tracked call fail with ECONNRESET.
    */
   readonly step?: number;
+  /**
+   * Turns `killClient` into a deploy. With `stopFirst`, the successor starts `duration` ms after the old process has shut
+   * down. With `startFirst`, it starts that long before the old process receives SIGTERM.
+   */
+  readonly deploy?: 'stopFirst' | 'startFirst';
 }
 
 /** A fault point is one sort of step at one place in the application's code. */
@@ -246,14 +234,17 @@ export interface ExploreReport {
   readonly untestedSeeds: number;
   /** How many faults of each kind had an effect. */
   readonly faults: Readonly<Record<FaultKind, number>>;
+  /** How many deploys and failed calls there were. Present with the options `deploys` and `callFailures`. */
+  readonly deploys?: number;
+  readonly failedCalls?: number;
   /** How often a lock, a semaphore or leadership went to another client than its previous holder. */
   readonly lockHandovers: number;
   /** How often a holder lost its lock instead of releasing it. */
   readonly locksLost: number;
   /** Absent with `replay` or `stepFaults: false`. */
   readonly faultPoints?: FaultPointCounts;
-  /** The errors of jobs, listeners and former lock holders, from up to 100 places. */
-  readonly caughtErrors: readonly CaughtError[];
+  /** The errors of jobs, listeners and former lock holders, from up to 100 places. `explore` always sets it. */
+  readonly caughtErrors?: readonly CaughtError[];
   /** The reasons why the runs may have tested too little. Each is also emitted as a process warning. */
   readonly warnings: readonly string[];
 }
@@ -263,11 +254,11 @@ export interface ExploreOptions
   extends Pick<TestClusterOptions, 'members' | 'startsAt' | 'virtualGlobals' | 'gracePeriod'> {
   /** How many seeds to run, counting from 1, or a list of seeds. At most 1,000,000. */
   readonly seeds: number | readonly number[];
-  /** The kinds of faults to inject. Default: all but those of `deploys` and `callFailures`. */
+  /** The kinds of faults to inject. Default: all. */
   readonly faults?: readonly FaultKind[];
-  /** Adds `stopClient` and `replaceClient`, which hit the instances that listen for SIGTERM. Default: false. */
+  /** Adds deploys of the instances that listen for SIGTERM. It needs `virtualGlobals`. Default: false. */
   readonly deploys?: boolean;
-  /** Adds `failCall`, which needs `stepFaults`. Default: false. */
+  /** Lets tracked calls fail with ECONNRESET, before or after they take effect. It needs `stepFaults`. Default: false. */
   readonly callFailures?: boolean;
   /** Whether faults also start at the requests, replies and grants of clients, besides every few seconds. Default: true. */
   readonly eventFaults?: boolean;

@@ -81,15 +81,10 @@ export class ClientProcess implements TestProcess, Instance {
       setTimer: (callback, ms) => {
         if (!(typeof ms === 'number' && ms >= 0)) throw invalid('a delay must be at least 0, in milliseconds', ms);
         // As with setTimeout, the shortest delay is 1 ms. Otherwise a polling loop would stop time.
-        return this.setTimer(() => this.#untilExit(callback), Math.max(1, ms), placeIn(this));
+        return this.setTimer(callback, Math.max(1, ms), placeIn(this));
       },
     };
   }
-
-  readonly on: TestProcess['on'] = (signal, listener) => {
-    if (signal !== 'SIGTERM') throw invalid('a simulated process receives only SIGTERM', signal);
-    this.signals.on(signal, () => void Promise.resolve(listener()).catch(this.crash));
-  };
 
   readonly exit = (): never => {
     this.#deps.exit(this);
@@ -171,14 +166,6 @@ export class ClientProcess implements TestProcess, Instance {
     this.client?.abandon(isAwaited ? messageOf(error) : undefined);
     if (isAwaited) for (const fail of [...this.#sleeps]) fail(error);
     if (!isReported) for (const reject of this.#runs) reject(error);
-  }
-
-  #untilExit(callback: () => void): void {
-    try {
-      callback();
-    } catch (error) {
-      if (!this.process.isEnded) throw error;
-    }
   }
 
   #killedError(): TestClusterError {

@@ -304,8 +304,9 @@ export class VirtualCluster implements TestCluster {
     this.#kill(found);
   }
 
-  deploy(name: string, options: { readonly overlap?: number } = {}): void {
-    checkOptions(DEFAULT_POLICY, 'cluster.deploy', options, { overlap: true }, rejectAll);
+  /** See the function `deploy`. */
+  deploy(name: string, options: { readonly overlap?: number }): void {
+    checkOptions(DEFAULT_POLICY, 'deploy', options, { overlap: true }, rejectAll);
     const found = this.#find(name);
     if (found instanceof MemberHost || !this.instances.has(found.name))
       throw invalid('only instances from spawn can be deployed', found.name);

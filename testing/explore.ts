@@ -1,20 +1,14 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults, and shrinks the first failure. */
 import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
-import type { ExploreOptions, ExploreReport, Fault, FaultKind, TestCluster } from './api.js';
+import type { ExploreOptions, ExploreReport, TestCluster } from './api.js';
 import { checkedSpan, checkFlag, TIME_LIMIT_MS } from './cluster.js';
 import { ScenarioError, TestClusterError } from './errors.js';
 import { Coverage } from './exploration/coverage.js';
+import { DEPLOY_KINDS, FAULT_KINDS, fromPublic, type Kind, type PlannedFault, toPublic } from './exploration/faults.js';
 import type { FaultPlan } from './exploration/injector.js';
 import { type EventScope, randomPlan } from './exploration/random-plan.js';
-import {
-  checkReplay,
-  DEFAULT_KINDS,
-  DEPLOY_KINDS,
-  FAULT_KINDS,
-  formatFault,
-  replayPlan,
-} from './exploration/replay.js';
+import { checkReplay, formatFault, replayPlan } from './exploration/replay.js';
 import { ReportBuilder, UNCONTROLLED } from './exploration/report.js';
 import { type Run, runScenario, type Setup } from './exploration/run.js';
 import { shrink } from './exploration/shrink.js';
@@ -46,18 +40,19 @@ export async function runSeeds(
   checkArguments(options, scenario);
   const {
     seeds,
-    faults: listed = DEFAULT_KINDS,
+    faults: listed = FAULT_KINDS,
     eventFaults = true,
-    replay,
+    replay: given,
     shrink: shrinks = true,
     ...rest
   } = options;
   const { timeLimit = TIME_LIMIT_MS, stepFaults = eventFaults, deploys, callFailures, ...cluster } = rest;
-  const added: readonly FaultKind[] = [
+  const faults: readonly Kind[] = [
+    ...listed,
     ...(deploys ? DEPLOY_KINDS : []),
     ...(callFailures ? (['failCall'] as const) : []),
   ];
-  const faults = [...listed, ...added.filter((kind) => !listed.includes(kind))];
+  const replay = given?.map(fromPublic);
   const setup: Setup = { scenario, cluster, timeLimit };
   const builder = new ReportBuilder();
   const runSeed = (seed: number, coverage: Coverage): Promise<Run> => {
@@ -103,6 +98,8 @@ function checkArguments(options: ExploreOptions, scenario: unknown): void {
   if (!Array.isArray(faults) || !faults.every((kind) => FAULT_KINDS.includes(kind)))
     throw invalid(`faults must be a list of ${FAULT_KINDS.join(', ')}`, faults);
   if (replay !== undefined) checkReplay(replay);
+  if (options.deploys === true && options.virtualGlobals !== true)
+    throw invalid('deploys needs virtualGlobals, through which an instance receives SIGTERM', options.virtualGlobals);
 }
 
 function seedsOf(seeds: ExploreOptions['seeds']): readonly number[] {
@@ -159,7 +156,14 @@ async function explain(
     howToRepeat(seed, run.faults, failed.faults.length, needsReplay),
   ];
   const preface = run.faults.length === 0 ? WITHOUT_FAULTS : '';
-  return new ScenarioError({ seed, ...run, preface, cause: run.failure?.error, advice: advice.join('\n\n') });
+  return new ScenarioError({
+    seed,
+    ...run,
+    faults: run.faults.map(toPublic),
+    preface,
+    cause: run.failure?.error,
+    advice: advice.join('\n\n'),
+  });
 }
 
 const WITHOUT_FAULTS =
@@ -168,7 +172,12 @@ const WITHOUT_FAULTS =
 const NOT_REPEATED = `The failure did not occur again with the same faults, so it depends on ${UNCONTROLLED}.`;
 
 /** `needsReplay` is true if the faults of the seed depended on the earlier seeds. */
-function howToRepeat(seed: number, faults: readonly Fault[], originalCount: number, needsReplay: boolean): string {
+function howToRepeat(
+  seed: number,
+  faults: readonly PlannedFault[],
+  originalCount: number,
+  needsReplay: boolean,
+): string {
   const original = `pass { seeds: [${seed}]${needsReplay ? ', replay: []' : ''} } to explore.`;
   if (originalCount === 0 || (faults.length > SHOWN_FAULTS_MAX && !needsReplay))
     return `To repeat this run, ${original}`;

@@ -47,6 +47,18 @@ export function trackCalls<Dependency extends object>(
 }
 
 /**
+ * Replaces an instance from `spawn`: sends it SIGTERM, and kills it after the `gracePeriod`. The successor starts when the
+ * instance has closed its client or ended. With `overlap`, it starts now, and SIGTERM follows after that time. Only an
+ * instance with `virtualGlobals` can listen for the signal.
+ *
+ * @throws INVALID_ARGUMENT if `name` is no instance, or is already being deployed.
+ */
+export function deploy(cluster: TestCluster, name: string, options: { readonly overlap?: number } = {}): void {
+  if (cluster instanceof VirtualCluster) return cluster.deploy(name, options);
+  throw invalid('the first argument of deploy must be a test cluster', typeof cluster);
+}
+
+/**
  * Runs `scenario` once per seed, each time on a new cluster with random faults. Virtual time advances by itself until
  * the scenario ends. The faults end when the scenario calls `cluster.recover()`.
  *

@@ -139,8 +139,8 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
         assert((await read(db)) >= added);
       };
       const options = { ...OPTIONS, seeds: 16, faults: ['killClient'], callFailures: true } as const;
-      const { warnings, faults } = await explore(options, scenario);
-      expect([warnings, faults.killClient > 0, faults.failCall > 0]).toEqual([[], true, true]);
+      const { warnings, faults, failedCalls = 0 } = await explore(options, scenario);
+      expect([warnings, faults.killClient > 0, failedCalls > 0]).toEqual([[], true, true]);
     });
   });
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { Client } from '../../client/index.js';
-import { explore, type TestCluster, trackCalls } from '../../testing/index.js';
+import { deploy, explore, type TestCluster, trackCalls } from '../../testing/index.js';
 import { never, startCluster } from '../client/fixture.js';
 import { failureOf, finish, OPTIONS } from './instance-fixture.js';
 
@@ -21,7 +21,7 @@ describe('a deploy', () => {
       cluster.note(`started at ${Math.floor(cluster.now / 1_000)}`);
     });
     await cluster.advance(1_000);
-    cluster.deploy('a');
+    deploy(cluster, 'a');
     await cluster.advance(20_000);
     expect(textsOf(cluster)).toEqual([
       'started at 0',
@@ -33,14 +33,14 @@ describe('a deploy', () => {
   });
 
   it('lets the successor run first with overlap, and kills the old process after the grace period', async () => {
-    const cluster = await startCluster({ gracePeriod: 3_000 });
+    const cluster = await startCluster({ ...OPTIONS, gracePeriod: 3_000 });
     const ticks: number[] = [];
-    cluster.spawn('a', async (_, process) => {
+    cluster.spawn('a', async () => {
       process.on('SIGTERM', ignore);
-      for (const own = ticks.push(0) - 1; ; ticks[own] = (ticks[own] ?? 0) + 1) await process.sleep(1_000);
+      for (const own = ticks.push(0) - 1; ; ticks[own] = (ticks[own] ?? 0) + 1) await sleep(1_000);
     });
     await cluster.advance(1_500);
-    cluster.deploy('a', { overlap: 2_000 });
+    deploy(cluster, 'a', { overlap: 2_000 });
     await cluster.advance(10_500);
     expect(ticks).toEqual([6, 10]);
     expect(textsOf(cluster).at(-1)).toBe('a is killed after the grace period of 3000 ms');
@@ -53,25 +53,14 @@ describe('a deploy', () => {
     expect(textsOf(cluster)).toEqual(['a exits', 'a restarts']);
   });
 
-  it('lets an instance without virtual globals exit in its listener and in a timer', async () => {
-    const cluster = await startCluster();
-    cluster.spawn('a', (client, { on, exit, clock }) => {
-      on('SIGTERM', () => client.close().then(() => exit()));
-      clock.setTimer(exit, 2_000);
-    });
-    await cluster.advance(1_000);
-    cluster.deploy('a');
-    await cluster.advance(2_500);
-    expect(textsOf(cluster)).toEqual(['a receives SIGTERM', 'a exits', 'a restarts', 'a (2) exits']);
-  });
-
   it('is refused for bad input', async () => {
     const cluster = await startCluster(OPTIONS);
     await cluster.connect('client');
     await finish(cluster, 'a', ignore);
-    expect(() => cluster.deploy('client')).toThrow('only instances from spawn');
-    expect(() => cluster.deploy('a', { overlap: -1 })).toThrow('overlap must be from 0');
+    expect(() => deploy(cluster, 'client')).toThrow('only instances from spawn');
+    expect(() => deploy(cluster, 'a', { overlap: -1 })).toThrow('overlap must be from 0');
     await expect(startCluster({ gracePeriod: -1 })).rejects.toThrow('gracePeriod must be from 0');
+    await expect(explore({ seeds: 1, deploys: true }, ignore)).rejects.toThrow('deploys needs virtualGlobals');
   });
 });
 
@@ -94,17 +83,16 @@ describe('explore with deploys', () => {
   it('finds a shutdown that removes the entry of its successor, and repeats it with replay', async () => {
     const options = { ...OPTIONS, seeds: 20, deploys: true };
     const { faults, seed } = await failureOf(options, register(false));
-    expect(faults).toMatchObject([{ kind: 'replaceClient' }]);
+    expect(faults).toMatchObject([{ kind: 'killClient', deploy: 'startFirst' }]);
     expect((await failureOf({ ...OPTIONS, seeds: [seed], replay: faults }, register(false))).message).toContain(
       'not registered',
     );
     const report = await explore(options, register(true));
-    expect([report.warnings, report.faults.stopClient > 0]).toEqual([[], true]);
+    expect([report.warnings, Number(report.deploys) > 0]).toEqual([[], true]);
   });
 
-  it('has none by default, and lists no such kind in its report', async () => {
-    const { faults } = await explore({ ...OPTIONS, seeds: 8 }, register(false));
-    expect([Object.keys(faults).length, faults.replaceClient, faults.stopClient]).toEqual([7, 0, 0]);
+  it('has none by default', async () => {
+    expect(await explore({ ...OPTIONS, seeds: 8 }, register(false))).not.toHaveProperty('deploys');
   });
 
   it('warns if a requested kind of fault cannot hit', async () => {
@@ -136,7 +124,7 @@ describe('a call that fails', () => {
 
   it.each(Object.keys(forms))('has taken effect only if the fault is at its result: %s', async (form) => {
     for (const step of [1, 2]) {
-      const replay = [{ kind: 'failCall', targets: ['a'], duration: 0, at: 0, step }] as const;
+      const replay = [{ kind: 'dropReply', targets: ['a'], duration: 0, at: 0, step }] as const;
       await explore({ ...OPTIONS, seeds: 1, replay }, async (cluster) => {
         const db = trackCalls(cluster, counter());
         const code = await finish(cluster, 'a', () => forms[form]?.(db, cluster).then(ignore, (error) => error.code));
@@ -146,7 +134,7 @@ describe('a call that fails', () => {
   });
 
   it('closes its pooled connection once', async () => {
-    const replay = [{ kind: 'failCall', targets: ['a'], duration: 0, at: 0, step: 3 }] as const;
+    const replay = [{ kind: 'dropReply', targets: ['a'], duration: 0, at: 0, step: 3 }] as const;
     await explore({ ...OPTIONS, seeds: 1, replay }, async (cluster) => {
       const released: unknown[] = [];
       const connection = { query: async () => undefined, release: (isBroken?: true) => released.push(isBroken) };
@@ -169,7 +157,7 @@ describe('a call that fails', () => {
     const options = { ...OPTIONS, seeds: 10, faults: ['pauseClient'] } as const;
     await explore(options, scenario);
     expect((await failureOf({ ...options, callFailures: true }, scenario)).faults).toMatchObject([
-      { kind: 'failCall', step: 2 },
+      { kind: 'dropReply', step: 2 },
     ]);
   });
 });

@@ -52,7 +52,7 @@ describe('an error that the SDK catches', () => {
     const { caughtErrors, warnings } = await reportOf('of the schedule "c"', () =>
       Promise.reject(new Error('declined')),
     );
-    expect([caughtErrors.map(({ count }) => count), warnings]).toEqual([[2], []]);
+    expect([caughtErrors?.map(({ count }) => count), warnings]).toEqual([[2], []]);
   });
 });
 

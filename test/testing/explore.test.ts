@@ -434,7 +434,8 @@ it.each([
   ['stepFaults must be true or false', { stepFaults: 1 }],
   ["a fault's step must be a whole number from 1", { replay: [{ ...pause, step: 0 }] }],
   ['must have at: 0, not 5', { replay: [{ ...pause, at: 5, step: 1 }] }],
-  ['a fault at a step must be one of', { replay: [{ ...pause, kind: 'dropReply', step: 1 }] }],
+  ['a fault at a step must be one of', { replay: [{ ...pause, kind: 'isolateClient', step: 1 }] }],
+  ['deploy must be stopFirst or startFirst', { replay: [{ ...pause, deploy: 'stopFirst' }] }],
   ['not "commit"', { replay: [{ ...pause, at: { client: 'a', event: 'commit', count: 1 } }] }],
 ])('explore rejects bad input: %s', async (message, options) => {
   const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };

@@ -3,9 +3,10 @@
  * while the others write. Then a lock's holder fails, and the other instances restart shortly before they can take over.
  */
 import type { Random } from '../../server/lib/random.js';
-import type { Fault, FaultKind, FaultTrigger } from '../api.js';
+import type { FaultTrigger } from '../api.js';
 import type { ClientEvent } from '../session-events.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
+import type { Kind, PlannedFault } from './faults.js';
 import type { Coverage } from './coverage.js';
 import type { ClientStep, Injector } from './injector.js';
 
@@ -27,7 +28,7 @@ const PATIENCE_MS = 5_000;
 
 export class Coincidences {
   readonly #injector: Injector;
-  readonly #kinds: readonly FaultKind[];
+  readonly #kinds: readonly Kind[];
   readonly #random: Random;
   readonly #quietMs: number;
   /** The read after which a process is paused. Undefined once that has happened. */
@@ -36,7 +37,7 @@ export class Coincidences {
   #hasTakeover = false;
   #busyUntil = 0;
 
-  constructor(injector: Injector, kinds: readonly FaultKind[], coverage: Coverage) {
+  constructor(injector: Injector, kinds: readonly Kind[], coverage: Coverage) {
     const { firstReads } = coverage;
     const turn = coverage.coincidences++;
     this.#injector = injector;
@@ -50,7 +51,7 @@ export class Coincidences {
     return this.#injector.cluster.now >= this.#busyUntil + (this.#hasTakeover ? 0 : PATIENCE_MS);
   }
 
-  atEvent(at: FaultTrigger, event: ClientEvent, read: string | undefined): readonly Fault[] | undefined {
+  atEvent(at: FaultTrigger, event: ClientEvent, read: string | undefined): readonly PlannedFault[] | undefined {
     const { cluster } = this.#injector;
     if (event.isWritten === true) this.#writtenAt = cluster.now;
     const isDue = read !== undefined && read === this.#read && cluster.now >= this.#busyUntil;
@@ -67,10 +68,10 @@ export class Coincidences {
     if (takeover !== undefined) this.#injector.injectAtStep(takeover.kind, step, takeover.duration);
   }
 
-  #hold(at: FaultTrigger): Fault {
+  #hold(at: FaultTrigger): PlannedFault {
     const injector = this.#injector;
     const { cluster } = injector;
-    const fault: Fault = { kind: 'pauseClient', targets: [at.client], duration: Infinity, at };
+    const fault: PlannedFault = { kind: 'pauseClient', targets: [at.client], duration: Infinity, at };
     const resume = injector.leaveOpen(fault);
     const endsAt = cluster.now + HOLD_MS_MAX;
     const poll = (): void => {
@@ -85,7 +86,7 @@ export class Coincidences {
   }
 
   /** Restarts the other instances if `holder` is to fail now, and returns its fault. */
-  #takeover(holder: string): Pick<Fault, 'kind' | 'duration'> | undefined {
+  #takeover(holder: string): Pick<PlannedFault, 'kind' | 'duration'> | undefined {
     const injector = this.#injector;
     const { cluster, leaseTtlMs } = injector;
     const isFree = !this.#hasTakeover && cluster.now >= this.#busyUntil && this.#kinds.includes('killClient');

@@ -1,11 +1,12 @@
 /** The fault points that the seeds of one `explore` call have reached, and which faults they have tried at each. */
-import type { FaultKind, FaultPointCounts } from '../api.js';
+import type { FaultPointCounts } from '../api.js';
 import { canFail, type Step } from '../steps/process-steps.js';
+import type { Kind } from './faults.js';
 
 /** One kind of fault at one point. */
 export interface Pair {
   readonly point: string;
-  readonly kind: FaultKind;
+  readonly kind: Kind;
   readonly step: Step;
   /** Orders the pairs that were tried equally often: 0 for the most likely bugs, and always below 1. */
   rank: number;
@@ -83,7 +84,7 @@ export class Coverage {
   }
 
   /** Records that the run has reached a step, and returns the pairs of its point with each of `kinds`. */
-  reach(step: Step, kinds: readonly FaultKind[], isHolder: boolean): readonly Pair[] {
+  reach(step: Step, kinds: readonly Kind[], isHolder: boolean): readonly Pair[] {
     if (step.call !== undefined) this.reach({ ...step.call, mayBeSynchronous: false }, kinds, isHolder);
     const point = pointOf(step);
     const isAddable = step.mayBeSynchronous !== true && this.#pairs.size < PAIRS_MAX;
@@ -111,7 +112,7 @@ function isUnknownCall({ step }: Pair): boolean {
   return step.place.isUnknown === true && (step.kind === 'call' || step.kind === 'result');
 }
 
-function isUseful(kind: FaultKind, step: Step): boolean {
+function isUseful(kind: Kind, step: Step): boolean {
   if (kind === 'failCall') return canFail(step);
   // A process receives a signal only while it waits.
   if (kind === 'stopClient') return step.kind !== 'check' && step.kind !== 'call';
@@ -119,7 +120,7 @@ function isUseful(kind: FaultKind, step: Step): boolean {
   return kind !== 'killClient' || step.kind !== 'check';
 }
 
-function rankOf(step: Step, kind: FaultKind, isHolder: boolean): number {
+function rankOf(step: Step, kind: Kind, isHolder: boolean): number {
   if (kind === 'pauseClient' && (step.kind === 'check' || step.isAfterCheck === true)) return 0;
   if (kind !== 'pauseClient' && kind !== 'killClient') return 0.125;
   // A fault at a result usually has the same effect as one at the next call.

@@ -1,14 +1,15 @@
 /** Injects the faults of one run of `explore`, and records those that had an effect. */
-import type { Fault, FaultKind, FaultTrigger } from '../api.js';
+import type { FaultTrigger } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import type { ClientEvent } from '../session-events.js';
 import { canFail, type Step, type StepKind } from '../steps/process-steps.js';
 import { UNITS_PER_MS } from '../virtual/time.js';
+import { INSTANCE_KINDS, type PlannedFault, type Kind } from './faults.js';
 import { pointOf } from './coverage.js';
 
 /** Decides which faults a run has. It sets its own timed faults with `Injector.at`. */
 export type FaultPlan = (injector: Injector) => {
-  readonly atEvent: (trigger: FaultTrigger, event: ClientEvent) => readonly Fault[];
+  readonly atEvent: (trigger: FaultTrigger, event: ClientEvent) => readonly PlannedFault[];
   readonly atStep?: ((step: ClientStep) => void) | undefined;
 };
 
@@ -26,8 +27,6 @@ const STEP_TEXTS: Readonly<Record<StepKind, string>> = {
   check: 'has checked its lock',
   reply: 'waits for a reply',
 };
-/** The faults that hit only instances from `spawn`. */
-export const INSTANCE_KINDS: readonly FaultKind[] = ['killClient', 'stopClient', 'replaceClient', 'failCall'];
 /** A long fault outlasts the default TTL, and the TTL of the leases in use up to the maximum. */
 const LEASE_TTL_MS = { min: 10_000, max: 120_000 } as const;
 /** The handovers of further locks are not counted. */
@@ -35,9 +34,9 @@ const LOCKS_MAX = 100_000;
 
 export class Injector {
   /** The faults that were started, in order. Replaying them repeats the run. */
-  readonly started: Fault[] = [];
+  readonly started: PlannedFault[] = [];
   /** The started faults that had an effect. A `dropReply` has none until there is a reply. */
-  readonly hits: Fault[] = [];
+  readonly hits: PlannedFault[] = [];
   /** How often a lock was granted to another client than its previous holder. */
   lockHandovers = 0;
   /** True once a client has got a lock. */
@@ -48,7 +47,7 @@ export class Injector {
   /** The longest TTL that a fault should outlast. */
   leaseTtlMs: number = LEASE_TTL_MS.min;
   /** The point of each started fault at a step. */
-  readonly points = new Map<Fault, string>();
+  readonly points = new Map<PlannedFault, string>();
   /** Records the duration of a pause that is still open, and returns it. */
   #endPause: (() => number) | undefined;
   readonly #plan: ReturnType<FaultPlan>;
@@ -76,7 +75,7 @@ export class Injector {
   }
 
   /** Starts the fault, unless its target is missing or already in that state. `cause` goes to the timeline first. */
-  inject(fault: Fault, cause?: string): void {
+  inject(fault: PlannedFault, cause?: string): void {
     const { cluster } = this;
     const { kind, targets, duration } = fault;
     if (!cluster.isFaulty || !targets.every((name) => this.isApplicable(kind, name))) return;
@@ -89,7 +88,7 @@ export class Injector {
     if (end !== undefined && duration < Infinity) this.at(cluster.now + duration, end);
   }
 
-  isApplicable(kind: FaultKind, name: string): boolean {
+  isApplicable(kind: Kind, name: string): boolean {
     const { cluster } = this;
     const member = cluster.members.find((one) => one.name === name);
     const client = cluster.clients.get(name);
@@ -102,7 +101,7 @@ export class Injector {
     return !process.isPaused || (kind !== 'pauseClient' && kind !== 'pauseMember');
   }
 
-  injectAtStep(kind: FaultKind, step: ClientStep, duration: number): Fault {
+  injectAtStep(kind: Kind, step: ClientStep, duration: number): PlannedFault {
     const fault = { kind, targets: [step.client], duration, at: 0, step: step.count };
     if (kind === 'failCall' && !canFail(step)) return fault;
     this.points.set(fault, step.point);
@@ -115,7 +114,7 @@ export class Injector {
   }
 
   /** Takes a pause that starts now. Returns a function that ends it within a millisecond, and returns its duration. */
-  leaveOpen(fault: Fault): () => number {
+  leaveOpen(fault: PlannedFault): () => number {
     const { cluster } = this;
     const startedAt = cluster.now;
     this.#endPause = () => {
@@ -181,7 +180,7 @@ export class Injector {
 /** Starts a fault, and returns the function that ends it, unless the fault ends by itself. */
 function start(
   cluster: VirtualCluster,
-  { kind, targets, duration }: Fault & { readonly kind: Exclude<FaultKind, 'dropReply'> },
+  { kind, targets, duration }: PlannedFault & { readonly kind: Exclude<Kind, 'dropReply'> },
 ): (() => void) | undefined {
   const [name = ''] = targets;
   const client = cluster.clients.get(name);

@@ -1,9 +1,10 @@
 /** Draws the faults of a seed: one every few seconds, and others at the requests, replies and grants of the clients. */
 import type { Random } from '../../server/lib/random.js';
-import type { FaultEvent, FaultKind } from '../api.js';
+import type { FaultEvent } from '../api.js';
 import type { VirtualCluster } from '../cluster.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
-import { type FaultPlan, type Injector, INSTANCE_KINDS } from './injector.js';
+import { INSTANCE_KINDS, type Kind } from './faults.js';
+import type { FaultPlan, Injector } from './injector.js';
 
 /** The clients at whose events faults are placed. */
 export type EventScope = 'all' | 'instances' | 'none';
@@ -21,7 +22,7 @@ const TIMED_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS];
 const EVENT_DURATIONS = [SHORT_MS, MEDIUM_MS, LONG_MS, LONG_MS, LONG_MS, LONG_MS];
 
 /** The kinds of faults at each event. A kind that is listed twice is drawn twice as often. */
-const EVENT_KINDS: Readonly<Record<FaultEvent, readonly FaultKind[]>> = {
+const EVENT_KINDS: Readonly<Record<FaultEvent, readonly Kind[]>> = {
   request: [
     ...(['pauseClient', 'pauseClient', 'killClient', 'killClient', 'isolateClient'] as const),
     ...(['stopClient', 'replaceClient'] as const),
@@ -50,7 +51,7 @@ const LOCK_STEP_WEIGHT = 0.15;
  * if the rest of the system works meanwhile, for example to take over a lock. In the other seeds, the timed faults
  * overlap, and one fault of a client starts at an event. No fault starts unless `isAllowed`.
  */
-export function randomPlan(kinds: readonly FaultKind[], scope: EventScope, isAllowed = (): boolean => true): FaultPlan {
+export function randomPlan(kinds: readonly Kind[], scope: EventScope, isAllowed = (): boolean => true): FaultPlan {
   return (injector) => {
     const { cluster } = injector;
     const random = streamOf(cluster.seed, 'event faults');
@@ -87,7 +88,7 @@ export function randomPlan(kinds: readonly FaultKind[], scope: EventScope, isAll
 function eventTargets(
   cluster: VirtualCluster,
   random: Random,
-  kind: FaultKind,
+  kind: Kind,
   client: string,
   member: string,
 ): readonly string[] {
@@ -96,7 +97,7 @@ function eventTargets(
   return [chance(random, 0.5) ? member : anyMember(cluster, random)];
 }
 
-function injectTimedFaults(injector: Injector, kinds: readonly FaultKind[], hasRoom: () => boolean): void {
+function injectTimedFaults(injector: Injector, kinds: readonly Kind[], hasRoom: () => boolean): void {
   const { cluster } = injector;
   const random = streamOf(cluster.seed, 'faults');
   const injectLater = (): void => {
@@ -112,7 +113,7 @@ function injectTimedFaults(injector: Injector, kinds: readonly FaultKind[], hasR
   injectLater();
 }
 
-function drawTargets(cluster: VirtualCluster, random: Random, kind: FaultKind): readonly string[] {
+function drawTargets(cluster: VirtualCluster, random: Random, kind: Kind): readonly string[] {
   if (kind === 'crashMember' || kind === 'pauseMember') return [anyMember(cluster, random)];
   const clients = [...cluster.clients.values()]
     .filter(({ process, client }) => !process.isEnded && client?.state !== 'closed')

@@ -3,27 +3,17 @@ import { checkInteger, invalid } from '../../client/core/numbers.js';
 import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../client/core/option-names.js';
 import type { Fault, FaultEvent, FaultKind, FaultTrigger } from '../api.js';
 import { checkedSpan } from '../cluster.js';
+import { FAULT_KINDS, type PlannedFault, toPublic } from './faults.js';
 import type { ClientStep, FaultPlan } from './injector.js';
 
-export const DEFAULT_KINDS: readonly FaultKind[] = [
-  'pauseClient',
-  'isolateClient',
-  'dropReply',
-  'killClient',
-  'crashMember',
-  'pauseMember',
-  'partition',
-];
-export const DEPLOY_KINDS: readonly FaultKind[] = ['stopClient', 'replaceClient'];
-export const FAULT_KINDS: readonly FaultKind[] = [...DEFAULT_KINDS, ...DEPLOY_KINDS, 'failCall'];
-const STEP_KINDS: readonly FaultKind[] = ['pauseClient', 'killClient', ...DEPLOY_KINDS, 'failCall'];
+const STEP_KINDS: readonly FaultKind[] = ['pauseClient', 'killClient', 'dropReply'];
 const EVENTS: readonly FaultEvent[] = ['request', 'reply', 'grant'];
-const FAULT_FIELDS: NamesOf<Fault> = { kind: true, targets: true, duration: true, at: true, step: true };
+const FAULT_FIELDS: NamesOf<Fault> = { kind: true, targets: true, duration: true, at: true, step: true, deploy: true };
 const TRIGGER_FIELDS: NamesOf<FaultTrigger> = { client: true, event: true, count: true };
 const FAULTS_MAX = 10_000;
 
 /** A fault with `point` hits the process that makes the `step`-th visit of that point. Only shrinking creates these. */
-export type ReplayedFault = Fault & { readonly point?: string };
+export type ReplayedFault = PlannedFault & { readonly point?: string };
 
 export function replayPlan(faults: readonly ReplayedFault[]): FaultPlan {
   return (injector) => {
@@ -60,7 +50,7 @@ export function checkReplay(faults: readonly Fault[]): void {
 function checkFault(fault: Fault): void {
   if (typeof fault !== 'object' || fault === null) throw invalid('a fault must be an object', fault);
   checkOptions(DEFAULT_POLICY, 'a fault', fault, FAULT_FIELDS, rejectAll);
-  const { kind, targets, duration, at, step } = fault;
+  const { kind, targets, duration, at, step, deploy } = fault;
   if (!FAULT_KINDS.includes(kind)) throw invalid(`a fault's kind must be one of ${FAULT_KINDS.join(', ')}`, kind);
   if (!Array.isArray(targets) || targets.length === 0 || targets.some((name) => typeof name !== 'string'))
     throw invalid("a fault's targets must be a list of names", targets);
@@ -70,7 +60,9 @@ function checkFault(fault: Fault): void {
     checkInteger("a fault's step", step, 1);
     if (at !== 0) throw invalid('a fault at a step must have at: 0', at);
     if (!STEP_KINDS.includes(kind)) throw invalid(`a fault at a step must be one of ${STEP_KINDS.join(', ')}`, kind);
-  } else if (kind === 'failCall') throw invalid('failCall needs a step', step);
+  }
+  if (deploy !== undefined && (kind !== 'killClient' || !['stopFirst', 'startFirst'].includes(deploy)))
+    throw invalid("a fault's deploy must be stopFirst or startFirst, and its kind killClient", deploy);
   if (typeof at !== 'object' || at === null) return void checkedSpan("a fault's time", at);
   checkOptions(DEFAULT_POLICY, "a fault's event", at, TRIGGER_FIELDS, rejectAll);
   if (typeof at.client !== 'string') throw invalid("the client of a fault's event must be a name", at.client);
@@ -79,10 +71,11 @@ function checkFault(fault: Fault): void {
 }
 
 /** Returns the fault as source code. */
-export function formatFault({ kind, targets, duration, at, step }: Fault): string {
+export function formatFault(fault: PlannedFault): string {
+  const { kind, targets, duration, at, step, deploy } = toPublic(fault);
   const quote = (name: string): string => (/^[\w .:/-]*$/.test(name) ? `'${name}'` : JSON.stringify(name));
   const when =
     typeof at === 'number' ? at : `{ client: ${quote(at.client)}, event: '${at.event}', count: ${at.count} }`;
-  const rest = step === undefined ? '' : `, step: ${step}`;
+  const rest = (step === undefined ? '' : `, step: ${step}`) + (deploy === undefined ? '' : `, deploy: '${deploy}'`);
   return `{ kind: '${kind}', targets: [${targets.map(quote).join(', ')}], duration: ${duration}, at: ${when}${rest} }`;
 }

@@ -1,19 +1,23 @@
 /** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
-import type { ExploreReport, Fault, FaultKind } from '../api.js';
+import type { ExploreReport } from '../api.js';
 import { CaughtErrors } from '../caught-errors.js';
 import type { Coverage } from './coverage.js';
+import { DEPLOY_KINDS, FAULT_KINDS, type Kind, type PlannedFault } from './faults.js';
 import { describeStep } from './injector.js';
-import { DEFAULT_KINDS, DEPLOY_KINDS, FAULT_KINDS, formatFault } from './replay.js';
+import { formatFault } from './replay.js';
 import type { Run } from './run.js';
 
 /** With fewer seeds that use locks, it is normal that none is lost. */
 const LOCK_SEEDS_MIN = 30;
+const KIND_TEXTS: Partial<Record<Kind, string>> = { stopClient: 'deploy', failCall: 'failed call' };
 const WARNINGS_MAX = 50;
 
 export const UNCONTROLLED = 'state from an earlier run, real time or real random numbers';
 
 export class ReportBuilder {
-  readonly #faults = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])) as Record<FaultKind, number>;
+  readonly #faults = Object.fromEntries(
+    [...FAULT_KINDS, ...DEPLOY_KINDS, 'failCall'].map((kind) => [kind, 0]),
+  ) as Record<Kind, number>;
   #seeds = 0;
   /** The seeds in which a fault hit: their duration, and the schedules, queues and partition sets that ran a job. */
   readonly #hit: { readonly virtualMs: number; readonly owners: readonly string[] }[] = [];
@@ -61,19 +65,19 @@ export class ReportBuilder {
     );
   }
 
-  addMissed(seed: number, faults: readonly Fault[]): void {
+  addMissed(seed: number, faults: readonly PlannedFault[]): void {
     const subject = faults.length === 1 ? 'this fault' : 'these faults';
     this.#warn('missed', `in seed ${seed}, ${subject} of replay had no effect: ${faults.map(formatFault).join(', ')}`);
   }
 
   /** `kinds` are the kinds of random faults that the runs had. */
-  finish(kinds: readonly FaultKind[], coverage?: Coverage): ExploreReport {
+  finish(kinds: readonly Kind[], coverage?: Coverage): ExploreReport {
     const [untried] = coverage?.untried ?? [];
     if (coverage !== undefined && untried !== undefined) {
       const { tried, reached } = coverage.counts;
       this.#warn(
         'points',
-        `the seeds tried only ${tried} of ${reached} fault points. For example, no ${untried.kind} hit a process that ` +
+        `the seeds tried only ${tried} of ${reached} fault points. For example, no ${KIND_TEXTS[untried.kind] ?? untried.kind} hit a process that ` +
           `${describeStep(untried.step)}. Run more seeds`,
       );
     }
@@ -84,9 +88,11 @@ export class ReportBuilder {
           'object that the application calls, such as a query builder, instead of the pool below it',
       );
     }
-    if (DEPLOY_KINDS.some((kind) => kinds.includes(kind)) && DEPLOY_KINDS.every((kind) => this.#faults[kind] === 0))
+    const { stopClient, replaceClient, failCall: failedCalls, ...faults } = this.#faults;
+    const deploys = stopClient + replaceClient;
+    if (kinds.includes('stopClient') && deploys === 0)
       this.#warn('deploys', 'no instance was deployed. A deploy needs an instance with a listener for SIGTERM');
-    if (kinds.includes('failCall') && this.#faults.failCall === 0) {
+    if (kinds.includes('failCall') && failedCalls === 0) {
       const cause = coverage?.hasCalls === true ? 'there were too few seeds' : 'no instance made a tracked call';
       this.#warn('failCall', `no call failed, because ${coverage === undefined ? 'stepFaults is off' : cause}`);
     }
@@ -105,13 +111,12 @@ export class ReportBuilder {
           'work, or the faults kept a job from starting. Let the scenario wait for its instances, or run more seeds or kinds of faults',
       );
     }
-    // A test that expects a hit of every kind must not fail for the kinds that it has not asked for.
-    for (const kind of FAULT_KINDS.filter((one) => !DEFAULT_KINDS.includes(one) && !kinds.includes(one)))
-      Object.defineProperty(this.#faults, kind, { enumerable: this.#faults[kind] > 0 });
     return {
       seeds: this.#seeds,
       untestedSeeds,
-      faults: this.#faults,
+      faults,
+      ...(kinds.includes('stopClient') && { deploys }),
+      ...(kinds.includes('failCall') && { failedCalls }),
       lockHandovers: this.#lockHandovers,
       locksLost: this.#locksLost,
       ...(coverage !== undefined && { faultPoints: coverage.counts }),

@@ -1,11 +1,12 @@
 /** Runs a scenario once, on a new cluster with the faults of a plan. */
 import { isQuorateError } from '../../client/core/quorate-error.js';
-import type { CaughtError, Fault, TestCluster, TestClusterOptions } from '../api.js';
+import type { CaughtError, TestCluster, TestClusterOptions } from '../api.js';
 import type { FirstJob } from '../caught-errors.js';
 import { isFromInstance } from '../client-process.js';
 import { VirtualCluster } from '../cluster.js';
 import { TestClusterError } from '../errors.js';
 import type { Timeline } from '../timeline.js';
+import type { PlannedFault } from './faults.js';
 import { type FaultPlan, Injector } from './injector.js';
 
 export interface Setup {
@@ -19,10 +20,10 @@ export interface Run {
   readonly failure: { readonly error: unknown } | undefined;
   /** The code of an error that a fault can cause in any call, if the scenario function itself rejected with it. */
   readonly unhandledCode: string | undefined;
-  readonly faults: readonly Fault[];
-  readonly hits: readonly Fault[];
+  readonly faults: readonly PlannedFault[];
+  readonly hits: readonly PlannedFault[];
   /** The point of each fault at a step. */
-  readonly points: ReadonlyMap<Fault, string>;
+  readonly points: ReadonlyMap<PlannedFault, string>;
   readonly lockHandovers: number;
   readonly isTested: boolean;
   readonly hasGrants: boolean;

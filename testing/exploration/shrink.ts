@@ -1,6 +1,7 @@
 /** Shrinks a failed run: drops faults, in halves and then in smaller groups, as long as the same failure occurs. */
-import type { Fault, FaultEvent, FaultKind } from '../api.js';
+import type { FaultEvent } from '../api.js';
 import { signatureOf } from '../application-frame.js';
+import type { Kind, PlannedFault } from './faults.js';
 import type { ReplayedFault } from './replay.js';
 import type { Run } from './run.js';
 
@@ -16,7 +17,7 @@ const EARLY_EVENTS = 6;
 const EARLY_VISITS = 3;
 /** A takeover can take longer without the other faults, so a pause is also tried with this much more time. */
 const LONGER_MS = 20_000;
-const CLIENT_KINDS: ReadonlySet<FaultKind> = new Set(['pauseClient', 'isolateClient', 'dropReply', 'killClient']);
+const CLIENT_KINDS: ReadonlySet<Kind> = new Set(['pauseClient', 'isolateClient', 'dropReply', 'killClient']);
 
 /** Returns the failed run with the fewest faults that it finds, or undefined if the failure does not repeat. */
 export async function shrink(
@@ -26,7 +27,7 @@ export async function shrink(
   const signature = signatureOf(failed.failure?.error);
   const tried = new Set<string>();
   let virtualMs = 0;
-  const attempt = async (faults: readonly Fault[]): Promise<Run | undefined> => {
+  const attempt = async (faults: readonly PlannedFault[]): Promise<Run | undefined> => {
     const key = JSON.stringify(faults);
     if (tried.has(key) || tried.size >= RUNS_MAX || virtualMs >= VIRTUAL_MS_MAX) return undefined;
     tried.add(key);
@@ -68,12 +69,12 @@ function* reductions({ faults, points }: Run): Generator<readonly ReplayedFault[
   yield* withoutGroups(faults, 1);
 }
 
-function* withoutGroups(faults: readonly Fault[], size: number): Generator<readonly Fault[]> {
+function* withoutGroups(faults: readonly PlannedFault[], size: number): Generator<readonly PlannedFault[]> {
   for (let end = faults.length; end > 0 && size > 0; end -= size)
     yield [...faults.slice(0, Math.max(0, end - size)), ...faults.slice(end)];
 }
 
-function* atEarlyEvents({ step: _step, ...fault }: Fault): Generator<Fault> {
+function* atEarlyEvents({ step: _step, ...fault }: PlannedFault): Generator<PlannedFault> {
   const { kind } = fault;
   const [client = ''] = fault.targets;
   const events: readonly FaultEvent[] = kind === 'dropReply' ? ['reply'] : ['grant', 'request'];

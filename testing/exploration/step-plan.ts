@@ -5,19 +5,19 @@
  * Once all common points are tried, half of those seeds start with coincidences.
  */
 import type { Random } from '../../server/lib/random.js';
-import type { Fault, FaultKind, FaultTrigger } from '../api.js';
+import type { FaultTrigger } from '../api.js';
 import type { ClientEvent } from '../session-events.js';
 import type { Step } from '../steps/process-steps.js';
 import { between, chance, pick, streamOf } from '../virtual/draws.js';
+import { DEPLOY_KINDS, type PlannedFault, type Kind } from './faults.js';
 import { Coincidences, FirstReads } from './coincidences.js';
 import { type Coverage, costOf, type Pair } from './coverage.js';
 import type { ClientStep, FaultPlan, Injector } from './injector.js';
 import { type EventScope, randomPlan } from './random-plan.js';
-import { DEPLOY_KINDS } from './replay.js';
 import { Takeover } from './takeover.js';
 
 export interface StepPlanOptions {
-  readonly kinds: readonly FaultKind[];
+  readonly kinds: readonly Kind[];
   readonly eventScope: EventScope;
   readonly stepScope: EventScope;
   readonly coverage: Coverage;
@@ -109,7 +109,7 @@ class StepPlanner {
   }
 
   /** Guided seeds have few random faults, so they also cover the replies to each sort of write. */
-  atEvent(at: FaultTrigger, details: ClientEvent): readonly Fault[] | undefined {
+  atEvent(at: FaultTrigger, details: ClientEvent): readonly PlannedFault[] | undefined {
     const { client, event, subject, isWritten } = details;
     const read = this.#firstReads.nameOf(this.#injector, details);
     if (read !== undefined) this.#options.coverage.firstReads.add(read);
@@ -133,10 +133,10 @@ class StepPlanner {
   }
 
   /** Records a step, and returns the pair to try at it, if any. */
-  #choose(client: string, step: Step, possible: readonly FaultKind[]): Pair | undefined {
+  #choose(client: string, step: Step, possible: readonly Kind[]): Pair | undefined {
     const { cluster } = this.#injector;
     const { coverage } = this.#options;
-    const isPossible = (kind: FaultKind): boolean =>
+    const isPossible = (kind: Kind): boolean =>
       !DEPLOY_KINDS.includes(kind) || this.#injector.isApplicable(kind, client);
     const kinds = possible.filter((kind) => this.#options.kinds.includes(kind) && isPossible(kind));
     const pairs = coverage.reach(step, kinds, cluster.events.isHolder(client));
