@@ -108,8 +108,11 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl on ${ta
         const { exitCode, stdout, stderr } = await etcdctl(urls, ['endpoint', ...args]);
         // The HTTP/2 server of Node.js is one of them: a documented limit of --grpc-server=grpc-js.
         const isRefused = grpcServer === 'grpc-js';
-        // Depending on the release of Node.js, etcdctl receives a stream reset or times out.
-        const refusal = { exitCode: 1, stderr: expect.stringMatching(/PROTOCOL_ERROR|context deadline exceeded/) };
+        // Depending on the release of Node.js, etcdctl receives a stream reset, loses its connection or times out.
+        const refusal = {
+          exitCode: 1,
+          stderr: expect.stringMatching(/PROTOCOL_ERROR|transport is closing|deadline exceeded/),
+        };
         expect({ exitCode, stderr }).toEqual(isRefused ? refusal : { exitCode: 0, stderr: '' });
         for (const url of urls) expect(isRefused ? stderr : stdout).toContain(url);
       }
