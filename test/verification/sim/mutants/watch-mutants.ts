@@ -219,7 +219,7 @@ const streamMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-stream.ts',
-        find: 'revision: Math.min(revision, watcher.next - 1) });',
+        find: 'revision: Math.min(revision, Math.max(1, watcher.next - 1)) });',
         replace: 'revision });',
       },
     ],
