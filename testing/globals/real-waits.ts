@@ -11,8 +11,8 @@ import { DELAY_MS_MAX, VirtualTimer } from './virtual-timer.js';
 /** Captured at import, because a test may install fake timers. */
 const { clearTimeout } = timers;
 
-/** The async resources of files, connections, child processes and `node:crypto`. Loggers use FSREQCALLBACK. */
-const IO_RESOURCE = /^(FSREQPROMISE|GETADDRINFOREQWRAP|(TCP|PIPE)CONNECTWRAP|PROCESSWRAP|\w+REQUEST)$/;
+/** The async resources of files, connections, child processes and `node:crypto`. */
+const IO_RESOURCE = /^(FSREQ(PROMISE|CALLBACK)|GETADDRINFOREQWRAP|(TCP|PIPE)CONNECTWRAP|PROCESSWRAP|\w+REQUEST)$/;
 
 export type RealWait = 'a real timer' | 'real I/O';
 
@@ -40,6 +40,8 @@ export function watchRealWaits({ isOwn, onRealWait }: RealWaitDeps): () => void 
     const timer = resource as RealTimer;
     const trace = { stack: '' };
     Error.captureStackTrace(trace, init);
+    // Loggers write with callbacks. So does `node:fs/promises` from Node.js 26 on.
+    if (type === 'FSREQCALLBACK' && !trace.stack.includes('node:internal/fs/promises')) return;
     const place = placeIn(instance);
     void Promise.resolve().then(() => {
       // The synchronous functions of `node:crypto` create the same resources, but without a callback.
