@@ -30,6 +30,7 @@ export function pointOf({ kind, place }: Step): string {
 export class Coverage {
   /** True once a client has sent a request. Until then, random faults have no events at which to start. */
   hasEvents = false;
+  hasGrants = false;
   /** The first reads of the instances, and how many seeds have had coincidences. */
   readonly firstReads = new Set<string>();
   coincidences = 0;

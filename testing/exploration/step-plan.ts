@@ -81,7 +81,8 @@ class StepPlanner {
     this.#random = streamOf(seed, 'step faults');
     const isGuided = coverage.untried.length > 0 ? seed % 4 !== 1 : seed % 2 === 0;
     this.#mode = coverage.isEmpty ? 'first' : isGuided || !coverage.hasEvents ? 'guided' : 'random';
-    const hasCoincidences = this.#mode === 'random' && seed % 4 === 3 && options.eventScope !== 'none';
+    const canCoincide = options.eventScope !== 'none' && (coverage.hasGrants || coverage.firstReads.size > 0);
+    const hasCoincidences = canCoincide && this.#mode === 'random' && seed % 4 === 3;
     this.#coincidences = hasCoincidences ? new Coincidences(injector, options.kinds, coverage) : undefined;
     coverage.startRun();
     this.#lowestCost = coverage.lowestCost();
@@ -114,6 +115,7 @@ class StepPlanner {
     const read = this.#firstReads.nameOf(this.#injector, details);
     if (read !== undefined) this.#options.coverage.firstReads.add(read);
     this.#options.coverage.hasEvents = true;
+    this.#options.coverage.hasGrants ||= event === 'grant';
     const coinciding = this.#injector.cluster.now >= this.#busyUntil && this.#coincidences?.atEvent(at, details, read);
     if (coinciding) return coinciding;
     const isCovered = this.#options.eventScope !== 'none' && this.#injector.cluster.instances.has(client);
