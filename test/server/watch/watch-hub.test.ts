@@ -271,7 +271,7 @@ describe('watch progress notifications', () => {
     stream.requestProgress();
     stream.create(spec('a', { startRevision: 1 }));
     stream.requestProgress();
-    expect(brief(read(stream))).toEqual(['created 0 @1', 'events 0 @2 2', 'progress -1 @2', 'created 1 @0']);
+    expect(brief(read(stream))).toEqual(['created 0 @1', 'events 0 @2 2', 'progress -1 @2', 'created 1 @1']);
   });
 });
 
