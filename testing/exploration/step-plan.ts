@@ -35,6 +35,8 @@ const RECONNECT_MS = 3_000;
 const GUIDED_MS = 5_000;
 /** The share of failed calls after which their seed has no further fault. */
 const LAST_FAULT_SHARE = 0.75;
+/** A pair that this many runs have passed untried is reached only during other faults, which a guided seed waits for. */
+const PASSED_RUNS = 30;
 const POLL_MS = 100;
 /** A killed instance restarts at once, or after its leases have expired. */
 const RESTART_MS = [100, 1_000] as const;
@@ -164,7 +166,7 @@ class StepPlanner {
   #isDue(pair: Pair, repetitions: number): boolean {
     const isUntried = pair.tries === 0;
     if (this.#faults >= (isUntried ? FAULTS_MAX.untried : FAULTS_MAX.any)) return false;
-    if (this.#mode === 'random') return isUntried && this.#options.coverage.isRare(pair);
+    if (this.#mode === 'random') return isUntried && (this.#options.coverage.isRare(pair) || pair.runs >= PASSED_RUNS);
     const skips = this.#skips.get(pair) ?? this.#drawSkips(pair);
     this.#skips.set(pair, skips - 1);
     return skips <= 0 && costOf(pair) <= this.#lowestCost + repetitions * COST_PER_REPETITION;
