@@ -1,4 +1,4 @@
-/** Tests what the report, the timeline and a failure of `explore` tell about the application. */
+/** Tests the caught errors, untested seeds, timeline entries and failure messages that `explore` reports. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';

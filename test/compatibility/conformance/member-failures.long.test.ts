@@ -1,4 +1,4 @@
-/** What a client of etcd sees while members fail, in the situations of etcd's own integration tests. */
+/** Tests the errors and lease TTLs that the etcd API returns during leader failures, as etcd's integration tests do. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { type Cluster, type ClusterMember, until, withCluster } from '../../harness/cluster.js';
