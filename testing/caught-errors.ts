@@ -9,7 +9,8 @@ import type { SimProcess } from './virtual/process.js';
 
 /** Errors from further places are not listed. */
 const SIGNATURES_MAX = 100;
-const OWNERS_MAX = 100;
+/** The jobs of further schedules, queues and partition sets do not decide whether a seed is tested. */
+export const OWNERS_MAX = 100;
 /** A run of a schedule starts within this time after it is due, unless a fault delays it. */
 const CLAIM_MS = 1_000;
 
@@ -70,7 +71,13 @@ export class CallbackLog {
     };
     return {
       caught,
-      expects: (owner, ms) => this.#noteJob(owner, { atMs: now() + ms + CLAIM_MS, hasStarted: false }),
+      expects: (owner, ms) => {
+        this.#noteJob(owner, { atMs: now() + ms + CLAIM_MS, hasStarted: false });
+        return () => {
+          const first = this.firstJobs.get(owner);
+          if (first?.hasStarted === false && now() < first.atMs) this.firstJobs.delete(owner);
+        };
+      },
       run: ({ owner, item }, callback) => {
         const source = `${item} of ${owner}`;
         this.#noteJob(owner, { atMs: now(), hasStarted: true });

@@ -2,6 +2,7 @@
 import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
 import type { GrantEntry } from '../server/state/model/grant-entry.js';
 import type { StateMachine } from '../server/state/state-machine.js';
+import { findCycle } from './deadlock.js';
 import type { VirtualTime } from './virtual/time.js';
 
 const ENTRIES_MAX = 10_000;
@@ -102,23 +103,10 @@ export class Timeline {
 
   /** Reports a cycle of waits between clients. It is only a possible deadlock, because a client may work on in other tasks. */
   #noteDeadlock(first: ByteString, wanted: ByteString): void {
-    const seen = new Set<ByteString>();
-    const search = (client: ByteString, lock: ByteString): readonly string[] | undefined => {
-      // Candidates of several elections wait for each other without harm.
-      if (seen.has(lock) || lock.includes('election/')) return undefined;
-      seen.add(lock);
-      for (const { metadata: holder } of this.#holders.get(lock) ?? []) {
-        const link = `${textOf(client)} waits for ${textOf(lock)}, which ${textOf(holder)} holds`;
-        if (holder === client) continue;
-        if (holder === first) return [link];
-        for (const [next, waiters] of this.#waiters) {
-          const rest = waiters.some(({ metadata }) => metadata === holder) ? search(holder, next) : undefined;
-          if (rest !== undefined) return [link, ...rest];
-        }
-      }
-      return undefined;
-    };
-    const text = search(first, wanted)?.join('; ') ?? this.#lastDeadlock;
+    const waits = findCycle(this.#holders, this.#waiters, first, wanted)?.map(
+      ({ client, lock, holder }) => `${textOf(client)} waits for ${textOf(lock)}, which ${textOf(holder)} holds`,
+    );
+    const text = waits?.join('; ') ?? this.#lastDeadlock;
     if (text !== this.#lastDeadlock) this.add(`possible deadlock: ${text}`);
     this.#lastDeadlock = text;
   }

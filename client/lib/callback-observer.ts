@@ -10,8 +10,8 @@ export interface CallbackRun {
 export interface CallbackObserver {
   /** Calls `callback`, whose error the SDK will catch. */
   run<Result>(run: CallbackRun, callback: () => Result): Result | Promise<Awaited<Result>>;
-  /** Learns that a callback of `owner` is due in `ms`. */
-  expects(owner: string, ms: number): void;
+  /** Records that a callback of `owner` is due in `ms`. Returns a function to call when `owner` is closed. */
+  expects(owner: string, ms: number): () => void;
   /** Receives an error of another callback that reaches no caller. */
   caught(source: string, error: unknown): void;
 }

@@ -69,6 +69,17 @@ it('a seed is untested if faults keep its cron job from ever running', async () 
   expect(untestedSeeds).toBeGreaterThanOrEqual(12 - ran.size);
 });
 
+it('a seed is tested although its application closes a schedule before the first run', async () => {
+  const { untestedSeeds } = await explore({ ...OPTIONS, seeds: 4, faults: ['crashMember'] }, async (cluster) => {
+    cluster.spawn('a', async (client) => {
+      await (await client.cron('c', EVERY_2_S, () => undefined)).close();
+      for (;;) await client.kv.put('k', 'v').then(() => new Promise((done) => setTimeout(done, 500)), String);
+    });
+    await cluster.advance(20_000);
+  });
+  expect(untestedSeeds).toBe(0);
+});
+
 it('a failure that needs no fault begins with that, and names real clocks', async () => {
   const { message } = await failureOf({ ...OPTIONS, seeds: 3 }, async (cluster) => {
     await cluster.advance(20_000);

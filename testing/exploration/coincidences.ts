@@ -23,6 +23,8 @@ const HANDOVER_MS = 200;
 /** The holder stays away for this long after the others have restarted. */
 const TAKEOVER_MS = 3_000;
 const RESTARTED_MAX = 3;
+/** The chance that a holder fails at one of its steps or writes, so that seeds try different ones. */
+const TAKEOVER_CHANCE = 0.3;
 /** Without a holder for this long, the seed continues with random faults. */
 const PATIENCE_MS = 5_000;
 
@@ -91,7 +93,7 @@ export class Coincidences {
     const { cluster, leaseTtlMs } = injector;
     const isFree = !this.#hasTakeover && cluster.now >= this.#busyUntil && this.#kinds.includes('killClient');
     if (!isFree || !cluster.instances.has(holder) || !cluster.events.isHolder(holder)) return undefined;
-    if (!chance(this.#random, 0.3)) return undefined;
+    if (!chance(this.#random, TAKEOVER_CHANCE)) return undefined;
     const kinds = (['killClient', 'pauseClient', 'stopClient'] as const).filter(
       (kind) => this.#kinds.includes(kind) && injector.isApplicable(kind, holder),
     );

@@ -20,6 +20,8 @@ export interface Pair {
 
 /** Further pairs get no faults. */
 const PAIRS_MAX = 10_000;
+/** No instance is paused after a further first read. */
+const FIRST_READS_MAX = 100;
 /** A point that a smaller share of the runs reaches, such as a retry, is rare: no run waits for it. */
 const COMMON_SHARE = 0.5;
 
@@ -30,6 +32,7 @@ export function pointOf({ kind, place }: Step): string {
 export class Coverage {
   /** True once a client has sent a request. Until then, random faults have no events at which to start. */
   hasEvents = false;
+  /** True once a client has got a lock in any seed. */
   hasGrants = false;
   /** The first reads of the instances, and how many seeds have had coincidences. */
   readonly firstReads = new Set<string>();
@@ -70,6 +73,10 @@ export class Coverage {
 
   startRun(): void {
     this.#run += 1;
+  }
+
+  addFirstRead(name: string): void {
+    if (this.firstReads.size < FIRST_READS_MAX) this.firstReads.add(name);
   }
 
   isRare({ runs, lastRun }: Pair): boolean {

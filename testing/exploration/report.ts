@@ -1,6 +1,6 @@
 /** Sums up the runs of one call of `explore`, and warns if they tested less than the test suggests. */
 import type { ExploreReport } from '../api.js';
-import { CaughtErrors } from '../caught-errors.js';
+import { CaughtErrors, OWNERS_MAX } from '../caught-errors.js';
 import type { Coverage } from './coverage.js';
 import { DEPLOY_KINDS, FAULT_KINDS, type Kind, type PlannedFault } from './faults.js';
 import { describeStep } from './injector.js';
@@ -35,8 +35,10 @@ export class ReportBuilder {
     this.#seeds += 1;
     const owners = [...run.firstJobs].filter(([, { hasStarted }]) => hasStarted).map(([owner]) => owner);
     if (run.isTested) this.#hit.push({ virtualMs: run.virtualMs, owners });
-    for (const [owner, { atMs }] of run.firstJobs)
-      this.#firstStarts.set(owner, Math.min(atMs, this.#firstStarts.get(owner) ?? atMs));
+    for (const [owner, { atMs }] of run.firstJobs) {
+      if (this.#firstStarts.has(owner) || this.#firstStarts.size < OWNERS_MAX)
+        this.#firstStarts.set(owner, Math.min(atMs, this.#firstStarts.get(owner) ?? atMs));
+    }
     for (const caught of run.caughtErrors) this.#caught.add(caught);
     for (const { kind } of run.hits) this.#faults[kind] += 1;
     if (run.hasGrants) this.#lockSeeds += 1;

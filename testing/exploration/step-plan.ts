@@ -115,7 +115,7 @@ class StepPlanner {
   atEvent(at: FaultTrigger, details: ClientEvent): readonly PlannedFault[] | undefined {
     const { client, event, subject, isWritten } = details;
     const read = this.#firstReads.nameOf(this.#injector, details);
-    if (read !== undefined) this.#options.coverage.firstReads.add(read);
+    if (read !== undefined) this.#options.coverage.addFirstRead(read);
     this.#options.coverage.hasEvents = true;
     this.#options.coverage.hasGrants ||= event === 'grant';
     const coinciding = this.#injector.cluster.now >= this.#busyUntil && this.#coincidences?.atEvent(at, details, read);

@@ -86,7 +86,8 @@ export class Schedule implements AsyncDisposable {
     this.#time = new TrustedTime(args.deps);
     this.#changes = new ChangeSignal(args.deps.clock);
     this.#claim = randomId(args.deps.random, 2);
-    callbackObservers.get(args.deps.logger)?.expects(ownerOf(args.name), this.#msUntilFirstRun());
+    const withdraw = callbackObservers.get(args.deps.logger)?.expects(ownerOf(args.name), this.#msUntilFirstRun());
+    if (withdraw !== undefined) this.#closing.signal.addEventListener('abort', withdraw);
     const loops = Promise.allSettled([this.#watch(), this.#follow()]);
     this.#work = args.deps.tasks.track(
       this.#task,
