@@ -2,6 +2,7 @@
  * Keeps a client with its cluster. A response of another cluster is refused and starts a survey of all addresses, from
  * which `nextCluster` decides. The client's own traffic triggers the probes, so no timer keeps an idle process alive.
  */
+import { successionOf } from '#common/cluster-lineage.js';
 import { formatId } from '#common/format.js';
 import { nextCluster, servingClusters, type Sighting } from '../../core/cluster-rule.js';
 import type { DiscoveredMembers } from '../../core/member-rotation.js';
@@ -23,12 +24,18 @@ const VERIFIED_MS = 5_000;
 const SURVEY_ROUNDS = 8;
 const ROUND_PAUSE_MS = 25;
 const SURVEY_INTERVAL_MS = 1_000;
+const ADVICE = {
+  error: 'Stop the wrong cluster, or remove its endpoints and restart the application',
+  warn:
+    'After a restore, the client follows the new cluster by itself once that has a leader and no old member responds. ' +
+    'Otherwise, check the endpoints',
+} as const;
 
 export interface ClusterGuardDeps {
   readonly endpoints: readonly string[];
   readonly discovered: DiscoveredMembers;
   readonly clock: Clock;
-  readonly logger: Pick<Logger, 'error'>;
+  readonly logger: Pick<Logger, 'warn' | 'error'>;
   /** Returns a connection without a guard. */
   readonly connectionTo: (address: string) => MemberConnection;
   readonly probe: (connection: Connection) => Promise<ProbeResult>;
@@ -57,8 +64,8 @@ export class ClusterGuard {
   /** Whether a member of the client's cluster has advertised the address, for each address at which one was reached. */
   readonly #members = new Map<string, boolean>();
   #advertised: readonly string[] = [];
-  /** The other cluster that was last logged for each address. */
-  readonly #reported = new Map<string, bigint>();
+  /** The level and the other cluster of the last log message about each address. */
+  readonly #reported = new Map<string, string>();
   #verifiedAt = new WeakMap<Connection, number>();
   #respondedAt = -Infinity;
   readonly #probes = new Map<Connection, Promise<void>>();
@@ -209,18 +216,23 @@ export class ClusterGuard {
     const { clock, logger, isPassive } = this.#deps;
     const own = this.#clusterId;
     if (own === undefined || isPassive === true || clock.now() < this.#surveyAt) return;
+    const startedAt = clock.now();
     if (this.sessions.size === 0) {
       this.#surveyAt = Infinity;
       const next = await this.#findSuccessor(own, address);
       this.#surveyAt = clock.now() + SURVEY_INTERVAL_MS;
       if (next !== own) return this.use(next);
     }
-    if (this.#reported.get(address) === seen) return;
-    this.#reported.set(address, seen);
-    logger.error(
-      `skipping ${address}: it belongs to ${nameOf(seen)}, but this client uses ${nameOf(own)}. ` +
-        'Stop the wrong cluster, or remove its endpoints and restart the application',
-    );
+    const isOwnServing =
+      this.sessions.size > 0 ||
+      this.#respondedAt > startedAt ||
+      [...this.#sightings.values()].some(({ clusterId, hasLeader }) => clusterId === own && hasLeader);
+    // The client may yet follow a successor, or any cluster that takes the addresses of its own.
+    const level = isOwnServing && successionOf(seen, own) === undefined ? 'error' : 'warn';
+    if (this.#reported.get(address) === `${level} ${seen}`) return;
+    this.#reported.set(address, `${level} ${seen}`);
+    const skipping = `skipping ${address}: it belongs to ${nameOf(seen)}, but this client uses ${nameOf(own)}`;
+    logger[level](`${skipping}. ${ADVICE[level]}`);
   }
 
   async #findSuccessor(own: bigint, trigger: string): Promise<bigint> {

@@ -46,14 +46,18 @@ async function start(otherId = 6n, hasAuth = false) {
       };
     },
   };
-  const errors: string[] = [];
-  const logger = { ...silentLogger, error: (text: string) => void errors.push(text) };
+  const [errors, warnings]: [string[], string[]] = [[], []];
+  const logger = {
+    ...silentLogger,
+    warn: (text: string) => void warnings.push(text),
+    error: (text: string) => void errors.push(text),
+  };
   const options = { clock, transport, logger, ...(hasAuth && { auth: ROOT }) };
   const run = <T>(work: Promise<T>): Promise<T> => own.run(work, 60_000);
   const open = (endpoints = [...MEMBERS, EXTRA], more: ConnectOptions = {}) =>
     run(connect(endpoints, { ...options, random: withSeededIds(seededRandom(1)), ...more }));
   const crash = (ids = own.nodes.ids): void => ids.forEach((id) => own.crash(id));
-  return { clock, own, other, routes, errors, options, run, open, crash };
+  return { clock, own, other, routes, errors, warnings, options, run, open, crash };
 }
 
 describe('a client with an endpoint of another cluster', () => {
@@ -100,7 +104,7 @@ describe('a client with an endpoint of another cluster', () => {
       ['is down and has lost one of three addresses', 6n, [1n, 2n, 3n], ['m1:1']],
       ['has one member left beside its restored copy', restored, [1n, 2n], ['m1:1', 'm2:1', EXTRA]],
     ])('waits for its cluster while that %s', async (_state, otherId, crashed, taken) => {
-      const { clock, own, other, routes, errors, options, run, open, crash } = await start(otherId, hasAuth);
+      const { clock, own, other, routes, errors, warnings, options, run, open, crash } = await start(otherId, hasAuth);
       const client = await open(undefined, isEtcd ? { transport: asEtcd(options.transport) } : {});
       const lease = await run(client.lease.grant({ ttl: 60_000 }));
       crash(crashed);
@@ -109,7 +113,9 @@ describe('a client with an endpoint of another cluster', () => {
       const outage = { code: expect.stringMatching(/UNAVAILABLE|DEADLINE_EXCEEDED|NO_LEADER|TIMEOUT/) };
       await expect(run(client.kv.put('k', 'v'))).rejects.toMatchObject(outage);
       await expect(run(client.admin.roles.add('role'))).rejects.toMatchObject(outage);
-      expect(errors[0]).toContain('skipping');
+      // The client would still follow the other cluster, so it must not advise a restart of the application.
+      expect(errors).toEqual([]);
+      expect(warnings).toContainEqual(expect.stringMatching(/^skipping .*follows the new cluster by itself/));
       routes.clear();
       for (const id of crashed) await own.start(id);
       await clock.advance(35_000);
