@@ -22,6 +22,7 @@ import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/da
 import { Reservations } from './recipes/data/reservations.js';
 import { transact, type Transaction } from './recipes/data/transact.js';
 import type { LockDeps } from './recipes/locks/own-locks.js';
+import { NameKinds } from './recipes/locks/name-kinds.js';
 import { RequestOrder } from './recipes/locks/request-order.js';
 import { WebLocks } from './recipes/locks/web-locks.js';
 import type { GrantKind } from './recipes/locks/grant-trace.js';
@@ -34,6 +35,7 @@ import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
 import { checkOptions } from './core/option-names.js';
+import { describeTimeouts } from './core/timeout-errors.js';
 import type { TokenMonitor } from './core/token-monitor.js';
 import type { Clock } from './lib/clock.js';
 import type { KeyRange } from './wire/key-range.js';
@@ -70,7 +72,6 @@ export interface ClientDeps extends LeaseDeps {
   readonly memberTime: () => number | undefined;
   /** Like `memberTime`, but it follows the members' wall clocks at once when they are set back. */
   readonly memberWallTime: () => number | undefined;
-  readonly timeoutMs: number;
   /** Connection settings for the streams of `election.observe`. */
   readonly observe: ObserveOptions;
   readonly isExactlyOnce: () => boolean;
@@ -107,6 +108,7 @@ const REGISTRIES_MAX = 1_000;
 export class Client implements AsyncDisposable {
   static {
     shareAcrossCopies(this, Symbol.for('@quorate/client/Client'));
+    describeTimeouts(this, 'client', { once: 2, transact: 1, mirror: 1, config: 2 }, (self) => self.#deps.timeoutMs);
   }
 
   /** Reads and writes keys. */
@@ -123,6 +125,7 @@ export class Client implements AsyncDisposable {
   readonly #txnDeps: TxnDeps;
   readonly #pool: LeasePool;
   readonly #grants: LockDeps;
+  readonly #nameKinds: NameKinds;
   readonly #recipeDeps: WorkDeps;
   readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
@@ -150,7 +153,8 @@ export class Client implements AsyncDisposable {
       tasks: this.#tasks,
     };
     const storedName = (name: string): Buffer => this.#inNamespace(`mutex/${name}`);
-    this.locks = new WebLocks({ ...this.#grants, rpc: deps.admin.rpc, storedName });
+    this.#nameKinds = new NameKinds(deps.logger);
+    this.locks = new WebLocks({ ...this.#grants, rpc: deps.admin.rpc, storedName }, this.#nameKinds);
     this.#recipeDeps = {
       ...deps,
       kv: this.kv,
@@ -199,7 +203,7 @@ export class Client implements AsyncDisposable {
 
   /**
    * Returns a distributed mutex. Nothing is sent until you acquire it. While the object holds or awaits the lock, a
-   * second acquire through it fails with GRANT_OWNED unless `options.queue` or `waitForOwnLocks` is set.
+   * second acquire through it fails with GRANT_OWNED unless the client has `waitForOwnLocks`.
    */
   mutex(name: string, options?: MutexOptions): Mutex {
     return new Mutex(this.#grants, [this.#nameOf('mutex', name)], options);
@@ -212,7 +216,7 @@ export class Client implements AsyncDisposable {
     return new Mutex(this.#grants, stored, options);
   }
 
-  /** Returns a read-write lock, which admits many readers or one writer. */
+  /** Returns a read-write lock. It does not exclude `locks.request`, `mutex` or `multiLock` of the same name. */
   rwLock(name: string): RwLock {
     checkOptions(this.#deps, 'client.rwLock', arguments[1], {});
     return new RwLock(this.#grants, this.#nameOf('rwLock', name));
@@ -424,7 +428,9 @@ export class Client implements AsyncDisposable {
 
   /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
   #nameOf(kind: GrantKind, name: string): Buffer {
-    return this.#inNamespace(keyOf(kind, name));
+    const key = keyOf(kind, name);
+    if (kind === 'mutex' || kind === 'rwLock') this.#nameKinds.use(kind, name);
+    return this.#inNamespace(key);
   }
 
   #inNamespace(key: string): Buffer {

@@ -41,6 +41,7 @@ import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream, type WatchStreamOptions } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, withLinkedSignal, withTimeout } from './calls/waiting.js';
+import { warnIfSeconds } from './core/durations.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
@@ -273,6 +274,7 @@ function createDeps(endpoints: unknown, options: ConnectOptions, memberEnded?: P
   const tls = tlsOf(options.tls ?? isSecure);
   const policy: OptionPolicy = { logger, strictOptions };
   checkOptions(policy, 'connect', options, CONNECT_OPTIONS);
+  warnIfSeconds(logger, 'connect', 'timeout', timeoutMs);
   checkOptions(policy, 'auth', auth, AUTH_OPTIONS);
   checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);

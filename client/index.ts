@@ -43,7 +43,7 @@ export type {
   SwapResult,
   UpdateResult,
 } from './api/kv.js';
-export type { GrantOptions, Lease, Leases } from './api/lease.js';
+export type { GrantOptions, Lease, LeaseGrantOptions, Leases } from './api/lease.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';
 export type { RequestTrace, WatchTrace, WorkTrace } from './api/tracing.js';
@@ -66,6 +66,7 @@ export {
   put,
   type PutOptions,
   type RangeComparison,
+  type Ownership,
   type Required,
   type Results,
   type Txn,

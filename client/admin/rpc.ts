@@ -6,6 +6,7 @@ import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { parseGivenAddress } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
+import { describeTimeout } from '../core/timeout-errors.js';
 import { checkOptions, type OptionPolicy, rejectUnshared, warnOrThrow } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
@@ -130,6 +131,8 @@ export class AdminRpc {
       const [bytes, member] = await this.#cancelable(signal, (own) => {
         const call = { path: `/${service.fullName}/${method.name}`, body, isWrite, signal: own, deadlineAt };
         return endpoint === undefined ? this.#failOver(call) : this.#attempt(call, endpoint);
+      }).catch((error: unknown) => {
+        throw describeTimeout(error, `the RPC ${method.name}`, options.timeout ?? this.#deps.timeoutMs);
       });
       return { response: decode(method, bytes, member, isWrite) as never, endpoint: member };
     };

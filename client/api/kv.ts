@@ -1,4 +1,5 @@
 import type { Revision } from '../core/ids.js';
+import { describeTimeout, describeTimeouts, runCallback } from '../core/timeout-errors.js';
 import { checkInteger } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
@@ -121,7 +122,6 @@ const UPDATES_WAITING_MAX = 65_536;
 const changing = new CallContext<Update>();
 
 interface KvDeps extends TxnDeps {
-  readonly timeoutMs: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
@@ -129,6 +129,15 @@ interface KvDeps extends TxnDeps {
 
 /** Reads and writes keys. Reads at a past revision reject with COMPACTED or FUTURE_REVISION if it is unavailable. */
 export class Kv {
+  static {
+    describeTimeouts(
+      this,
+      'kv',
+      { get: 1, list: 1, count: 1, put: 2, add: 2, append: 2, delete: 1, compareAndSwap: 3, update: 2, compact: 1 },
+      (self) => self.#deps.timeoutMs,
+    );
+  }
+
   readonly #caller: Caller;
   readonly #requests: Requests;
   readonly #deps: KvDeps;
@@ -189,7 +198,8 @@ export class Kv {
         try {
           return await this.#call(() => this.#requests.range(part, at, { limit, keysOnly }), options);
         } catch (error) {
-          if (!isQuorateError(error, 'RESPONSE_TOO_LARGE') || limit <= 1) throw error;
+          if (!isQuorateError(error, 'RESPONSE_TOO_LARGE') || limit <= 1)
+            throw describeTimeout(error, 'kv.scan', options.timeout ?? this.#deps.timeoutMs);
           limit = Math.ceil(limit / 2);
         }
       }
@@ -357,7 +367,7 @@ export class Kv {
     const { key, change, existing, created } = update;
     const { entries, revision } = await this.list(key, left());
     const current = entries[0] ?? null;
-    const changed = changing.run(update, () => change(current));
+    const changed = runCallback(() => changing.run(update, () => change(current)));
     const next = await withTimeout(this.#deps.clock, left(), changed, '`change` did not return in time');
     if (next === undefined) return { revision, isWritten: false, value: undefined };
     const expected: Expected = current === null ? 'absent' : { modRevision: current.modRevision };

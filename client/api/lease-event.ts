@@ -21,17 +21,10 @@ export type LeaseEvent =
     }
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId };
 
-/** A requested TTL below this was probably meant in seconds, since no cluster grants such a short lease. */
-const REQUESTED_MS_MIN = 1_000;
-
 /** Returns the warning to log for a lease event, or undefined if the event needs none. */
 export function leaseWarning(event: LeaseEvent): string | undefined {
   switch (event.kind) {
-    case 'leaseGranted': {
-      const { requestedMs, ttlMs } = event;
-      if (requestedMs >= REQUESTED_MS_MIN) return undefined;
-      return `a lease was requested with a ttl of ${requestedMs} ms and granted with ${ttlMs} ms: for ${requestedMs} s, pass ${requestedMs * 1_000}`;
-    }
+    case 'leaseGranted':
     case 'leaseRenewed':
       return undefined;
     case 'leaseAtRisk': {

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { createDeferred } from '#common/deferred.js';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
+import { describeTimeouts } from '../core/timeout-errors.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
@@ -10,6 +11,7 @@ import type { CallOptions, ClientState } from '../calls/caller.js';
 import type { HeldLease } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
 import { waitAtMost } from '../calls/waiting.js';
+import { warnIfSeconds } from '../core/durations.js';
 import { warnOnce } from '../lib/logger.js';
 import { onAbort } from '../lib/on-abort.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
@@ -18,12 +20,15 @@ import type { LeaseEvent } from './lease-event.js';
 import { type EndedLease, LeaseLocks, LeaseRevoker, type RevokerDeps } from './lease-revoker.js';
 
 /** Options of {@link Leases.grant}. */
-export interface GrantOptions extends CallOptions, DisconnectOptions {
+export interface LeaseGrantOptions extends CallOptions, DisconnectOptions {
   /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
   /** @internal */
   readonly [CHOSEN_ID]?: LeaseId | undefined;
 }
+
+/** @deprecated Use `LeaseGrantOptions`. */
+export interface GrantOptions extends LeaseGrantOptions {}
 
 /** @internal Marks the options of a grant whose lease ID the client has chosen. */
 export const CHOSEN_ID = Symbol('chosen lease ID');
@@ -38,6 +43,8 @@ const UNBOUND_WARNING =
 const GRACE_EXPIRED = 'the connection broke, and was not restored within the grace period of releaseOnDisconnect';
 
 export interface LeaseDeps extends OptionPolicy, RevokerDeps {
+  /** The client's default call timeout. */
+  readonly timeoutMs: number;
   readonly leaseKeeper: Keeper;
   readonly onLeaseEvent: (event: LeaseEvent) => void;
   readonly state: () => ClientState;
@@ -53,6 +60,10 @@ interface LeaseArgs {
 
 /** A lease that the client keeps alive until it is revoked or lost, or the client closes. */
 export class Lease implements AsyncDisposable {
+  static {
+    describeTimeouts(this, 'lease', { revoke: 0 }, (self) => self.#args.deps.timeoutMs);
+  }
+
   readonly id: LeaseId;
   /** The store revision at which the lease was granted. */
   readonly revision: Revision;
@@ -219,6 +230,10 @@ export class Lease implements AsyncDisposable {
 
 /** Grants, revokes and inspects leases. */
 export class Leases {
+  static {
+    describeTimeouts(this, 'lease', { grant: 0, revoke: 1, timeToLive: 1 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #revoker: LeaseRevoker;
   readonly #keeper: Keeper;
   readonly #deps: LeaseDeps;
@@ -246,13 +261,14 @@ export class Leases {
    * await client.kv.put('workers/1', 'up', { lease });
    * ```
    */
-  async grant({ ttl, releaseOnDisconnect, ...options }: GrantOptions): Promise<Lease> {
+  async grant({ ttl, releaseOnDisconnect, ...options }: LeaseGrantOptions): Promise<Lease> {
     checkOptions(this.#deps, 'client.lease.grant', options, {
       ttl: true,
       releaseOnDisconnect: true,
       ...CALL_OPTIONS,
     });
     checkMs('ttl', ttl);
+    warnIfSeconds(this.#deps.logger, 'client.lease.grant', 'ttl', ttl);
     const graceMs = graceOf({ releaseOnDisconnect });
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#deps.clock);

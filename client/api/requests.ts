@@ -211,9 +211,13 @@ export function checkKey(key: Bytes): void {
   if (key.length === 0) throw new QuorateError('EMPTY_KEY');
 }
 
-function checkBytes(name: string, value: unknown): void {
-  if (typeof value !== 'string' && !(value instanceof Uint8Array))
-    throw invalidArgument(`${name} must be a string or a Uint8Array`);
+/** The message names only the type of `value`, which may be a secret. */
+export function checkBytes(name: string, value: unknown): void {
+  if (typeof value === 'string' || value instanceof Uint8Array) return;
+  const isData = name === 'value' && value !== undefined && value !== null;
+  const hint = isData ? '. Pass JSON.stringify(value), or store typed values with client.keyspace' : '';
+  const type = value === null ? 'null' : typeof value;
+  throw invalidArgument(`${name} must be a string or a Uint8Array, but its type is ${type}${hint}`);
 }
 
 /** Rejects unknown sort options. The member would use another order, which with a `limit` returns different keys. */

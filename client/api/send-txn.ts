@@ -10,6 +10,7 @@ import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-rele
 
 export interface TxnDeps extends OptionPolicy {
   readonly caller: Caller;
+  readonly timeoutMs: number;
   readonly requests: Requests;
   readonly expiring: ExpiringWrites;
   readonly releases: TxnReleases;

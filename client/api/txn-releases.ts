@@ -27,7 +27,7 @@ export interface Releasable {
   /** Whether a release may cache the lock in the client. */
   readonly isCacheable: boolean;
   assertHeld(): void;
-  /** See `Required.onFenced`. */
+  /** See `Ownership.onFenced`. */
   onFenced(guards: readonly Guard[] | undefined, sender: Caller): void;
   /** Stops reporting the lock as held, until `endTxn`. */
   beginTxn(): void;

@@ -1,4 +1,5 @@
 import type { LeaseId, Revision } from '../core/ids.js';
+import { describeTimeouts } from '../core/timeout-errors.js';
 import { checkInteger, invalid } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
@@ -14,6 +15,7 @@ import {
   type UnknownOption,
 } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
+import { warnIfSeconds } from '../core/durations.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { TTL_MS_MAX } from '../calls/expiring-writes.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -294,7 +296,7 @@ export type TxnResult<Then extends Ops, Else extends Ops> =
   | { readonly ok: false; readonly revision: Revision; readonly results: Results<Else> };
 
 /** An argument of {@link Txn.require}: a lock, term, cron run, partition or job of this client. */
-export interface Required {
+export interface Ownership {
   assertHeld(): void;
   /** @internal */
   readonly guards: readonly Guard[];
@@ -302,8 +304,11 @@ export interface Required {
   onFenced?(guards: readonly Guard[] | undefined, sender: Caller): void;
 }
 
+/** @deprecated Use `Ownership`. This name hides TypeScript's own `Required`. */
+export interface Required extends Ownership {}
+
 interface Parts {
-  readonly required: readonly Required[];
+  readonly required: readonly Ownership[];
   readonly conditions: readonly Condition[];
   readonly success: Ops;
   readonly failure: Ops;
@@ -319,6 +324,10 @@ interface Parts {
  * ```
  */
 export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []> {
+  static {
+    describeTimeouts(this, 'txn', { commit: 0 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #deps: TxnDeps;
   readonly #parts: Parts;
 
@@ -332,7 +341,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
    * Adds locks, permits or election terms that must still be held when the transaction is applied. Otherwise no branch
    * runs and `commit` rejects with FENCED, or with GRANT_LOST before sending if the client knows of the loss.
    */
-  require(...grants: readonly Required[]): Txn<Then, Else> {
+  require(...grants: readonly Ownership[]): Txn<Then, Else> {
     if (grants.some((grant) => typeof grant?.assertHeld !== 'function'))
       throw invalidArgument('txn.require takes a held lock, term, cron run, job or partition');
     return this.#with({ required: [...this.#parts.required, ...grants] });
@@ -361,7 +370,10 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     checkOptions(this.#deps, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
     const { required, conditions, success, failure } = this.#parts;
-    for (const op of [...success, ...failure]) reportUnknownOptions(this.#deps, op.unknownOptions ?? []);
+    for (const op of [...success, ...failure]) {
+      reportUnknownOptions(this.#deps, op.unknownOptions ?? []);
+      if (op.ttl !== undefined) warnIfSeconds(this.#deps.logger, 'a key', 'ttl', op.ttl);
+    }
     for (const grant of required) grant.assertHeld();
     const guards = required.length === 0 ? undefined : required.flatMap((grant) => grant.guards);
     const wired = conditions.map(({ wire }) => wire);

@@ -37,6 +37,8 @@ class Entry extends WheelEntry {
 const DELAY_MS_MAX = 1_000;
 /** Further calls are rejected without that delay. */
 const DELAYED_MAX = 65_536;
+/** Further errors have no stack, which costs more than the rest of a drop. */
+const STACKS_PER_SECOND_MAX = 20;
 const DETAIL = 'the call was dropped without being sent, because the client makes more calls than can finish in time';
 const WARNING =
   'overload: this client makes more calls than it and the cluster can finish within their timeouts, so it rejects some ' +
@@ -46,10 +48,11 @@ export class DroppedCalls {
   readonly #deps: DroppedDeps;
   readonly #deadlines: Deadlines<Entry>;
   #count = 0;
+  #stacks = { count: 0, until: -Infinity };
 
   constructor(deps: DroppedDeps) {
     this.#deps = deps;
-    this.#deadlines = new Deadlines(deps.clock, (entry) => this.#reject(entry, dropError(entry.drop.isLock)));
+    this.#deadlines = new Deadlines(deps.clock, (entry) => this.#reject(entry, this.#errorOf(entry.drop)));
   }
 
   add(drop: Drop): void {
@@ -71,6 +74,19 @@ export class DroppedCalls {
     this.#deadlines.expireAll();
   }
 
+  #errorOf({ isLock }: Drop): QuorateError {
+    const now = this.#deps.clock.now();
+    if (now >= this.#stacks.until) this.#stacks = { count: 0, until: now + 1_000 };
+    const { stackTraceLimit } = Error;
+    // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
+    if (++this.#stacks.count > STACKS_PER_SECOND_MAX) Reflect.set(Error, 'stackTraceLimit', 0);
+    const timeoutReason = isLock ? 'unreachable' : undefined;
+    const facts = { detail: DETAIL, outcome: 'notApplied', retryable: true, timeoutReason } as const;
+    const error = new QuorateError('DEADLINE_EXCEEDED', facts);
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+    return error;
+  }
+
   #reject(entry: Entry, error: QuorateError): void {
     this.#count -= 1;
     this.#deadlines.remove(entry);
@@ -81,20 +97,4 @@ export class DroppedCalls {
 
 export function isDropError({ detail }: QuorateError): boolean {
   return detail === DETAIL;
-}
-
-/** The error has no stack, which would cost more than the rest of the drop. */
-function dropError(isLock: boolean): QuorateError {
-  const { stackTraceLimit } = Error;
-  // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
-  Reflect.set(Error, 'stackTraceLimit', 0);
-  const timeoutReason = isLock ? 'unreachable' : undefined;
-  const error = new QuorateError('DEADLINE_EXCEEDED', {
-    detail: DETAIL,
-    outcome: 'notApplied',
-    retryable: true,
-    timeoutReason,
-  });
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return error;
 }

@@ -1,5 +1,6 @@
 /** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
 import { createWarningLogger, type Logger, warnOnce } from '../lib/logger.js';
+import { checkDurations } from './durations.js';
 import { invalidArgument, type QuorateError } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
@@ -119,7 +120,8 @@ export function reportUnknownOptions(policy: OptionPolicy, options: readonly Unk
 
 /**
  * Checks the option names in `given`. An unknown option that `isRejected` selects throws INVALID_ARGUMENT, and `policy`
- * reports the others. A method must not reject an option that it accepted in a release.
+ * reports the others. A method must not reject an option that it accepted in a release. A duration that looks like seconds
+ * causes a warning.
  */
 export function checkOptions(
   policy: OptionPolicy,
@@ -133,6 +135,7 @@ export function checkOptions(
     warnOrThrow(policy, method, invalidArgument(`the options of ${method} must be an object, not a ${typeof given}`));
   }
   reportUnknownOptions(policy, findUnknownOptions(method, given, known, isRejected));
+  if (typeof given === 'object' && given !== null) checkDurations(policy.logger, method, given, known);
 }
 
 function describe({ method, name, known }: UnknownOption, verb: string): string {

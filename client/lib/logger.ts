@@ -1,4 +1,7 @@
-/** Receives the client's log messages, such as background failures. `console`, pino and winston need no adapter. */
+/**
+ * Receives the client's log messages, such as background failures. `console`, pino and winston need no adapter. The error
+ * of an application's callback is the second argument.
+ */
 export interface Logger {
   debug(message: string, ...more: readonly unknown[]): void;
   info(message: string, ...more: readonly unknown[]): void;
@@ -13,11 +16,11 @@ export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore,
 const WARNINGS_MAX = 20;
 const MINUTE_MS = 60_000;
 
-/** Returns a logger that passes warnings and errors to `process.emitWarning`, rate-limited, and drops the rest. */
+/** Returns a logger that passes warnings and errors to `process.emitWarning`, rate-limited and with any error's stack. */
 export function createWarningLogger(): Logger {
   let minuteEndsAt = -Infinity;
   let count = 0;
-  const warn = (message: string): void => {
+  const warn = (message: string, error?: unknown): void => {
     const now = performance.now();
     if (now >= minuteEndsAt) {
       minuteEndsAt = now + MINUTE_MS;
@@ -26,7 +29,10 @@ export function createWarningLogger(): Logger {
     count += 1;
     if (count > WARNINGS_MAX) return;
     const end = count === WARNINGS_MAX ? '. Further warnings are suppressed for the rest of this minute' : '';
-    process.emitWarning(`${message}${end}`, 'QuorateWarning');
+    const { stack } = Object(error) as { readonly stack?: unknown };
+    const text = `${message}${end}`;
+    if (typeof stack === 'string') process.emitWarning(text, { type: 'QuorateWarning', detail: stack });
+    else process.emitWarning(text, 'QuorateWarning');
   };
   return { ...silentLogger, warn, error: warn };
 }

@@ -4,6 +4,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';
@@ -74,6 +75,10 @@ interface Closable {
 
 /** Lists, triggers and removes the schedules of the cluster, whichever instances run them. */
 export class Schedules {
+  static {
+    describeTimeouts(this, 'schedules', { list: 0, history: 1, trigger: 1, remove: 1 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #deps: CronDeps;
   /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();

@@ -1,6 +1,7 @@
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { checkInteger } from '../../core/numbers.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
@@ -30,6 +31,10 @@ const BLOCK_MAX = 1_000_000_000;
  * ```
  */
 export class Ids {
+  static {
+    describeTimeouts(this, 'ids', { next: 0 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #deps: RecipeDeps;
   readonly #blocks: Reservations<IdBlock>;
   readonly #key: string;

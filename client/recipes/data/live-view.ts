@@ -90,7 +90,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
       for (const listener of this.#listeners) {
         const warn = (error: unknown): void => {
           reportCaught(this.#deps.logger, `a listener of ${this.#name}`, error);
-          this.#deps.logger.warn(`a listener of ${this.#name} failed: ${messageOf(error)}`);
+          this.#deps.logger.warn(`a listener of ${this.#name} failed: ${messageOf(error)}`, error);
         };
         // A listener may be an async function.
         (async () => listener(change))().catch(warn);

@@ -6,6 +6,7 @@ import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
@@ -69,6 +70,10 @@ const NEWEST = { limit: 1, keysOnly: true, sort: { by: 'modRevision', order: 'de
  * ```
  */
 export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iterable<[string, Value]> {
+  static {
+    describeTimeouts(this, 'mirror', { waitFor: 1 });
+  }
+
   readonly #deps: RecipeDeps;
   readonly #prefix: string;
   readonly #codec: TypedValues<unknown, Value>;

@@ -6,6 +6,7 @@
 import type { CallOptions } from '../../calls/caller.js';
 import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -81,6 +82,10 @@ const PAUSE_MS_MAX = 1_000;
  * ```
  */
 export class RateLimiter {
+  static {
+    describeTimeouts(this, 'rateLimiter', { take: 1 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #deps: RecipeDeps;
   readonly #reserved: Reservations<Permits>;
   readonly #limit: number;

@@ -1,12 +1,13 @@
 /** Optimistic transactions: reads come from one revision, and the commit checks that none of the read keys changed. */
-import { checkKey } from '../../api/requests.js';
-import { cmp, del, type Op, put, type PutOptions, type Required } from '../../api/txn.js';
+import { checkBytes, checkKey } from '../../api/requests.js';
+import { cmp, del, type Op, put, type PutOptions, type Ownership } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { pauseAfterConflict, type TimeLeft, timeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { runCallback } from '../../core/timeout-errors.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { KeyValue } from '../../wire/key-value.js';
@@ -23,7 +24,7 @@ export class Transaction {
   /** Both maps are indexed by the key's bytes as latin1 text. */
   readonly #reads = new Map<string, Promise<KeyValue | null>>();
   readonly #writes = new Map<string, { readonly op: Op<unknown>; readonly entry: KeyValue | null }>();
-  readonly #required = new Set<Required>();
+  readonly #required = new Set<Ownership>();
   /** The revision of the first read, at which all others run. */
   #snapshot: Promise<Revision> | undefined;
   #isOver = false;
@@ -55,8 +56,7 @@ export class Transaction {
   /** Writes a key when the transaction commits. */
   put(key: Bytes, value: Bytes, options: Omit<PutOptions, 'prevKv'> = {}): void {
     const id = this.#idOf(key, this.#writes);
-    if (typeof value !== 'string' && !(value instanceof Uint8Array))
-      throw invalidArgument('value must be a string or a Uint8Array');
+    checkBytes('value', value);
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
     checkOptions(this.#deps, 'put', options, PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
     this.#writes.set(id, { op: put(key, value, options), entry });
@@ -72,7 +72,7 @@ export class Transaction {
    * Makes the commit depend on locks, permits, terms, partitions or jobs of this client, like {@link Txn.require}. If one
    * is no longer held, nothing is written, and `transact` rejects with FENCED or GRANT_LOST without another attempt.
    */
-  require(...grants: readonly Required[]): void {
+  require(...grants: readonly Ownership[]): void {
     this.#assertOpen();
     for (const grant of grants) {
       if (typeof grant?.assertHeld !== 'function') throw invalid('tx.require takes a held lock', grant);
@@ -146,7 +146,7 @@ export async function transact<Result>(
   for (let attempts = 1; ; attempts += 1) {
     const transaction = new Transaction(deps, left);
     try {
-      const running = (async () => run(transaction))();
+      const running = runCallback(() => run(transaction));
       const result = await withTimeout(deps.clock, left(), running, 'the function did not return in time').finally(() =>
         transaction.end(),
       );

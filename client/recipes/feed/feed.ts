@@ -11,7 +11,7 @@ import { checkOptions, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { reportCaught } from '../../lib/callback-observer.js';
+import { reportLateError } from '../runtime/late-errors.js';
 import type { Mutex } from '../locks/mutex.js';
 import {
   checkName,
@@ -334,7 +334,7 @@ class FeedConsumer {
     } catch (error) {
       // An error after the loss of the lock was most likely caused by that loss.
       if (this.#grant.state === 'lost')
-        reportCaught(this.#worker.deps.logger, 'a feed consumer that has lost its lock', error);
+        reportLateError(this.#worker.deps.logger, 'a feed consumer that has lost its lock', error);
       this.#grant.assertHeld();
       // LEASE_AT_RISK may be about this lock, if a renewal has followed it.
       if (isQuorateError(error, 'LEASE_AT_RISK')) throw error;

@@ -8,6 +8,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import type { Revision } from '../../core/ids.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
@@ -37,6 +38,10 @@ const PARTICIPANT_ID = /^[0-9a-f]{16}$/;
 
 /** A participant's membership in a barrier that it has passed. `await using` leaves the barrier. */
 export class Presence implements AsyncDisposable {
+  static {
+    describeTimeouts(this, 'presence', { leave: 0 });
+  }
+
   readonly #leave: (options: CallOptions) => Promise<void>;
   readonly #policy: OptionPolicy;
   #hasLeft = false;
@@ -74,6 +79,10 @@ export class Presence implements AsyncDisposable {
  * ```
  */
 export class Barrier {
+  static {
+    describeTimeouts(this, 'barrier', { enter: 0 });
+  }
+
   readonly #deps: RecipeDeps;
   readonly #members: string;
   readonly #ready: string;

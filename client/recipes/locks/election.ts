@@ -4,12 +4,15 @@ import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { checkCapacity } from '../../core/capacity.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { reportCaught } from '../../lib/callback-observer.js';
+import { checkBytes } from '../../api/requests.js';
+import { warnIfSeconds } from '../../core/durations.js';
+import { reportLateError } from '../runtime/late-errors.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Guard } from '../../wire/txn-wire.js';
@@ -90,7 +93,7 @@ export class Term {
   }
   /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
   proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
-    return this.#grant.proclaim(bufferFrom(value), options);
+    return this.#grant.proclaim(valueFrom(value), options);
   }
   /**
    * Gives up the leadership, and resolves with false if it was already lost. `to` is the candidacy ID (`attempt`) of
@@ -143,6 +146,10 @@ export type Observation = { readonly leader: Leader; readonly term: number } | n
 
 /** Elects one leader at a time among the candidates that use the same name. */
 export class Election {
+  static {
+    describeTimeouts(this, 'election', { lead: 1 });
+  }
+
   readonly #deps: GrantDeps;
   readonly #name: Buffer;
   readonly #openStream: () => ObserveStream;
@@ -180,6 +187,7 @@ export class Election {
     }
     checkFunction('the callback of election.lead', body);
     checkStopTimeout(options.stopTimeout);
+    warnIfSeconds(this.#deps.logger, 'election.lead', 'stopTimeout', options.stopTimeout);
     const { forceResign = false } = options;
     if (typeof forceResign !== 'boolean') throw invalid('forceResign must be true or false', forceResign);
     let hasStarted = false;
@@ -225,7 +233,7 @@ export class Election {
     work.then(cleanUp, (error: unknown) => {
       cleanUp();
       if (grant.signal.aborted || term.isStopped)
-        reportCaught(this.#deps.logger, `an ended term of ${grant.label}`, error);
+        reportLateError(this.#deps.logger, `an ended term of ${grant.label}`, error);
     });
     try {
       const result = await this.#settled(work, grant, options);
@@ -249,7 +257,7 @@ export class Election {
     forceResign: _forceResign,
     ...options
   }: LeadOptions): Promise<Grant> {
-    const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: bufferFrom(value) } as const;
+    const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: valueFrom(value) } as const;
     // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
     const retryIf = ({ code }: QuorateError): boolean => code === 'TOO_MANY_WAITING';
     return retryLoop(this.#deps, { signal: options.signal, retryIf }, () => acquireGrant(this.#deps, spec, options));
@@ -316,4 +324,10 @@ async function* observations(stream: ObserveStream, end: () => void): AsyncGener
 
 function toLeader({ value, attempt }: Leader): Leader {
   return withJson({ value, attempt }, () => ({ value: printedBytes(value), attempt }));
+}
+
+/** Also accepts a Uint8Array of another realm, as in Jest. */
+function valueFrom(value: Bytes): Buffer {
+  if (!ArrayBuffer.isView(value)) checkBytes('value', value);
+  return bufferFrom(value);
 }

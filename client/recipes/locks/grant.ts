@@ -6,6 +6,7 @@ import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantProclaim } from '../../wire/grant-wire.js';
@@ -62,6 +63,10 @@ const REMOVED = 'the grant was removed in the cluster';
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
+  static {
+    describeTimeouts(this, 'grant', { release: 0, handOver: 1, proclaim: 1 });
+  }
+
   /**
    * The fencing token, which is higher than all earlier tokens of this lock. It is also higher than the earlier tokens
    * of all other locks, unless the mutex option `keepFor` is used, which reserves tokens in advance.
@@ -268,7 +273,7 @@ export class Grant implements AsyncDisposable {
     return JSON.stringify(String(names[0])) + (names.length > 1 ? ` (and ${names.length - 1} more)` : '');
   }
 
-  /** @internal See `Required.onFenced`. */
+  /** @internal See `Ownership.onFenced`. */
   onFenced(guards: readonly Guard[] | undefined, sender: Caller): void {
     // The holder's own release also fences its transactions.
     if (!this.#isHeld) return;

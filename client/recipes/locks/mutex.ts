@@ -1,5 +1,6 @@
 import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
@@ -19,28 +20,34 @@ export interface MutexOptions {
    * lock held. Default: 0, no caching.
    */
   readonly keepFor?: number;
-  /** Queues concurrent acquires on this object in call order, instead of rejecting with GRANT_OWNED. Default: false. */
+  /**
+   * Queues concurrent acquires on this object in call order, instead of rejecting with GRANT_OWNED. Default: false.
+   * @deprecated Connect with `waitForOwnLocks: true`, which has that effect on every lock.
+   */
   readonly queue?: boolean;
 }
 
 const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
 
 /**
- * A distributed exclusive lock on one name, or on several names at once. It is not reentrant.
+ * A distributed exclusive lock on one name, or on several names at once. It is not reentrant. To run a callback under
+ * one lock, prefer `client.locks.request`.
  *
  * @example
  * ```ts
- * await client.mutex('report').run(async (lock) => {
- *   await client.txn().require(lock).then(put('report/state', 'done')).commit();
- * });
+ * await using lock = await client.mutex('report').acquire();
+ * await client.txn().require(lock).then(put('report/state', 'done')).commit();
  * ```
  */
 export class Mutex {
+  static {
+    describeTimeouts(this, 'mutex', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 });
+  }
+
   readonly #deps: LockDeps;
   readonly #spec: GrantSpec;
   readonly #reentrancy = new ReentrancyGuard(
-    'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
-      `create the object with { queue: true }. ${WAIT_HINT}`,
+    `this Mutex object already holds the lock or waits for it: release it first, or use another object of the same name. ${WAIT_HINT}`,
   );
   readonly #waitsForOwn: boolean;
   /** Set if concurrent calls wait inside the process. */
@@ -94,7 +101,7 @@ export class Mutex {
    * Like {@link Mutex.run}, but skips `body` instead of waiting if the lock has a holder or waiters, even in this process.
    *
    * @example
-   * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
+   * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache(), { timeout: 5_000 });
    */
   tryRun<Result>(body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
     return (

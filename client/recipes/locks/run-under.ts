@@ -1,9 +1,10 @@
 /** Runs an application's callback under a lock or semaphore permits: the `run` and `tryRun` methods of all locks. */
+import { warnIfSeconds } from '../../core/durations.js';
 import { isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { type AcquireOptions, type GrantDeps, STARTS_LATER } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { Clock } from '../../lib/clock.js';
-import { reportCaught } from '../../lib/callback-observer.js';
+import { reportLateError } from '../runtime/late-errors.js';
 import { checkFunction } from '../runtime/arguments.js';
 import { asNotApplied, withUnknownOutcome } from '../runtime/outcome.js';
 import { enclosingTasks, type Task } from '../runtime/running-tasks.js';
@@ -71,7 +72,7 @@ export async function runUnder<Result>(
   acquire: (options: AcquireOptions) => Promise<Grant>,
 ): Promise<Result> {
   const start = (grant: Grant): Promise<Result> => runHolding(deps, call, grant);
-  return startWhenHeld(deps, toAcquireOptions(call), { acquire, start });
+  return startWhenHeld(deps, toAcquireOptions(deps, call), { acquire, start });
 }
 
 /** Like `runUnder`, if `acquire` yields a grant. A lock that this process holds counts as taken, not as an error. */
@@ -80,7 +81,7 @@ export async function tryRunUnder<Result>(
   call: RunCall<Result>,
   acquire: (options: AcquireOptions) => Promise<Grant | null>,
 ): Promise<TryRunResult<Result>> {
-  return startWhenHeld<TryRunResult<Result>, Grant | null>(deps, toAcquireOptions(call), {
+  return startWhenHeld<TryRunResult<Result>, Grant | null>(deps, toAcquireOptions(deps, call), {
     isSteal: call.isSteal,
     acquire: (options) =>
       acquire(options).catch((error: unknown) => {
@@ -126,11 +127,12 @@ export async function startWhenHeld<Result, Acquired extends Grant | null>(
 }
 
 /** Checks the arguments that only `run` has, and returns the other options. */
-function toAcquireOptions({ body, options }: RunCall<unknown>): AcquireOptions {
+function toAcquireOptions({ logger }: RunDeps, { body, options }: RunCall<unknown>): AcquireOptions {
   checkFunction('the callback of a lock', body);
   if (options.stopTimeout === undefined) return options;
   const { stopTimeout, ...others } = options;
   checkStopTimeout(stopTimeout);
+  warnIfSeconds(logger, 'a lock', 'stopTimeout', stopTimeout);
   return others;
 }
 
@@ -156,7 +158,7 @@ function runHolding<Result>(deps: RunDeps, call: RunCall<Result>, grant: Grant):
       } catch (error) {
         // After a loss, the call may have rejected without waiting for the callback.
         if (abandon !== undefined && grant.state === 'lost')
-          reportCaught(deps.logger, `a former holder of ${grant.label}`, error);
+          reportLateError(deps.logger, `a former holder of ${grant.label}`, error);
         await grant.leave(timeoutMs).catch(() => undefined);
         throw withUnknownOutcome(error);
       }

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../core/quorate-error.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';
@@ -10,6 +11,10 @@ export type RwMode = 'read' | 'write';
 
 /** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
 export class RwLock {
+  static {
+    describeTimeouts(this, 'rwLock', { read: 0, write: 0, run: 2, tryRun: 2 });
+  }
+
   readonly #deps: LockDeps;
   readonly #name: Buffer;
   readonly #reentrancy = new ReentrancyGuard(
@@ -42,8 +47,8 @@ export class RwLock {
    * Acquires the lock in `mode`, runs `body`, and releases the lock when `body` has settled. Rejects as
    * {@link Mutex.run} does.
    *
-   * @example
-   * const size = await client.rwLock('catalog').run('read', () => client.kv.count({ prefix: 'catalog/' }));
+   * @deprecated Use `read` or `write`. `client.locks.request` with `mode: 'shared'` also takes a callback, but is another
+   * lock: it does not exclude a `rwLock` of the same name, so hold both while you migrate.
    */
   run<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<Result> {
     return runUnder(this.#deps, { keys: this.#keys, body, options }, (own) =>
@@ -51,7 +56,10 @@ export class RwLock {
     );
   }
 
-  /** Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters. */
+  /**
+   * Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters.
+   * @deprecated Use `client.locks.request` with `ifAvailable`, and migrate as {@link RwLock.run} describes.
+   */
   tryRun<Result>(mode: RwMode, body: LockCallback<Result>, options: RunOptions = {}): Promise<TryRunResult<Result>> {
     return tryRunUnder(this.#deps, { keys: this.#keys, body, options }, (own) =>
       this.#acquireWith(tryGrant, mode, own),

@@ -1,4 +1,5 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
@@ -11,6 +12,10 @@ export interface PermitOptions extends AcquireOptions {
 
 /** A distributed counting semaphore. One object can hold several grants at a time. */
 export class Semaphore {
+  static {
+    describeTimeouts(this, 'semaphore', { acquire: 0, tryAcquire: 0, run: 1, tryRun: 1 });
+  }
+
   readonly #deps: GrantDeps;
   readonly #name: Buffer;
   readonly #permits: number;

@@ -17,6 +17,6 @@ export function queueTimeout(state: ClientState): QuorateError {
 export function throwWithTimeoutReason(error: unknown): never {
   if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.timeoutReason !== undefined) throw error;
   const { code, outcome, retryable, attempts, member, cause } = error;
-  const detail = error.detail || 'the cluster did not respond in time';
+  const detail = error.detail || 'the time ran out before a response arrived';
   throw new QuorateError(code, { detail, outcome, retryable, attempts, member, cause, timeoutReason: 'unreachable' });
 }

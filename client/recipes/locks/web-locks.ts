@@ -1,17 +1,20 @@
 import { createDeferred } from '#common/deferred.js';
 import { evictionError } from '../../core/lock-loss.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { isQuorateError } from '../../core/quorate-error.js';
-import { withUnknownOutcome } from '../runtime/outcome.js';
+import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { type AcquireOptions, acquireGrant, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
+import type { NameKinds } from './name-kinds.js';
 import { inCallOrder, keysOf, warnOfSelfDeadlock } from './own-locks.js';
 import { tryRunUnder } from './run-under.js';
 import { type LockQueryOptions, type LockSnapshot, queryLocks, type WebLockDeps } from './web-lock-query.js';
 import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLock } from './web-lock-request.js';
 
 /**
- * The Web Locks API (`navigator.locks`) across all clients of a cluster. A lock excludes `client.mutex` of the same name.
+ * The Web Locks API (`navigator.locks`) across all clients of a cluster. A lock excludes `client.mutex` and
+ * `client.multiLock` of the same name, but not `client.rwLock`.
  *
  * @example
  * ```ts
@@ -21,13 +24,19 @@ import { type LockRequest, type LockRequestOptions, parseLockRequest, type WebLo
  * ```
  */
 export class WebLocks {
+  static {
+    describeTimeouts(this, 'locks', { request: 1, query: 0 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #deps: WebLockDeps;
+  readonly #nameKinds: NameKinds;
   /** The grants that arrived in this iteration of the event loop. */
   readonly #arrived: { readonly token: number; readonly start: () => void }[] = [];
 
   /** @internal Use `client.locks`. */
-  constructor(deps: WebLockDeps) {
+  constructor(deps: WebLockDeps, nameKinds: NameKinds) {
     this.#deps = deps;
+    this.#nameKinds = nameKinds;
   }
 
   /**
@@ -71,6 +80,7 @@ export class WebLocks {
     const { name, mode, ifAvailable, steal, callback } = request;
     const options = ifAvailable ? { timeout: this.#deps.timeoutMs, ...request.options } : request.options;
     const spec = { target: 'mutex', names: [this.#deps.storedName(name)], mode, steal } as const;
+    this.#nameKinds.use('mutex', name);
     const abandoned = createDeferred<never>();
     let lock: WebLock | undefined;
     const body = (grant: Grant): unknown => {
@@ -85,8 +95,7 @@ export class WebLocks {
       if (lock === undefined) options.signal?.throwIfAborted();
       // A steal evicts the holders before it waits for their lock-delay, and before the client reads any keys.
       const mayHaveRead = options.read !== undefined && !isQuorateError(cause, 'INVALID_ARGUMENT');
-      if (lock?.wasRemoved !== true)
-        throw steal && (endsWait(cause) || mayHaveRead) ? withUnknownOutcome(cause) : cause;
+      if (lock?.wasRemoved !== true) throw steal && (endsWait(cause) || mayHaveRead) ? asUnknown(cause) : cause;
       throw evictionError(name, cause);
     });
     if (acquired) return result;

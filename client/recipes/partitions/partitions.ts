@@ -35,6 +35,7 @@ import {
   type WorkDeps,
 } from '../runtime/worker.js';
 import { checkFunction } from '../runtime/arguments.js';
+import { logLateError } from '../runtime/late-errors.js';
 import { checkStopTimeout } from '../runtime/stopping.js';
 
 /** Options of `client.partitions`. */
@@ -48,7 +49,7 @@ export interface PartitionsOptions {
   readonly rebalanceDelay?: number;
   /** How many milliseconds a handover waits for the old owner's function to return. Default: 10,000. */
   readonly stopTimeout?: number;
-  /** An older name of `stopTimeout`. */
+  /** @deprecated Use `stopTimeout`. */
   readonly handoverTimeout?: number;
 }
 
@@ -265,7 +266,8 @@ class PartitionWorker {
         partition.assertHeld();
         return void (await this.#worker.call(() => runObserved(logger, describe, () => this.#body(partition)), stop));
       } catch (error) {
-        if (!signal.aborted) this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`);
+        if (signal.aborted) logLateError(logger, `the ended partition ${index} of ${describe().owner}`, error);
+        else this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`, error);
         await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
       }
     }

@@ -7,6 +7,7 @@ import { type CallbackRun, reportCaught, runObserved } from '../../lib/callback-
 import type { Timer } from '../../lib/clock.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from '../partitions/assignment.js';
+import { logLateError } from '../runtime/late-errors.js';
 import { isAbortError } from '../runtime/stopping.js';
 import { ALARM_PAUSE_MS, type Worker } from '../runtime/worker.js';
 import { deferralMs, findCandidates, transfer } from './queue-routing.js';
@@ -93,7 +94,7 @@ export class Attempt<Value> {
         `the schema of the queue ${JSON.stringify(this.#deps.store.name)}`,
         error,
       );
-      return this.#reject(messageOf(error));
+      return this.#reject(error);
     }
     if (!this.assignment.isEnded) await this.#runCallback(value);
   }
@@ -136,9 +137,9 @@ export class Attempt<Value> {
       if (this.#ack !== 'applied') {
         // A `stopSignal` has the client's reason if the client closes, and otherwise the worker's.
         const isStopped = isAbortError(error, worker.signal) || isAbortError(error, worker.deps.tasks.stopSignal);
-        return isStopped ? this.handBack() : this.#fail(messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
+        return isStopped ? this.handBack() : this.#fail(error, lacksSpace(error) ? 'noSpace' : 'error');
       }
-      this.#warn(`failed after its acknowledgement: ${messageOf(error)}`);
+      this.#warn(`failed after its acknowledgement: ${messageOf(error)}`, error);
     }
     if (this.#ack === 'applied') assignment.end('the job is acknowledged');
     else await this.#end(this.#endOp(true));
@@ -187,10 +188,11 @@ export class Attempt<Value> {
   }
 
   /** Passes on a job that this consumer cannot decode. Only time without any other candidate counts as `unreadableMs`. */
-  async #reject(message: string): Promise<void> {
+  async #reject(error: unknown): Promise<void> {
     const { worker, store, settings } = this.#deps;
     if (this.assignment.isEnded) return;
-    if (this.#job.rejectedBy === undefined) this.#warn(`does not match the schema of this consumer: ${message}`);
+    if (this.#job.rejectedBy === undefined)
+      this.#warn(`does not match the schema of this consumer: ${messageOf(error)}`, error);
     const job = { ...this.#job, rejectedBy: withConsumer(this.#job.rejectedBy, settings.id) };
     if (job.rejectedBy.length < REMEMBERED_CONSUMERS_MAX) {
       const { count, freeSlot } = await findCandidates(worker, store, job.rejectedBy);
@@ -198,7 +200,7 @@ export class Attempt<Value> {
       if (count > 0) return this.#defer(job);
     }
     const { unreadableMs = 0 } = job;
-    if (unreadableMs >= settings.schemaTimeout) return this.#fail(message, 'invalid');
+    if (unreadableMs >= settings.schemaTimeout) return this.#fail(error, 'invalid');
     const delay = deferralMs(job, worker.deps.random);
     await this.#defer({ ...job, unreadableMs: unreadableMs + delay }, delay);
   }
@@ -217,8 +219,9 @@ export class Attempt<Value> {
   }
 
   /** A lack of space makes no dead letter, because a NOSPACE alarm would otherwise turn a whole backlog into dead letters. */
-  async #fail(message: string, cause: 'invalid' | 'error' | 'noSpace'): Promise<void> {
-    const { store, settings } = this.#deps;
+  async #fail(thrown: unknown, cause: 'invalid' | 'error' | 'noSpace'): Promise<void> {
+    const { worker, store, settings } = this.#deps;
+    const message = messageOf(thrown);
     const { id, losses, rejectedBy, payload } = this.#job;
     const backoff = Math.max(settings.backoff, cause === 'noSpace' ? ALARM_PAUSE_MS : 0);
     const failures = this.#job.failures + 1;
@@ -227,10 +230,11 @@ export class Attempt<Value> {
     const place = store.placeAfter(backoff && Math.min(backoff * 2 ** (failures - 1), BACKOFF_MS_MAX));
     const error = isDead ? message : undefined;
     const move = store.move({ id, failures, losses, failedOn, rejectedBy, error, payload }, place);
-    if (!(await this.#end(this.#endOp(false), move))) return;
+    if (!(await this.#end(this.#endOp(false), move)))
+      return logLateError(worker.deps.logger, `an ended attempt of the job ${JSON.stringify(id)}`, thrown);
     traceWork('queue.jobs', store.name, 1, isDead ? 'dead' : 'retried');
     const advice = cause === 'noSpace' ? '. On a full store, write in one transaction with job.ackOp()' : '';
-    this.#warn(`failed${isDead ? ' and is a dead letter' : ''}: ${message}${advice}`);
+    this.#warn(`failed${isDead ? ' and is a dead letter' : ''}: ${message}${advice}`, thrown);
   }
 
   /** Returns the operation that ends the attempt, and normally also takes the next job. */
@@ -263,8 +267,8 @@ export class Attempt<Value> {
     }
   }
 
-  #warn(message: string): void {
-    this.#deps.worker.warn(`job ${JSON.stringify(this.#job.id)} ${message}`);
+  #warn(message: string, error: unknown): void {
+    this.#deps.worker.warn(`job ${JSON.stringify(this.#job.id)} ${message}`, error);
   }
 }
 

@@ -5,6 +5,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
@@ -105,6 +106,15 @@ const DELAY_MS_MAX = 315_000_000_000;
 
 /** A work queue. Each job runs at least once, and jobs start in the order of their arrival. */
 export class Queue<Input, Output = Input> {
+  static {
+    describeTimeouts(
+      this,
+      'queue',
+      { add: 1, addOp: 1, stats: 0, retryDeadLetter: 1, deleteDeadLetter: 1, release: 1, cancel: 1 },
+      (self) => self.#store.deps.timeoutMs,
+    );
+  }
+
   readonly #store: QueueStore;
   readonly #values: TypedValues<Input, Output>;
   #hasConsumer = false;

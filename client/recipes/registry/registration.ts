@@ -7,6 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause, withTimeout } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
@@ -54,6 +55,10 @@ const CHECK_INTERVAL_MS = 5_000;
 
 /** An instance in a {@link Registry}. It registers again after a lost lease, until it is closed. */
 export class Registration implements AsyncDisposable {
+  static {
+    describeTimeouts(this, 'registration', { drain: 0 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly id: string;
   readonly #deps: WorkDeps;
   readonly #options: RegisterOptions;
@@ -183,8 +188,10 @@ export class Registration implements AsyncDisposable {
     const { signal } = this;
     while (!signal.aborted && !tasks.stopSignal.aborted && !this.#isDraining) {
       const late = new AbortController();
+      const thrown: unknown[] = [];
       const checking = (async () => ((await check(late.signal)) === false ? 'it returned false' : undefined))().catch(
         (error: unknown) => {
+          thrown.push(error);
           reportCaught(logger, `the check of ${this.#name}`, error);
           return messageOf(error);
         },
@@ -192,7 +199,8 @@ export class Registration implements AsyncDisposable {
       const problem = await withTimeout(clock, { timeout, signal }, checking).catch(() => 'it timed out');
       late.abort();
       if (signal.aborted) return;
-      if (problem !== undefined && this.#isHealthy) logger.warn(`the check of ${this.#name} failed: ${problem}`);
+      if (problem !== undefined && this.#isHealthy)
+        logger.warn(`the check of ${this.#name} failed: ${problem}`, ...thrown);
       this.#isHealthy = problem === undefined;
       this.#changes.notify();
       onChecked();

@@ -7,6 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { invalid } from '../../core/numbers.js';
+import { describeTimeouts } from '../../core/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -55,6 +56,10 @@ const storedInstance: StandardSchema<unknown, Stored> = {
 
 /** The live instances of one service. After the first read, the client follows them and answers from memory. */
 export class Registry {
+  static {
+    describeTimeouts(this, 'registry', { register: 0, instances: 0, pick: 1 }, (self) => self.#deps.timeoutMs);
+  }
+
   readonly #deps: WorkDeps;
   readonly #service: string;
   #mirror: Promise<Mirror<Stored>> | undefined;

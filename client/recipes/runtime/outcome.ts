@@ -1,10 +1,16 @@
 import { type ErrorFacts, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { fromCallback } from '../../core/timeout-errors.js';
 
 /**
- * Returns the error to report for a call that may have had effects, for example because its callback has started.
+ * Returns the error to report for a call that may have had effects, because its callback has started.
  * `notApplied` would invite a retry, so such an error is copied with the outcome `unknown`. Others are returned as is.
  */
 export function withUnknownOutcome(error: unknown): unknown {
+  return fromCallback(asUnknown(error));
+}
+
+/** Like `withUnknownOutcome`, for an error of the call itself. */
+export function asUnknown(error: unknown): unknown {
   if (!isQuorateError(error) || error.outcome !== 'notApplied') return error;
   return withFacts(error, { outcome: 'unknown' });
 }

@@ -115,8 +115,8 @@ export class Worker {
     return task.catch((error: unknown) => this.end(error));
   }
 
-  warn(message: string): void {
-    this.deps.logger.warn(`${this.#name}: ${message}`);
+  warn(message: string, ...error: readonly [unknown?]): void {
+    this.deps.logger.warn(`${this.#name}: ${message}`, ...error);
   }
 
   /** See `sendUntilDone`. */

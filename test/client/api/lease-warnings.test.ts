@@ -31,7 +31,7 @@ describe('the default logger', () => {
     // Node.js emits process warnings asynchronously.
     await new Promise((done) => setImmediate(done));
     expect(warnings).toEqual([
-      `QuorateWarning: a lease was requested with a ttl of 10 ms and granted with ${lease.ttlMs} ms: for 10 s, pass 10000`,
+      'QuorateWarning: the ttl of client.lease.grant is 10 ms. Durations are in milliseconds: for 10 s, pass 10000',
       `QuorateWarning: lease ${lease.id} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`,
     ]);
   });

@@ -1,0 +1,124 @@
+/** Tests the warnings and hints for common mistakes, and the logging of the application's errors. */
+import { once } from 'node:events';
+import { describe, expect, it } from 'vitest';
+import { type Client, put } from '../../client/index.js';
+import { createWarningLogger, silentLogger } from '../../client/lib/logger.js';
+import { aborted, errorOf, never, startCluster } from './fixture.js';
+
+const ANY = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
+
+async function start(options: { readonly timeout?: number } = {}) {
+  const cluster = await startCluster();
+  const [warnings, errors]: [string[], unknown[]] = [[], []];
+  const warn = (message: string, error: unknown): void => void [warnings.push(message), errors.push(error)];
+  const client = await cluster.connect('a', { ...options, strictOptions: true, logger: { ...silentLogger, warn } });
+  return { cluster, client, warnings, errors };
+}
+
+describe('a duration that looks like seconds', () => {
+  const CALLS: [string, (client: Client, ms: number) => unknown][] = [
+    ['ttl', (client, ttl) => client.locks.request('l', { ttl }, () => undefined)],
+    ['ttl', (client, ttl) => client.kv.put('k', 'v', { ttl })],
+    [
+      'ttl',
+      (client, ttl) =>
+        client
+          .txn()
+          .then(put('k', 'v', { ttl }))
+          .commit(),
+    ],
+    ['lockTtl', (client, lockTtl) => client.once('o', () => 1, { lockTtl })],
+    ['lockDelay', (client, lockDelay) => client.locks.request('l', { lockDelay }, () => undefined)],
+    ['stopTimeout', (client, stopTimeout) => client.mutex('l').run(() => undefined, { stopTimeout })],
+    ['stopTimeout', (client, stopTimeout) => client.election('e').lead(() => undefined, { stopTimeout })],
+    ['jobTimeout', (client, jobTimeout) => void client.queue('q', { value: ANY }).process(never, { jobTimeout })],
+    ['rebalanceDelay', (client, rebalanceDelay) => client.partitions('p', { count: 1, rebalanceDelay })],
+  ];
+
+  it.each(CALLS)('causes a warning and no error: %s (%#)', async (name, call) => {
+    const { client, warnings } = await start();
+    await call(client, 30_000);
+    expect(warnings).toEqual([]);
+    await call(client, 30);
+    await call(client, 30);
+    expect(warnings[0]).toMatch(new RegExp(`^the ${name} of .* is 30 ms.*for 30 s, pass 30000$`));
+    expect(warnings.filter((warning) => warning.startsWith(`the ${name} `))).toHaveLength(1);
+  });
+
+  it("causes a warning as the client's timeout, but not as the remaining time of a call", async () => {
+    const { client, warnings } = await start({ timeout: 90 });
+    await client.kv.put('k', 'v', { timeout: 80 });
+    expect(warnings).toEqual([expect.stringContaining('the timeout of connect is 90 ms')]);
+  });
+});
+
+it.each([{ id: 1 }, 7])('the value %j is rejected with a hint about JSON and keyspaces', async (given) => {
+  const { client } = await start();
+  const value = given as never;
+  for (const call of [
+    () => client.kv.put('k', value),
+    () => client.txn().then(put('k', value)).commit(),
+    () => client.kv.update('k', () => value),
+    () => client.transact((tx) => tx.put('k', value)),
+    () => client.election('e').lead(never, { value }),
+  ])
+    await expect(call()).rejects.toThrow(/INVALID_ARGUMENT.*JSON\.stringify.*client\.keyspace/);
+});
+
+describe('a name of a rwLock', () => {
+  it.each<[string, (client: Client, name: string) => unknown]>([
+    ['locks.request', (client, name) => client.locks.request(name, () => undefined)],
+    ['mutex', (client, name) => client.mutex(name)],
+    ['multiLock', (client, name) => client.multiLock(['other', name])],
+  ])('causes a warning if the client also passes it to %s', async (_, use) => {
+    const { client, warnings } = await start();
+    client.rwLock('x');
+    await use(client, 'y');
+    expect(warnings).toEqual([]);
+    await use(client, 'x');
+    expect(warnings).toEqual([expect.stringContaining('rwLock("x") does not exclude')]);
+  });
+});
+
+describe("the error of an application's callback", () => {
+  const bug = new TypeError('a bug');
+  const fail = (): never => {
+    throw bug;
+  };
+  const failLate = ({ signal }: { readonly signal: AbortSignal }): Promise<never> => aborted(signal).then(fail);
+  const addJob = (client: Client): Promise<unknown> => client.queue('q', { value: ANY }).add(1);
+
+  it.each<[string, (client: Client) => Promise<unknown>]>([
+    ['a queue job', (client) => addJob(client).then(() => client.queue('q', { value: ANY }).process(fail))],
+    ['a partition', (client) => client.partitions('p', { count: 1 }).run(fail)],
+    ['a cron run', (client) => client.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, fail)],
+    ['a health check', (client) => client.registry('s').register({ address: 'a:1', check: checkOnce() })],
+    [
+      'a listener of a mirror',
+      async (client) => [(await client.mirror('m', { value: ANY })).onChange(fail), await client.kv.put('m', '1')],
+    ],
+    ['an ended term', (client) => client.election('e').lead(failLate)],
+    ['a former holder', (client) => client.locks.request('l', failLate)],
+    ['an ended partition', (client) => client.partitions('p', { count: 1 }).run(failLate)],
+    ['an ended job', (client) => addJob(client).then(() => client.queue('q', { value: ANY }).process(failLate))],
+  ])('reaches the logger as an object from %s', async (_, run) => {
+    const { cluster, client, errors } = await start();
+    run(client).catch(() => undefined);
+    await cluster.advance(7_000);
+    cluster.isolate(client);
+    await cluster.advance(15_000);
+    cluster.heal();
+    await errorOf(cluster, client.close({ timeout: 100 }));
+    expect(errors).toContain(bug);
+  });
+
+  function checkOnce(): () => boolean {
+    let checks = 0;
+    return () => (checks += 1) === 1 || fail();
+  }
+
+  it('is printed with its stack by the default logger', async () => {
+    createWarningLogger().warn('the job failed', bug);
+    expect(await once(process, 'warning')).toMatchObject([{ message: 'the job failed', detail: bug.stack }]);
+  });
+});
