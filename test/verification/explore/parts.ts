@@ -2,14 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
-import { FAILOVER_SEEDS } from '../sim/plan/draw-failover.js';
-import { FULL_STORE_SEEDS } from '../sim/plan/draw-full-store.js';
-import { OVERLOAD_SEEDS } from '../sim/plan/draw-overload.js';
-import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
-import { REFUSAL_SEEDS } from '../sim/plan/draw-refusals.js';
-import { RELEASE_OP_SEEDS } from '../sim/plan/draw-release-ops.js';
 import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
-import { WATCH_PARTS_SEEDS } from '../sim/plan/draw-watch-limits.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
 import { MUTANTS } from '../sim/mutants/mutants.js';
 import {
@@ -30,19 +23,6 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Seeds with every kind of client, with only key-value clients and disk loss, and the ranges of single features. */
-const SEED_RANGES = [
-  { from: 4_000_000_000, to: 4_250_000_000, share: 0.2 },
-  { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.15 },
-  { ...RECIPE_SEEDS, share: 0.2 },
-  { ...FULL_STORE_SEEDS, share: 0.15 },
-  { ...REFUSAL_SEEDS, share: 0.1 },
-  { ...FAILOVER_SEEDS, share: 0.05 },
-  { ...OVERLOAD_SEEDS, share: 0.05 },
-  { ...RELEASE_OP_SEEDS, share: 0.05 },
-  { ...WATCH_PARTS_SEEDS, share: 0.05 },
-] as const;
-
 /** A shorter soak does not write enough history on two cores. */
 const SOAK_MINUTES_MIN = 20;
 
@@ -61,12 +41,7 @@ export const PARTS: readonly Part[] = [
     share: 6,
     steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'integration', [])],
   },
-  {
-    name: 'simulator',
-    share: 24,
-    steps: ({ seed, minutes }) =>
-      SEED_RANGES.map(({ from, to, share }) => simulatorStep(from + (seed % (to - from)), minutes * share)),
-  },
+  { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(seed, minutes)] },
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },

@@ -24,9 +24,9 @@ const TYPESCRIPT = ['--conditions=quorate-source', '--import', 'tsx'] as const;
 
 export function simulatorStep(seed: number, minutes: number): Step {
   return {
-    name: `seeds from ${seed} on`,
+    name: `seeds of all profiles from the offset ${seed}`,
     args: () => [
-      ...[...TYPESCRIPT, 'test/verification/sim/main.ts', '--seeds', '1000000', '--from', String(seed)],
+      ...[...TYPESCRIPT, 'test/verification/sim/main.ts', '--seeds', '1000000', '--offset', String(seed)],
       ...['--minutes', String(Math.max(1, Math.round(minutes)))],
     ],
     read: (output) => ({

@@ -15,6 +15,7 @@ import { minimize } from './runner/minimize.js';
 import { parsePlan, planText } from './plan/plan-file.js';
 import type { Plan } from './plan/plan-types.js';
 import { drawPlan } from './plan/draw-plan.js';
+import { seedsOf } from './plan/profiles.js';
 import { Progress } from './runner/progress.js';
 import { failureText, planLine, verdictLine } from './runner/report-lines.js';
 import { Totals } from './runner/report-totals.js';
@@ -111,6 +112,9 @@ async function minimizeBy(run: (plan: Plan) => Promise<SeedResult>, plan: Plan, 
 
 function* plansOf(source: RunManyOptions['source']): Generator<Plan> {
   switch (source.kind) {
+    case 'profiles':
+      for (const seed of seedsOf(source.profiles, source.count, source.offset)) yield drawPlan(seed);
+      return;
     case 'range':
       for (let seed = source.from; seed < source.from + source.count; seed += 1) yield drawPlan(seed);
       return;

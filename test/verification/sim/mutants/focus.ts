@@ -22,7 +22,7 @@ export const OPTIONAL_CLIENTS = [
 ] as const;
 
 export interface Focus {
-  /** The first seed that can draw the feature. See the table in ../README.md. */
+  /** The first seed that can draw the feature. See ../plan/profiles.ts. */
   readonly from: number;
   /** The clients that the run must have. */
   readonly clients?: (typeof OPTIONAL_CLIENTS)[number];

@@ -2,7 +2,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import { describe, expect, it } from 'vitest';
-import { type MutantResult } from './run-mutant.js';
+import { FAKE_PLAN } from '../runner/fake-run.js';
+import { FAKE_SEEDS } from '../runner/fake-seeds.js';
+import { workerProgram } from '../runner/worker-process.js';
+import { type MutantResult, runMutant } from './run-mutant.js';
 import { resultLine, resultTable, resultTotals } from './report.js';
 import { LEASES, REPLICATION, SLICES_WITH_LEASES } from './focus.js';
 import { plansFor } from './mutant-plans.js';
@@ -57,6 +60,11 @@ describe('the mutants (deliberate bugs for mutation testing)', () => {
     expect(() => applied(mutant, replacement, 'good good')).toThrow('"a bug": its text occurs 2 times');
   });
 
+  it('each have a known seed or a test', () => {
+    const known = readKnownSeeds();
+    expect(MUTANTS.filter(({ name, test }) => (test ?? known[name]) === undefined).map(({ name }) => name)).toEqual([]);
+  });
+
   it('include every mutant for which known-seeds.json records a simulator seed', () => {
     const names = MUTANTS.map(({ name }) => name);
     expect(Object.keys(readKnownSeeds()).filter((name) => !names.includes(name))).toEqual([]);
@@ -91,6 +99,13 @@ describe('the search for a simulator seed that catches a mutant (a deliberate bu
 
   it('stops if no remaining seed exercises the mutated feature', () => {
     expect([...plansFor(mutantOf('a', SLICES_WITH_LEASES), { ...search, from: 4_250_000_000 })]).toEqual([]);
+  });
+
+  it('does not count a seed that also fails without the mutant', async () => {
+    const fake = await workerProgram(new URL('../runner/fake-worker.ts', import.meta.url));
+    const plans = [{ ...FAKE_PLAN, seed: FAKE_SEEDS.violates }];
+    const running = runMutant(mutant, plans, String, async () => fake);
+    await expect(running).rejects.toThrow(/seed 1001 .* also fails without the mutant/);
   });
 
   it('keeps the seed that caught a mutant, and forgets a seed that missed it', () => {

@@ -150,14 +150,6 @@ export const MIXED_PREV_KV = calmWatches(
 );
 /** A restart or a snapshot would drop a leaked pin before the final check. */
 export const COMPACTED_HISTORY = calmWatches(is.faultsUpTo(0.5), is.compactions, diskHistory);
-/** A history read waits for a slow write, and a compaction joins that write. */
-export const COMPACTION_DURING_READ = watches(
-  is.strong('diskLatency'),
-  is.busy,
-  is.compactions,
-  diskHistory,
-  smallStreams,
-);
 export const SNAPSHOT_DURING_READ = watches(
   ({ faults }) => (faults.diskReadReorder ?? 0) >= 0.7,
   ({ faults }) => (faults.partitionFlapping ?? 0) + (faults.partitionSymmetric ?? 0) >= 0.8,

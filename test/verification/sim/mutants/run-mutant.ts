@@ -4,6 +4,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { SourceEdits } from '../runner/bundle.js';
 import { runMany, simulatorProgram } from '../runner/run-many.js';
 import type { Violation } from '../runner/seed-result.js';
+import type { WorkerProgram } from '../runner/worker-process.js';
 import { applied, type Mutant, pathOf } from './mutant.js';
 import { checkCompiles, ROOT } from './mutant-copy.js';
 
@@ -20,26 +21,41 @@ export interface Found {
   readonly violation: Violation;
 }
 
-/** Runs `plans` until one catches the mutant. Calls `onMiss` for each seed that does not. */
+/**
+ * Runs `plans` until one catches the mutant. Calls `onMiss` for each seed that does not. Throws if the catching seed also
+ * fails without the mutant.
+ */
 export async function runMutant(
   mutant: Mutant,
   plans: Iterable<Plan>,
   onMiss: (seed: number) => void,
+  programOf: (edits?: SourceEdits) => Promise<WorkerProgram> = simulatorProgram,
 ): Promise<MutantResult> {
   let seeds = 0;
   let found: Found | undefined;
+  const catching: Plan[] = [];
   await runMany({
     plans,
     workers: 1,
-    program: await simulatorProgram(editsOf(mutant)),
+    program: await programOf(editsOf(mutant)),
     onResult: ({ plan, violation }) => {
       seeds += 1;
       // A timeout does not count as catching the mutant, because the machine may just be slow.
       if (violation === undefined || violation.checker === 'time limit') onMiss(plan.seed);
       else found = { seed: plan.seed, violation };
+      if (found !== undefined) catching.push(plan);
       return found === undefined;
     },
   });
+  const failures: string[] = [];
+  await runMany({
+    plans: catching,
+    workers: 1,
+    program: await programOf(),
+    onResult: ({ plan, violation }) =>
+      violation === undefined || failures.push(`seed ${plan.seed} (${violation.checker})`) > 0,
+  });
+  if (failures.length > 0) throw new Error(`mutant "${mutant.name}": ${failures.join()} also fails without the mutant`);
   // A mutant that uses a name which no longer exists fails like this, and must not count as caught.
   if (/\b(Reference|Type)Error\b/.test(found?.violation.message ?? '')) await checkCompiles(mutant);
   return { mutant, seeds, found };

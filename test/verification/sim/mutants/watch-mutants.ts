@@ -316,7 +316,10 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'history read without a pin',
-    focus: NARROW.COMPACTION_DURING_READ,
+    test: {
+      file: 'test/server/member/watch/watch-feeder.test.ts',
+      title: 'does not remove revisions that a watcher',
+    },
     hazard: 'A compaction removes revisions while they are being read.',
     replacements: [
       {

@@ -11,7 +11,7 @@ const FROM_SEED = 2_000_000_000;
  * From this seed on, every run has disk loss and only key-value clients. Such a run concentrates on disks, membership
  * and quorums, and takes a third of the time.
  */
-const ONLY_WRITERS_FROM_SEED = 4_250_000_000;
+export const ONLY_WRITERS_FROM_SEED = 4_250_000_000;
 
 export function hasOnlyWriters(seed: number): boolean {
   return seed >= ONLY_WRITERS_FROM_SEED;

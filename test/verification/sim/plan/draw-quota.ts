@@ -3,11 +3,11 @@ import { hasOnlyWriters } from './draw-disk-loss.js';
 import { longTail, streamOf } from '../../../../testing/virtual/draws.js';
 
 /** Lower seeds have no quota, so that recorded seeds still reproduce. */
-const FROM_SEED = 4_200_000_000;
+export const QUOTA_FROM_SEED = 4_200_000_000;
 
 /** Returns the quota in bytes, or 0 for no quota. */
 export function drawQuotaBytes(seed: number): number {
   const random = streamOf(seed, 'quota');
-  const isDrawn = seed >= FROM_SEED && !hasOnlyWriters(seed) && random.below(2) === 0;
+  const isDrawn = seed >= QUOTA_FROM_SEED && !hasOnlyWriters(seed) && random.below(2) === 0;
   return isDrawn ? 2_000 + Math.floor(longTail(random, 0, 10_000)) : 0;
 }

@@ -1,6 +1,7 @@
 /** Parses and validates the command line of `npm run sim`. */
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
+import { type Profile, PROFILES } from '../plan/profiles.js';
 import { UsageError } from './usage-error.js';
 
 export type MainOptions =
@@ -23,6 +24,12 @@ export interface RunManyOptions {
 }
 
 export type SeedSource =
+  | {
+      readonly kind: 'profiles';
+      readonly profiles: readonly Profile[];
+      readonly count: number;
+      readonly offset: number;
+    }
   | { readonly kind: 'range'; readonly from: number; readonly count: number }
   /** All seeds in seeds.txt. */
   | { readonly kind: 'recorded' };
@@ -39,10 +46,14 @@ const WORKERS_MAX = 64;
 /** One week. */
 const MINUTES_MAX = 10_080;
 
+const NAMES = PROFILES.map(({ name }) => name).join(', ');
+
 export const USAGE = `npm run sim -- [flags]
 
-  --seeds N      number of seeds to run (default: ${SEEDS_DEFAULT})
-  --from N       first seed (default: 1)
+  --seeds N      number of seeds to run, drawn from all profiles (default: ${SEEDS_DEFAULT})
+  --profile NAME draw only from this profile; can be repeated
+  --offset N     skip this many seeds of each profile, to get new seeds (default: 0)
+  --from N       run consecutive seeds from this one, instead of drawing from profiles
   --seed N       run only this seed
   --plan FILE    run a plan from a JSON file; - reads stdin
   --recorded     run the seeds in seeds.txt
@@ -54,10 +65,14 @@ export const USAGE = `npm run sim -- [flags]
   --trace        with --seed or --plan: print every event of the run
   --minimize     with --seed or --plan: find a smaller plan that fails the same check
   --help         print this help
+
+Profiles: ${NAMES}
 `;
 
 const OPTIONS = {
   seeds: { type: 'string' },
+  profile: { type: 'string', multiple: true },
+  offset: { type: 'string' },
   from: { type: 'string' },
   seed: { type: 'string' },
   plan: { type: 'string' },
@@ -81,7 +96,7 @@ export function parseMainOptions(
   if (values.help) return { action: 'help' };
   const problems: string[] = [];
   const integer = (
-    flag: 'seeds' | 'from' | 'seed' | 'workers' | 'minutes',
+    flag: 'seeds' | 'offset' | 'from' | 'seed' | 'workers' | 'minutes',
     least: number,
     most: number,
     other: number,
@@ -94,14 +109,21 @@ export function parseMainOptions(
     return other;
   };
   const from = integer('from', 0, SEED_MAX, 1);
+  const offset = integer('offset', 0, SEED_MAX, 0);
   const count = integer('seeds', 1, SEED_MAX, SEEDS_DEFAULT);
   const seed = integer('seed', 0, SEED_MAX, 0);
   const workers = integer('workers', 1, WORKERS_MAX, Math.min(availableParallelism(), WORKERS_MAX));
   const minutes = integer('minutes', 1, MINUTES_MAX, Infinity);
   if (from + count - 1 > SEED_MAX) problems.push(`--seeds: the last seed would be beyond ${SEED_MAX}`);
 
-  const range = (['seeds', 'from'] as const).filter((flag) => given(values[flag])).slice(0, 1);
-  const sources = [...(['seed', 'plan', 'recorded'] as const).filter((flag) => given(values[flag])), ...range];
+  const profiles = PROFILES.filter(({ name }) => values.profile?.includes(name) ?? true);
+  for (const name of values.profile ?? [])
+    if (!profiles.some((profile) => profile.name === name))
+      problems.push(`--profile: "${name}" is not one of ${NAMES}`);
+
+  const drawing = (['profile', 'offset'] as const).filter((flag) => values[flag] !== undefined).slice(0, 1);
+  const range = drawing.length === 0 && !given(values.from) && given(values.seeds) ? ['seeds'] : drawing;
+  const sources = [...(['seed', 'plan', 'recorded', 'from'] as const).filter((flag) => given(values[flag])), ...range];
   if (sources.length > 1) problems.push(`${list(sources)}: use only one of them`);
   const one: PlanSource | undefined =
     values.seed !== undefined
@@ -117,9 +139,12 @@ export function parseMainOptions(
 
   if (problems.length > 0) throw new UsageError(problems.join('\n'));
   if (action !== undefined && one !== undefined) return { action, source: one };
+  const seeds: SeedSource = given(values.from)
+    ? { kind: 'range', from, count }
+    : { kind: 'profiles', profiles, count, offset };
   return {
     action: 'run',
-    source: one ?? (values.recorded ? { kind: 'recorded' } : { kind: 'range', from, count }),
+    source: one ?? (values.recorded ? { kind: 'recorded' } : seeds),
     workers,
     record: !values['no-record'] && !given(environment['CI']),
     hashes: values.hashes,
