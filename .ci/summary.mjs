@@ -35,7 +35,9 @@ function resultsIn(report) {
       message: failureMessages.join('\n'),
     }));
     const isExplained = suite.status !== 'failed' || results.some(({ status }) => status === 'failed');
-    return isExplained ? results : [...results, { file, name: '', status: 'failed', message: suite.message }];
+    // The JSON report omits the error of a hook inside `describe`.
+    const message = suite.message || 'a hook failed; its error is in the output of the step';
+    return isExplained ? results : [...results, { file, name: '', status: 'failed', message }];
   });
 }
 

@@ -14,9 +14,8 @@ import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
 const HISTORY_MULTIPLE_MIN = 10;
 /** The test kills a worker that holds locks, and this alert exists to report that. */
 const PROVOKED_ALERT = 'QuorateGrantsLost';
-/** This alert reports a lack of CPU time, which is correct if the members and the application saturate the machine. */
-const CPU_ALERT = 'QuorateProcessBusy';
-const SATURATED_CPU_SHARE = 0.85;
+/** Orders in progress per worker. More saturate two cores, which correctly raises QuorateProcessBusy. */
+const CHECKOUTS = 2;
 const GROWTH_MAX = 0.25;
 const PROGRESS_SECONDS = 60;
 
@@ -42,17 +41,17 @@ const start = { idleMs: idleMs(), ms: performance.now() };
 const result = await soak({
   heapMib: 128,
   items: 48,
+  checkouts: CHECKOUTS,
   restarts: 18,
   progress: ({ seconds }) => seconds / 60 / minutes,
   onSample: printProgress,
 });
 const cpuShare = 1 - (idleMs() - start.idleMs) / (performance.now() - start.ms);
-const expectedAlerts = cpuShare >= SATURATED_CPU_SHARE ? [PROVOKED_ALERT, CPU_ALERT] : [PROVOKED_ALERT];
 const { counts = {}, historyMultiple = 0 } = result.samples.at(-1) ?? {};
 const alerts = await result.metrics.firedAlerts();
 const findings = [
   ...failuresOf(result),
-  ...alerts.filter((name) => !expectedAlerts.includes(name)).map((name) => `${name} fired`),
+  ...alerts.filter((name) => name !== PROVOKED_ALERT).map((name) => `${name} fired`),
 ];
 const rows = figuresOf(result).map(({ name, thirds }) => {
   const ratio = (thirds[2] ?? NaN) / (thirds[1] ?? NaN);

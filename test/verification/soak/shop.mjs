@@ -9,7 +9,7 @@ import { append, connect, del, put } from 'quorate';
 import { z } from 'zod';
 
 const ITEMS = Number(process.env.SHOP_ITEMS);
-const CHECKOUTS = 16;
+const CHECKOUTS = Number(process.env.SHOP_CHECKOUTS);
 const TTL_MS = 3_000;
 const ORDERS_PER_VISIT = 50;
 const ORDERS_PER_HANDOVER = 500;

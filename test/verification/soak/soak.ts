@@ -19,6 +19,8 @@ export interface SoakOptions {
   readonly heapMib: number;
   /** The expiring keys of each order. More of them fill the heap with history sooner. */
   readonly items: number;
+  /** How many orders each worker has in progress. */
+  readonly checkouts: number;
   /** How often a member and a worker are restarted, at even steps of the progress. */
   readonly restarts: number;
   /** Returns how far the run is. It ends at 1. */
@@ -67,7 +69,12 @@ async function runShop(cluster: Cluster, script: string, options: SoakOptions): 
   const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
   await enableAuthentication(endpoints);
   const root = await connect(endpoints, { auth: { user: 'root', password: PASSWORD }, timeout: 60_000 });
-  const env = { QUORATE_ENDPOINTS: endpoints.join(), QUORATE_USER: `shop:${PASSWORD}`, SHOP_ITEMS: `${options.items}` };
+  const env = {
+    QUORATE_ENDPOINTS: endpoints.join(),
+    QUORATE_USER: `shop:${PASSWORD}`,
+    SHOP_ITEMS: `${options.items}`,
+    SHOP_CHECKOUTS: `${options.checkouts}`,
+  };
   const workers = [new Worker(script, env), new Worker(script, env)];
   try {
     await Promise.all(workers.map((worker) => worker.start()));

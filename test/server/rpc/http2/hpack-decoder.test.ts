@@ -73,11 +73,26 @@ describe('the HPACK decoder', () => {
   });
 
   it.each([
-    ['C.1.1, 10', 10],
-    ['C.1.2, 1337', 1_337],
-  ])('decodes a string length as in RFC 7541, %s', (_, length) => {
-    const headers = { a: 'b'.repeat(length) };
-    expect({ ...(new HeaderDecoder().decode(encodeHeaders(headers)) as object) }).toEqual(headers);
+    ['C.1.1', 10, '2a'],
+    ['C.1.2', 1_337, '3f9a0a'],
+  ])('decodes the integer of RFC 7541, %s, as a table size of %i', (_, size, update) => {
+    // An entry takes 32 bytes besides its name and value, and the table keeps it only if it fits.
+    const keeps = (valueLength: number): boolean => {
+      const decoder = new HeaderDecoder();
+      const literal = encodeHeaders({ a: 'b'.repeat(valueLength) }).subarray(1);
+      decoder.decode(Buffer.concat([Buffer.from(`${update}40`, 'hex'), literal]));
+      try {
+        return decoder.decode(Buffer.from('be', 'hex')) !== undefined;
+      } catch {
+        return false;
+      }
+    };
+    expect([keeps(Math.max(0, size - 33)), keeps(Math.max(0, size - 32))]).toEqual([size >= 33, false]);
+  });
+
+  it('decodes a string length that takes three bytes', () => {
+    const block = Buffer.concat([Buffer.from('0001617fba09', 'hex'), Buffer.alloc(1_337, 'b')]);
+    expect({ ...(new HeaderDecoder().decode(block) as object) }).toEqual({ a: 'b'.repeat(1_337) });
   });
 });
 

@@ -1,4 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
+import { RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import { SessionNotices } from '../../../../server/rpc/session/session-notices.js';
 import type { PendingReply } from '../../../../server/rpc/session/session-replies.js';
@@ -76,7 +77,8 @@ it('a subscription counts its keys, and its notice has no values once the lock i
     return content?.kind === 'small' && content.reply().value;
   };
   await member.release('a');
-  expect(written()).toMatchObject({ state: { token: 2n, values: expect.any(Buffer) } });
+  const { state } = written() as { readonly state: { readonly token: bigint; readonly values: Buffer } };
+  expect([state.token, RangeResponse.decode(state.values).kvs]).toEqual([2n, []]);
   await member.release('b');
   expect(written()).toMatchObject({ state: { token: 2n, values: undefined } });
 });

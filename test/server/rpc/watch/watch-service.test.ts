@@ -216,7 +216,7 @@ describe('watch progress notifications', () => {
     expect(lines.filter((line) => line.startsWith('progress')).every((line) => line.startsWith('progress 0 @'))).toBe(
       true,
     );
-    expect(lines.indexOf('progress 0 @2')).toBeGreaterThan(lines.indexOf('0 @2 put a=1@2'));
+    expect(lines.filter((line) => line.includes('@2')).slice(0, 2)).toEqual(['0 @2 put a=1@2', 'progress 0 @2']);
   });
 
   it('are sent on request after pending events, but not while a watcher has a future start revision', async () => {
