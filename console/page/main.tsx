@@ -175,7 +175,9 @@ function Sidebar({
       <p class="brand">
         <img src="icon.svg" alt="" width="20" height="20" />
         <strong>Quorate</strong>
-        <span class="cluster">{session?.cluster}</span>
+        <span class="cluster" title={session?.cluster}>
+          {session?.cluster}
+        </span>
         <span class="muted">{session && `via ${session.member}`}</span>
       </p>
       <nav aria-label="Screens">

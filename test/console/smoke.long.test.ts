@@ -21,6 +21,9 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     page.on('pageerror', (error) => errors.push(String(error)));
 
     for (const screen of LISTS) await open(page, endpoint, screen);
+    const shape = await page.evaluate(`(({ scrollWidth, clientWidth, clientHeight }) =>
+      ({ isClipped: scrollWidth > clientWidth, hasOneLine: clientHeight < 28 }))(document.querySelector('.cluster'))`);
+    expect(shape, await page.locator('.cluster').innerText()).toEqual({ isClipped: false, hasOneLine: true });
     await open(page, endpoint, 'key', { key: 'greeting' });
     await page.locator('pre', { hasText: 'hello' }).waitFor();
     await page.getByRole('button', { name: 'Edit', exact: true }).click();
