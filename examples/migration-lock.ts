@@ -8,21 +8,18 @@ const migrations = ['create table users', 'add column email to users', 'create i
 const me = process.argv[2] ?? `instance ${process.pid}`;
 
 const client = await connect(process.env['QUORATE_ENDPOINTS'] ?? '127.0.0.1:2379');
-await client.mutex('app/migrations').run(
-  async (lock) => {
-    const done = Number((await client.kv.get('app/schema'))?.text() ?? 0);
-    for (const [place, migration] of migrations.entries()) {
-      if (place < done) continue;
-      lock.assertHeld();
-      console.log(`${me} runs: ${migration}`); // Run the migration here, fenced by lock.token if possible.
-      await client
-        .txn()
-        .require(lock)
-        .then(put('app/schema', String(place + 1)))
-        .commit();
-    }
-  },
-  { ttl: 10_000, timeout: 60_000 },
-);
+await client.locks.request('app/migrations', { ttl: 10_000, timeout: 60_000 }, async (lock) => {
+  const done = Number((await client.kv.get('app/schema'))?.text() ?? 0);
+  for (const [place, migration] of migrations.entries()) {
+    if (place < done) continue;
+    lock.assertHeld();
+    console.log(`${me} runs: ${migration}`); // Run the migration here, fenced by lock.token if possible.
+    await client
+      .txn()
+      .require(lock)
+      .then(put('app/schema', String(place + 1)))
+      .commit();
+  }
+});
 console.log(`${me} serves schema ${(await client.kv.get('app/schema'))?.text()}`);
 await client.close();

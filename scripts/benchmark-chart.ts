@@ -15,9 +15,13 @@ interface Row {
 }
 
 /** These colors stay distinct with color blindness. */
-const COLORS: Readonly<Record<string, string>> = { etcd: '#0072b2', ZooKeeper: '#d55e00', Redis: '#009e73' };
+const COLORS: Readonly<Record<string, string>> = {
+  etcd: '#0072b2',
+  ZooKeeper: '#d55e00',
+  'tuned ZooKeeper': '#009e73',
+};
 const TICKS = [0.03, 0.1, 0.3, 1, 3, 10, 30];
-const [WIDTH, LEFT, TOP, ROW_HEIGHT, PIXELS_PER_DECADE] = [820, 200, 84, 24, 196];
+const [WIDTH, LEFT, TOP, ROW_HEIGHT, PIXELS_PER_DECADE] = [860, 240, 84, 24, 196];
 
 export function benchmarkChart(page: string): string {
   const rows = page.split(/^## /m).flatMap(rowsOf);
@@ -27,7 +31,7 @@ export function benchmarkChart(page: string): string {
     text(xOf(tick), TOP - 8, `${tick}×`, 'text-anchor="middle"'),
   ]);
   const legend = [
-    ...Object.keys(COLORS).map((peer) => ({ label: `against ${peer}`, engine: 'RocksDB', peer })),
+    ...Object.keys(COLORS).map((peer) => ({ label: peer, engine: 'RocksDB', peer })),
     ...['RocksDB', 'classic-level'].map((engine) => ({ label: `on ${engine}`, engine, peer: '' })),
   ].flatMap(({ label, ...dot }, place) => [circle(22 + place * 160, 44, dot), text(34 + place * 160, 48, label)]);
   const body = rows.flatMap(({ label, dots }, place) => {
@@ -51,7 +55,7 @@ export function benchmarkChart(page: string): string {
   ].join('\n');
 }
 
-/** Returns the heading and the rows of a section's ratio table. Cached locks are omitted, as they need no request. */
+/** Returns the heading and the rows of a section's ratio table. */
 function rowsOf(section: string): readonly Row[] {
   const table = /^\|.*RocksDB \/ etcd.*\n(\|.*\n)+/m.exec(section)?.[0];
   if (table === undefined) return [];
@@ -64,7 +68,7 @@ function rowsOf(section: string): readonly Row[] {
     }),
   }));
   const heading = section.slice(0, section.indexOf(' ('));
-  return [{ label: heading, dots: [] }, ...rows.filter(({ label }) => !label.includes('cached'))];
+  return [{ label: heading, dots: [] }, ...rows];
 }
 
 function cellsOf(line: string): readonly string[] {

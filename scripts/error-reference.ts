@@ -1,5 +1,5 @@
 /** Renders docs/reference/errors.md from the client's table of error codes. */
-import { type CodeFacts, type ErrorCode, errorCodes } from '../client/core/error-code.js';
+import { type ErrorCode, errorCodes } from '../client/core/error-code.js';
 import type { Outcome } from '../client/core/outcome.js';
 import { markdownTable } from './markdown-table.js';
 
@@ -21,14 +21,31 @@ const outcomes: readonly { readonly outcome: Outcome; readonly title: string; re
   },
 ];
 
+/** The codes that a correct application receives in normal operation, and has to handle. */
+const HANDLED: readonly ErrorCode[] = [
+  'DEADLINE_EXCEEDED',
+  'GRANT_LOST',
+  'FENCED',
+  'LEASE_LOST',
+  'CLOSED',
+  'CANCELED',
+  'UNAVAILABLE',
+  'COMPACTED',
+  'INVALID_VALUE',
+  'NO_SPACE',
+];
+
+function tableOf(codes: readonly ErrorCode[]): string {
+  const rows = codes.map((code) => [`\`${code}\``, errorCodes[code].retryable ? 'yes' : '', errorCodes[code].meaning]);
+  return markdownTable(['Code', 'Retryable', 'Meaning and remedy'], rows);
+}
+
 export function errorReference(): string {
-  const codes = Object.entries(errorCodes) as readonly [ErrorCode, CodeFacts][];
-  const sections = outcomes.map(({ outcome, title, text }) => {
-    const rows = codes
-      .filter(([, facts]) => facts.outcome === outcome)
-      .map(([code, { retryable, meaning }]) => [`\`${code}\``, retryable ? 'yes' : '', meaning]);
-    return `## ${title}\n\n${text}\n\n${markdownTable(['Code', 'Retryable', 'Meaning and remedy'], rows)}`;
-  });
+  const others = (Object.keys(errorCodes) as ErrorCode[]).filter((code) => !HANDLED.includes(code));
+  const sections = outcomes.map(
+    ({ outcome, title, text }) =>
+      `## ${title}\n\n${text}\n\n${tableOf(others.filter((code) => errorCodes[code].outcome === outcome))}`,
+  );
   const head = `# Errors
 
 Client operations fail with a \`QuorateError\`. Test for one with \`isQuorateError(error)\`, or for a specific code with
@@ -36,6 +53,11 @@ Client operations fail with a \`QuorateError\`. Test for one with \`isQuorateErr
 whether a write took effect: \`notApplied\`, \`applied\` or \`unknown\`. \`retryable\` is true if the same call may succeed later.
 
 \`npm run docs:reference\` generates this page from \`client/core/error-code.ts\`.
+
+## Errors that applications handle
+
+\`isLockLost(error)\` covers every way to lose a lock. For the codes of the later sections, \`outcome\` and \`retryable\` are
+usually enough. See also [Troubleshooting](../guides/troubleshooting.md).
 `;
-  return `${head}\n${sections.join('\n')}`;
+  return `${head}\n${tableOf(HANDLED)}\n${sections.join('\n')}`;
 }

@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix, resolve } from 'node:path';
 
 export const root = resolve(import.meta.dirname, '../..');
+const START = 'docs/overview.md';
 const CONTENTS = 'docs/README.md';
 const IMAGE = /\.(png|svg)$/;
 /** Matches code, which must stay unchanged, or captures the path of a relative link. */
@@ -30,7 +31,7 @@ function linkTarget(from: string, link: string): string {
 
 /** Maps a repository path to its path among the site's sources. VitePress skips names that start with a dot. */
 function sitePath(path: string): string {
-  if (path === 'README.md') return 'index.md';
+  if (path === START) return 'index.md';
   if (path === CONTENTS) return 'contents.md';
   const moved = path.startsWith('docs/') ? path.slice('docs/'.length) : `repository/${path}`.replaceAll('/.', '/');
   return IMAGE.test(path) || path.endsWith('.md') ? moved.replace(/README\.md$/, 'index.md') : `${moved}.md`;
@@ -55,7 +56,7 @@ function markdownOf(path: string): string {
 /** Returns the contents of each page and image by its site path, with links rewritten to site paths. */
 export function collectPages(): Map<string, string | Buffer> {
   const pages = new Map<string, string | Buffer>();
-  const paths = new Set(['README.md', CONTENTS, 'CHANGELOG.md']);
+  const paths = new Set([START, CONTENTS, 'CHANGELOG.md']);
   for (const path of paths) {
     const rewrite = (match: string, _ticks?: string, link?: string): string => {
       if (link === undefined) return match;

@@ -1,5 +1,5 @@
 /**
- * Installs the `quorate` package from the last Git commit as the README describes, with npm 10 and npm 12. Then runs the
+ * Installs the `quorate` package from the last Git commit as the README and the tutorial describe, with npm 10 and npm 12. Then runs the
  * installed commands, the examples of the README and the tutorial in docs/getting-started.md.
  */
 import { execFile } from 'node:child_process';
@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
 import { newestToolchain, oldestToolchain, toolchainPath } from '../harness/node-release.js';
-import { installPackage, npmEnvironment, preferNpmCache } from '../harness/package.js';
+import { npmEnvironment, preferNpmCache } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
 import { isExploring } from '../harness/seed.js';
 import { followGettingStarted } from './getting-started.js';
@@ -32,22 +32,23 @@ const installations = [
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
-/** Returns the lines of the README's shell block that installs the tarball, without the one that starts a member. */
-function installScript(): string {
-  return /```sh\n(mkdir [^`]*)npx quorate dev\n```/.exec(readme)?.[1] ?? 'false';
-}
+/** Returns the lines of the README's shell block that install the package, without the one that starts a member. */
+const gitScript = /```sh\n(echo allow-git[^`]*)npx quorate dev\n```/.exec(readme)?.[1] ?? 'false';
+const tutorial = await readFile(join(root, 'docs/getting-started.md'), 'utf8');
+const tarballScript = /```sh\n(npm ci\n[^`]*)```/.exec(tutorial)?.[1] ?? 'false';
 
 /** Each of the two installers gets a checkout, and creates `project` beside it. */
 async function fromTarball(checkout: string, project: string, PATH: string): Promise<void> {
   const options = { cwd: checkout, env: { ...npmEnvironment(), ...preferNpmCache, PATH }, maxBuffer: Infinity };
-  await run('bash', ['-ec', `npm ci\n${installScript()}`], options);
+  await run('bash', ['-ec', tarballScript], options);
   await run('npm', ['install', 'node-cron@4'], { ...options, cwd: project });
 }
 
 async function fromGit(checkout: string, project: string, PATH: string): Promise<void> {
   await mkdir(project);
-  await writeFile(join(project, '.npmrc'), /needs the line `(.+?)`/.exec(readme)?.[1] ?? '');
-  await installPackage(`git+file://${checkout}`, project, { PATH });
+  const options = { cwd: project, env: { ...npmEnvironment(), ...preferNpmCache, PATH }, maxBuffer: Infinity };
+  const script = gitScript.replace('REPOSITORY_URL', `file://${checkout}`);
+  await run('bash', ['-ec', `npm init --yes\n${script}npm install node-cron@4`], options);
 }
 
 /** Returns the first example in the README that contains `word`, changed to connect to `endpoint`. */
@@ -58,8 +59,8 @@ function readmeProgram(word: string, endpoint: string): string {
   return program.replaceAll('127.0.0.1:2379', endpoint);
 }
 
-it('docs/getting-started.md installs the package with the commands of the README', async () => {
-  expect(await readFile(join(root, 'docs/getting-started.md'), 'utf8')).toContain(`npm ci\n${installScript()}\`\`\``);
+it("the site's start page installs the package with the commands of the README", async () => {
+  expect(await readFile(join(root, 'docs/overview.md'), 'utf8')).toContain(gitScript);
 });
 
 describe.skipIf(older === '' || newer === '').each(installations)('quorate from $from', ({ from, PATH, install }) => {
@@ -92,6 +93,11 @@ describe.skipIf(older === '' || newer === '').each(installations)('quorate from 
         return (await run('node', ['hello.mjs'], { cwd: project, env: { PATH } })).stdout;
       };
       expect(await output('greeting')).toBe('hello\n');
+      if (PATH === newer) {
+        await run('npm', ['pkg', 'set', 'type=module'], { cwd: project, env: { PATH } });
+        await rename(join(project, 'hello.mjs'), join(project, 'hello.ts'));
+        expect((await run('node', ['hello.ts'], { cwd: project, env: { PATH } })).stdout).toBe('hello\n');
+      }
       const ctl = join(project, 'node_modules/.bin/quoratectl');
       const printed = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: { PATH } });
       expect(printed.stdout).toBe('hello\n');

@@ -40,7 +40,10 @@ function fileOf({ origin, pathname }: URL): string | undefined {
 it('the sidebar of the site lists every page of the manual', async () => {
   const links = sidebar().flatMap(({ items }) => items.map(({ link }) => `docs${link}.md`));
   const pages = (await markdownFiles(join(root, 'docs'))).map((file) => relative(root, file));
-  expect(pages.filter((page) => !page.startsWith('docs/adr/') && !links.includes(page))).toEqual(['docs/README.md']);
+  expect(pages.filter((page) => !page.startsWith('docs/adr/') && !links.includes(page))).toEqual([
+    'docs/README.md',
+    'docs/overview.md',
+  ]);
 });
 
 describe.runIf(requirePeer('chromium'))('the documentation site', () => {
@@ -121,6 +124,24 @@ describe.runIf(requirePeer('chromium'))('the documentation site', () => {
     await page.getByRole('link', { name: 'Manual' }).first().click();
     await expect.poll(() => page.url()).toBe(`${HOME}contents.html`);
   });
+
+  it('starts with the installation and a lock, and shows the testing guide in the sidebar', async () => {
+    await page.setViewportSize({ width: 1366, height: 768 });
+    await open('');
+    await page.getByRole('heading', { name: 'Take a lock' }).waitFor();
+    const box = await page.locator('.VPSidebar a[href$="/guides/testing.html"]').boundingBox();
+    expect(box?.y).toBeLessThan(700);
+  });
+
+  it.each(['', 'guides/locks.html', 'guides/fencing.html', 'operations/kubernetes.html'])(
+    'clips no code block of /%s at a width of 1366 px',
+    async (path) => {
+      await page.setViewportSize({ width: 1366, height: 768 });
+      await open(path);
+      const overflows = "[...document.querySelectorAll('.vp-doc pre')].map((pre) => pre.scrollWidth - pre.clientWidth)";
+      expect(new Set(await page.evaluate<number[]>(overflows))).toEqual(new Set([0]));
+    },
+  );
 
   it('fits the width of a phone, where a menu opens the sidebar', async () => {
     await page.setViewportSize({ width: 375, height: 700 });
