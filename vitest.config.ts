@@ -1,68 +1,30 @@
 /**
- * The test projects. All of them import the sources; `integration` and `long` also start the build in `dist/`.
+ * The test projects. A file's suffix selects its project. All import the sources; all but `unit` also start the build.
  *
- *   unit          `npm test`: fast tests of single modules and of the SDK's locks, leases and watches, and one smoke
- *                 test of a cluster. Budget: one minute.
- *   integration   Every other `*.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
- *   long          `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
- *   grpc-js       The conformance suite again, on members that run with `--grpc-server=grpc-js`.
+ *   unit      `*.test.ts`: fast tests of single modules, and one smoke test of a cluster. Budget: one minute.
+ *   slow      `*.slow.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
+ *   long      `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
+ *             QUORATE_GATE=1 limits the project to `*.gate.long.test.ts`.
+ *   grpc-js   The conformance suite again, on members that run with `--grpc-server=grpc-js`.
  */
-import { accessSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { isExploring } from './test/harness/seed.js';
+import { isNightly } from './test/harness/seed.js';
 
 const longTests = 'test/**/*.long.test.ts';
-/** The long tests that the gate runs. QUORATE_GATE=1 limits the project `long` to them. */
-const gateTests = [
-  'client/exactly-once',
-  'client/integrations/frameworks/packed',
-  'compatibility/conformance/differential',
-  'console/smoke',
-  'deploy/image',
-  'compatibility/released/released-data',
-  'compatibility/released/surface',
-  'compatibility/released/types',
-  'repo/commands',
-  'verification/sim/smoke',
-].map((name) => `test/${name}.long.test.ts`);
-// Vitest ignores a pattern that matches nothing, so a renamed file would leave the gate unnoticed.
-for (const file of gateTests) accessSync(new URL(file, import.meta.url));
+const slowTests = 'test/**/*.slow.test.ts';
+const gateTests = 'test/**/*.gate.long.test.ts';
 const isGate = process.env['QUORATE_GATE'] === '1';
 
-const unitFolders = [
-  /^server\/(config|lib|member|metrics|node|raft|rpc\/framing|state|stats|storage|testing|watch|wiring)\//,
-  /^client\/(api|calls|core|lib|recipes\/locks|recipes\/runtime|wire)\//,
-  /^client\/in-process\./,
-  /^testing\/virtual\//,
-  /^smoke\./,
-];
-/** Files in those folders that take many seconds or exercise a real storage engine. */
-const slowFiles = [
-  /\.long\./,
-  /\.(property|fuzz)\./,
-  /^client\/calls\/(renewer\/|own-cluster\.)/,
-  /^client\/recipes\/locks\/(named-recipes|notices|web-locks)/,
-  /^server\/member\/maintenance\/pressure-compaction\./,
-  /^server\/node\/(power-cut|persist\/snapshots)\./,
-  /^server\/state\/heap-bytes\./,
-  /^server\/storage\/(corruption\/|engine\/files\/|on-disk\.)/,
-];
-const unitTests = readdirSync(new URL('test', import.meta.url), { recursive: true, encoding: 'utf8' })
-  .map((file) => file.replaceAll('\\', '/'))
-  .filter((file) => file.endsWith('.test.ts') && unitFolders.some((folder) => folder.test(file)))
-  .filter((file) => !slowFiles.some((slow) => slow.test(file)))
-  .map((file) => `test/${file}`);
-
-/** Exploratory runs search for races and measure latency, so each file gets the whole machine. */
-const longOptions = { fileParallelism: !isExploring, testTimeout: isExploring ? 3_000_000 : 600_000 };
+/** Nightly runs search for races and measure latency, so each file gets the whole machine. */
+const longOptions = { fileParallelism: !isNightly, testTimeout: isNightly ? 3_000_000 : 600_000 };
 
 /** Starts the slowest files first, whatever their project, so that none of them is left running alone at the end. */
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId, project }: TestSpecification): number =>
-      moduleId.endsWith('/sim.long.test.ts') ? 0 : ['long', 'grpc-js', 'integration', 'unit'].indexOf(project.name) + 1;
+      moduleId.endsWith('/sim.long.test.ts') ? 0 : ['long', 'grpc-js', 'slow', 'unit'].indexOf(project.name) + 1;
     return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
   }
 }
@@ -88,19 +50,12 @@ export default defineConfig({
     env: { NODE_EXTRA_CA_CERTS: '', REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '' },
     // Timeouts only catch hangs. They are generous, because the machine may be busy.
     expect: { poll: { timeout: 60_000 } },
-    testTimeout: isExploring ? 600_000 : 120_000,
+    testTimeout: isNightly ? 600_000 : 120_000,
     hookTimeout: 120_000,
     projects: [
-      { extends: true, test: { name: 'unit', include: unitTests } },
-      {
-        extends: true,
-        test: {
-          name: 'integration',
-          include: ['test/**/*.test.ts'],
-          exclude: [longTests, ...unitTests],
-        },
-      },
-      { extends: true, test: { ...longOptions, name: 'long', include: isGate ? gateTests : [longTests] } },
+      { extends: true, test: { name: 'unit', include: ['test/**/*.test.ts'], exclude: [slowTests, longTests] } },
+      { extends: true, test: { name: 'slow', include: [slowTests] } },
+      { extends: true, test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests] } },
       {
         extends: true,
         test: {

@@ -35,7 +35,7 @@ import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
 import { invalid } from './core/numbers.js';
 import { checkOptions } from './core/option-names.js';
-import { describeTimeouts } from './core/timeout-errors.js';
+import { describeTimeouts } from './calls/timeout-errors.js';
 import type { TokenMonitor } from './core/token-monitor.js';
 import type { Clock } from './lib/clock.js';
 import type { KeyRange } from './wire/key-range.js';

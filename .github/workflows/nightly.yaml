@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        tier: [all, explore]
+        tier: [all, nightly]
     uses: ./.github/workflows/tests.yaml
     with:
       tier: ${{ matrix.tier }}

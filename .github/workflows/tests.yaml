@@ -5,7 +5,7 @@ on:
   workflow_call:
     inputs:
       tier:
-        description: gate, all or explore
+        description: gate, all or nightly
         type: string
         required: true
       node:
@@ -24,10 +24,10 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.tier == 'gate' && 45 || 180 }}
-    # .ci/install needs root on Debian 12. The drills of `explore` also create namespaces.
+    # .ci/install needs root on Debian 12. The drills of `nightly` also create namespaces.
     container:
       image: node:${{ inputs.node }}-bookworm
-      options: --init --shm-size=1g ${{ inputs.tier == 'explore' && '--privileged' || '' }}
+      options: --init --shm-size=1g ${{ inputs.tier == 'nightly' && '--privileged' || '' }}
     env:
       QUORATE_CI: "1"
       TIER: ${{ inputs.tier }}
@@ -52,11 +52,11 @@ jobs:
       - if: inputs.tier == 'all'
         run: npm run test:all
       # The part `kubernetes` needs cgroup v1, and the runners have cgroup v2.
-      - if: inputs.tier == 'explore'
-        run: npm run explore -- --skip kubernetes
-      - if: failure() && inputs.tier == 'explore'
+      - if: inputs.tier == 'nightly'
+        run: npm run test:nightly -- --skip kubernetes
+      - if: failure() && inputs.tier == 'nightly'
         uses: actions/upload-artifact@v4
         with:
-          name: explore
-          path: .explore
+          name: nightly
+          path: .nightly
           include-hidden-files: true

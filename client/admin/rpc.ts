@@ -6,7 +6,7 @@ import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { parseGivenAddress } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
-import { describeTimeout } from '../core/timeout-errors.js';
+import { describeTimeout } from '../calls/timeout-errors.js';
 import { checkOptions, type OptionPolicy, rejectUnshared, warnOrThrow } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';

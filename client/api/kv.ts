@@ -1,5 +1,5 @@
 import type { Revision } from '../core/ids.js';
-import { describeTimeout, describeTimeouts, runCallback } from '../core/timeout-errors.js';
+import { describeTimeout, describeTimeouts, runCallback } from '../calls/timeout-errors.js';
 import { checkInteger } from '../core/numbers.js';
 import {
   CALL_OPTIONS,

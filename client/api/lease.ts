@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { createDeferred } from '#common/deferred.js';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
-import { describeTimeouts } from '../core/timeout-errors.js';
+import { describeTimeouts } from '../calls/timeout-errors.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';

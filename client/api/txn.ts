@@ -1,5 +1,5 @@
 import type { LeaseId, Revision } from '../core/ids.js';
-import { describeTimeouts } from '../core/timeout-errors.js';
+import { describeTimeouts } from '../calls/timeout-errors.js';
 import { checkInteger, invalid } from '../core/numbers.js';
 import {
   CALL_OPTIONS,

@@ -1,6 +1,6 @@
 /**
  * Estimates the heap that each part of the state takes. The estimates depend only on the data, so they are equal on all
- * members, and before and after a restart. test/server/state/heap-bytes.test.ts compares them with measurements.
+ * members, and before and after a restart. test/server/state/heap-bytes.slow.test.ts compares them with measurements.
  */
 import type { RoleRecord, UserRecord } from './model/auth-records.js';
 import type { GrantEntry } from './model/grant-entry.js';

@@ -33,7 +33,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - no comment: runs against Quorate and against etcd
  * - `<!-- docs: grants -->`: runs against Quorate only
  * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
- * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.long.test.ts
+ * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.gate.long.test.ts
  * - `<!-- docs: shutdown -->`: runs until SIGTERM, in shutdown-guide.long.test.ts
  * - `<!-- docs: shows -->`: is not run
  */

@@ -11,7 +11,7 @@ import { connect } from '../../client/index.js';
 import { until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { pack, unpackPackage } from '../harness/package.js';
-import { isExploring } from '../harness/seed.js';
+import { isNightly } from '../harness/seed.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-example-project-'));
@@ -100,7 +100,7 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     leader.child.kill('SIGKILL');
     const killedMs = performance.now();
     await other.untilPrinted(/works, term (\d+)/);
-    if (isExploring) expect(performance.now() - killedMs).toBeLessThan(TTL_MS + TAKEOVER_MS);
+    if (isNightly) expect(performance.now() - killedMs).toBeLessThan(TTL_MS + TAKEOVER_MS);
     other.child.kill('SIGTERM');
     expect(await other.ended()).toEqual({ code: 0, stderr: '' });
     expect(other.stdout).toContain('has ended');

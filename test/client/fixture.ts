@@ -10,10 +10,10 @@
  */
 import { onTestFinished } from 'vitest';
 import { type TestCluster, type TestClusterOptions, testCluster } from '../../testing/index.js';
-import { isExploring } from '../harness/seed.js';
+import { isNightly } from '../harness/seed.js';
 
-/** Longer than every lease, session and timeout. A simulated hour takes seconds, so only `npm run explore` waits that long. */
-export const OUTAGE_MS = isExploring ? 3_600_000 : 400_000;
+/** Longer than every lease, session and timeout. A simulated hour takes seconds, so only `npm run test:nightly` waits that long. */
+export const OUTAGE_MS = isNightly ? 3_600_000 : 400_000;
 /** Below the session TTL, so that a call cannot pass a test by waiting for its session to expire. */
 const TIME_LIMIT_MS = 30_000;
 

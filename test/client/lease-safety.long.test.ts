@@ -17,7 +17,7 @@ import { LeaseObserver } from './lease-safety/lease-observer.js';
 import { seededRandom } from '../../server/lib/random.js';
 import { firstSeed, runs } from '../harness/seed.js';
 
-const TRIALS = runs({ always: 64, exploring: 512 });
+const TRIALS = runs({ always: 64, nightly: 512 });
 const SEED = firstSeed();
 const HOLDERS = 4;
 const LEASES = 8;

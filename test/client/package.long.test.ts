@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment } from '../harness/node-release.js';
 import { pack, packClient } from '../harness/package.js';
-import { isExploring } from '../harness/seed.js';
+import { isNightly } from '../harness/seed.js';
 import { runnableBlocks } from './doc-blocks.js';
 
 const run = promisify(execFile);
@@ -29,7 +29,7 @@ const compilers = [
     name: 'TypeScript 6',
     tsc: join(root, 'scripts/api-docs/node_modules/.bin/tsc'),
     // This compiler is slow, so by default it checks only the resolution that TypeScript 7 lacks.
-    resolutions: [...(isExploring ? resolutions.slice(0, 1) : []), { name: 'Node10', options: node10 }],
+    resolutions: [...(isNightly ? resolutions.slice(0, 1) : []), { name: 'Node10', options: node10 }],
   },
 ];
 const packages = ['quorate', '@quorate/client'];

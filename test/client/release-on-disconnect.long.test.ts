@@ -1,6 +1,6 @@
 /**
  * Tests `releaseOnDisconnect` with real processes. The TTL exceeds every timeout here, so only a disconnect can end a
- * lease. QUORATE_EXPLORE=1 restarts the members 20 times, with the default grace period instead of a generous one.
+ * lease. QUORATE_NIGHTLY=1 restarts the members 20 times, with the default grace period instead of a generous one.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +13,7 @@ import { Authority } from '../harness/certificates.js';
 import { createConfig, startServer } from '../../server/index.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { quorateMain, requirePeer } from '../harness/etcd.js';
-import { isExploring, runs } from '../harness/seed.js';
+import { isNightly, runs } from '../harness/seed.js';
 import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
 
 const TTL_MS = 3_600_000;
@@ -96,7 +96,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
       expect(await mutex.tryAcquire()).toBeNull();
       const killedAt = performance.now();
       holder.kill('SIGKILL');
-      await mutex.acquire({ timeout: isExploring ? 1_000 : 60_000 });
+      await mutex.acquire({ timeout: isNightly ? 1_000 : 60_000 });
       expect(performance.now() - killedAt).toBeGreaterThanOrEqual(500);
     },
   );
@@ -115,7 +115,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
   it('keeps its lock through rolling restarts and leader kills', () =>
     withCluster({ program: 'quorate' }, async (cluster) => {
       const endpoints = endpointsOf(cluster);
-      const grace = isExploring ? 500 : 30_000;
+      const grace = isNightly ? 500 : 30_000;
       const renewers = ['loop', 'loop', 'worker'] as const;
       const holders = await Promise.all(
         renewers.map((leaseRenewer, at) => startHolder(endpoints, `${at}`, { leaseRenewer }, grace)),
@@ -123,7 +123,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
       const client = await connected(endpoints);
       const firstId =
         (await client.admin.members.list()).find(({ name }) => name === cluster.members[0]?.name)?.id ?? '';
-      for (let round = 1; round <= runs({ always: 1, exploring: 20 }); round += 1) {
+      for (let round = 1; round <= runs({ always: 1, nightly: 20 }); round += 1) {
         for (const member of cluster.members) {
           await member.stop();
           await member.start();
@@ -140,7 +140,7 @@ describe.runIf(requirePeer('quorate'))('a lock holder with releaseOnDisconnect',
         for (const [at, { exitCode }] of holders.entries())
           expect([round, exitCode, await client.mutex(`${at}`).tryAcquire()]).toEqual([round, null, null]);
       }
-      if (!isExploring) return;
+      if (!isNightly) return;
       for (const [at, holder] of holders.entries()) {
         holder.kill('SIGKILL');
         await client.mutex(`${at}`).acquire({ timeout: 1_000 });

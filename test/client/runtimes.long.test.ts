@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { useMembers } from '../harness/etcd.js';
 import { downloadPackage } from '../harness/node-release.js';
 import { installPackage, packClient } from '../harness/package.js';
-import { needsExplore } from '../harness/requirements.js';
+import { needsNightly } from '../harness/requirements.js';
 
 const runtimes = [
   { spec: '@oven/bun-linux-x64@1.5.0', program: 'bin/bun', args: ['--no-install'] },
@@ -32,7 +32,7 @@ const app = `
   console.log((await client.admin.members.list()).length);
   await client.close();`;
 
-describe.runIf(needsExplore())('@quorate/client', () => {
+describe.runIf(needsNightly())('@quorate/client', () => {
   const cluster = useMembers('quorate', 1);
   let project = '';
 

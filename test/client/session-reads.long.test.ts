@@ -3,7 +3,7 @@
  * writes, and be no older than anything that client has seen. As a control, concurrent `serializable` reads must
  * violate both rules.
  *
- * QUORATE_EXPLORE=1 runs 1,000,000 reads, in a few minutes. The default is 20,000.
+ * QUORATE_NIGHTLY=1 runs 1,000,000 reads, in a few minutes. The default is 20,000.
  */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
@@ -15,14 +15,14 @@ import { requirePeer } from '../harness/etcd.js';
 import { CountingTransport, type ReadCounts } from './reads/counting-transport.js';
 import { type LagCounts, LaggingMembers } from './reads/lagging-members.js';
 import { type Broken, violationsOf, ReadingClient, type ReadKind } from './reads/reading-client.js';
-import { isExploring } from '../harness/seed.js';
+import { isNightly } from '../harness/seed.js';
 
-const readsMin = isExploring ? 1_000_000 : 20_000;
+const readsMin = isNightly ? 1_000_000 : 20_000;
 /** The minimum number of reads that each member must serve. */
 const answersMin = readsMin / 10;
-const roundsMin = isExploring ? 10 : 2;
+const roundsMin = isNightly ? 10 : 2;
 /** The control must exceed these numbers of stale serializable reads. */
-const staleMin = isExploring ? { ownWrite: 20, backwards: 100 } : { ownWrite: 5, backwards: 25 };
+const staleMin = isNightly ? { ownWrite: 20, backwards: 100 } : { ownWrite: 5, backwards: 25 };
 const clientCount = 3;
 
 interface Run {
@@ -97,7 +97,7 @@ function report({ reads, broken, writes, counts, lags, seconds }: Run): void {
 
 describe.skipIf(!requirePeer('quorate'))('reads on members that lag, pause and restart', () => {
   it("are monotonic and see the client's writes with session consistency, unlike serializable reads", {
-    timeout: isExploring ? 3_000_000 : 400_000,
+    timeout: isNightly ? 3_000_000 : 400_000,
   }, async () => {
     const links = new DelayedLinks();
     const forPeers = (endpoint: string): Promise<string> => links.open(endpoint);

@@ -23,7 +23,7 @@ import { keyValue } from './watches/watched.js';
 import { ONE_KEY, WATCHED, Workload } from './watches/workload.js';
 import { firstSeed, runs } from '../harness/seed.js';
 
-const CUTS = runs({ always: 30, exploring: 300 });
+const CUTS = runs({ always: 30, nightly: 300 });
 const SEED = firstSeed();
 /** Upper bounds on the bytes from members before the next cut: within one response, or after several. */
 const CUT_BYTES_MAX = [1_500, 30_000];

@@ -16,22 +16,22 @@ import { shellWord } from '../../common/format.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
 import { needs } from '../harness/requirements.js';
-import { isExploring, runs } from '../harness/seed.js';
+import { isNightly, runs } from '../harness/seed.js';
 import { childrenOf, type CommandEnd, ctlMain, RunningCommand } from './running-command.js';
 
 /** The trials cycle through these faults. */
 const faults = ['stopped', 'killed', 'partitioned', 'watchdog killed', 'child killed'] as const;
 type Fault = (typeof faults)[number];
 
-const TRIALS = runs({ always: faults.length, exploring: 200 });
+const TRIALS = runs({ always: faults.length, nightly: 200 });
 /** Long enough that late keepalives on a busy machine do not lose the lock. */
-const TTL_MS = isExploring ? 3_000 : 6_000;
+const TTL_MS = isNightly ? 3_000 : 6_000;
 /** How long the test checks for writes after the next holder has acquired the lock. */
 const QUIET_MS = 150;
 
 const needsScript = (): boolean => needs('script from util-linux', spawnSync('script', ['--version']).status === 0);
 
-describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !isExploring }, () => {
+describe.skipIf(!requirePeer('quorate'))('quoratectl locks run', { concurrent: !isNightly }, () => {
   // A partitioned client must not discover a direct address of the member.
   const cluster = useMembers('quorate', 1, ['--advertise-client-urls', 'http://127.0.0.1:1']);
   const folder = mkdtempSync(join(tmpdir(), 'quorate-locks-run-'));

@@ -51,7 +51,7 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn compared with etcdctl 
   });
 
   const sample = (scripts: fc.Arbitrary<string>, always: number): readonly string[] =>
-    fc.sample(fc.noBias(scripts), { seed: firstSeed(), numRuns: runs({ always, exploring: 1_000 }) });
+    fc.sample(fc.noBias(scripts), { seed: firstSeed(), numRuns: runs({ always, nightly: 1_000 }) });
 
   it('accepts every valid script, with the same results and writes', async () => {
     for (const script of sample(validScript, 40)) {

@@ -12,7 +12,7 @@ import { freePort } from './ports.js';
 import { type RunningProcess, startProcess } from './process.js';
 import { RawClient } from './raw-client.js';
 import { needsInstalled } from './requirements.js';
-import { isExploring } from './seed.js';
+import { isNightly } from './seed.js';
 
 /** `etcd` is the reference release, 3.5. `etcd 3.4` is the program on the PATH. */
 export type Program = 'etcd' | 'etcd 3.4' | 'quorate';
@@ -23,13 +23,13 @@ export type Program = 'etcd' | 'etcd 3.4' | 'quorate';
 export const targetProgram: 'etcd' | 'quorate' = process.env['QUORATE_TARGET'] === 'etcd' ? 'etcd' : 'quorate';
 
 /** Whether `test:all` is repeating a suite in the project `grpc-js`. Tests that add nothing about the transport are left out then. */
-export const isRepeatedOnGrpcJs = process.env['QUORATE_GRPC_SERVER'] === 'grpc-js' && !isExploring;
+export const isRepeatedOnGrpcJs = process.env['QUORATE_GRPC_SERVER'] === 'grpc-js' && !isNightly;
 
 /** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
 /** Node.js flags that make a member cheaper to start. Benchmarks, drills and exploration run it as it is published. */
 export const quickStartArgs: readonly string[] =
-  process.env['VITEST'] === 'true' && !isExploring
+  process.env['VITEST'] === 'true' && !isNightly
     ? ['--require', join(import.meta.dirname, 'short-lived-member.cjs')]
     : [];
 const servingTimeoutMs = 60_000;

@@ -1,6 +1,6 @@
 /**
  * Mutation fuzzing for parsers. Files named `*.fuzz.test.ts` run with a fixed seed in CI, and with new seeds and more inputs in
- * `npm run explore`. A failure prints its seed and its input.
+ * `npm run test:nightly`. A failure prints its seed and its input.
  */
 import { getHeapStatistics } from 'node:v8';
 import { Worker } from 'node:worker_threads';
@@ -93,7 +93,7 @@ export async function fuzz(
     if (growth > MEMORY_GROWTH_BYTES_MAX) throw new Error(`the parser allocated ${growth} bytes`);
   });
   try {
-    await fc.assert(survives, { numRuns: runs({ always: 100, exploring: 10_000 }), endOnFailure: true });
+    await fc.assert(survives, { numRuns: runs({ always: 100, nightly: 10_000 }), endOnFailure: true });
   } finally {
     await watchdog.terminate();
   }

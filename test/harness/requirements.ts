@@ -1,6 +1,6 @@
 /** Conditions for `describe.runIf` and `it.runIf`. They record why tests are skipped, for the list at the end of a run. */
 import { TestRunner } from 'vitest';
-import { isExploring } from './seed.js';
+import { isNightly } from './seed.js';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -24,7 +24,7 @@ export function needsInstalled(requirement: string, isMet: boolean, cause?: unkn
 }
 
 /** The condition of tests that measure time or search for races. */
-export const needsExplore = (): boolean => needs('npm run explore', isExploring);
+export const needsNightly = (): boolean => needs('npm run test:nightly', isNightly);
 
 export const needsLinux = (): boolean => needs('Linux', process.platform === 'linux');
 

@@ -10,5 +10,5 @@ disableAsyncStorages();
 fc.configureGlobal({
   ...fc.readConfigureGlobal(),
   seed: firstSeed(),
-  numRuns: runs({ always: 100, exploring: 1_000 }),
+  numRuns: runs({ always: 100, nightly: 1_000 }),
 });

@@ -3,7 +3,7 @@
  * served: the member detects it and either rejoins with its peers' data or reports the error. If the bit was unused,
  * the member keeps running.
  *
- * QUORATE_EXPLORE=1 runs 100 trials (ten minutes) instead of a few.
+ * QUORATE_NIGHTLY=1 runs 100 trials (ten minutes) instead of a few.
  */
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,8 +22,8 @@ import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { callMember, untilVoting } from './members-client.js';
 
-const TRIALS = runs({ always: 4, exploring: 100 });
-const RUNNING_TRIALS = runs({ always: 1, exploring: 10 });
+const TRIALS = runs({ always: 4, nightly: 100 });
+const RUNNING_TRIALS = runs({ always: 1, nightly: 10 });
 const KEYS = 100;
 const folder = await mkdtemp(join(tmpdir(), 'quorate-damaged-'));
 const names = ['a', 'b', 'c'] as const;

@@ -1,6 +1,6 @@
 /**
  * Migrates three etcd 3.5 members with TLS, users, leases and a Kubernetes API server to Quorate and back, with the
- * commands of docs/operations/migration.md and the same environment. It runs only with QUORATE_EXPLORE=1.
+ * commands of docs/operations/migration.md and the same environment. It runs only with QUORATE_NIGHTLY=1.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ import { until } from '../harness/cluster.js';
 import { newerEtcdFolder, planMembers, quorateMain, requirePeer } from '../harness/etcd.js';
 import { guideBlock } from '../harness/migration-guide.js';
 import { type RunningProcess, startProcess } from '../harness/process.js';
-import { needsExplore } from '../harness/requirements.js';
+import { needsNightly } from '../harness/requirements.js';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const TIMEOUT_MS = 90_000;
@@ -47,7 +47,7 @@ async function planEnvironments(folder: string, tls: Readonly<Record<'ca' | 'cer
   }));
 }
 
-const isWanted = needsExplore() && requirePeer('etcd 3.5', 'kube-apiserver', 'quorate');
+const isWanted = needsNightly() && requirePeer('etcd 3.5', 'kube-apiserver', 'quorate');
 
 it.skipIf(!isWanted)(
   'a Kubernetes cluster keeps every object when its data is migrated from etcd to Quorate and back',

@@ -2,7 +2,7 @@
  * Takes backups at random moments under load, and restores them after further writes. No revision or fencing token may
  * be reused, all data in the backup must be present, and a returning member of the old cluster must stay out.
  *
- * QUORATE_EXPLORE=1 runs 100 restores (several minutes) instead of a few.
+ * QUORATE_NIGHTLY=1 runs 100 restores (several minutes) instead of a few.
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -20,7 +20,7 @@ import { firstSeed, runs } from '../harness/seed.js';
 import { callMember, memberList, untilVoting } from './members-client.js';
 import { backUp, runRestore } from './restoring.js';
 
-const RESTORES = runs({ always: 3, exploring: 100 });
+const RESTORES = runs({ always: 3, nightly: 100 });
 const WRITERS = 4;
 const LOCK_USERS = 3;
 const folder = await mkdtemp(join(tmpdir(), 'quorate-restored-'));

@@ -12,7 +12,7 @@ import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
 import { newestToolchain, oldestToolchain, toolchainPath } from '../harness/node-release.js';
 import { npmEnvironment, preferNpmCache } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
-import { isExploring } from '../harness/seed.js';
+import { isNightly } from '../harness/seed.js';
 import { followGettingStarted } from './getting-started.js';
 
 const run = promisify(execFile);
@@ -27,7 +27,7 @@ const installations = [
   { from: 'a tarball with npm 10', PATH: older, install: fromTarball },
   { from: 'a tarball with npm 12', PATH: newer, install: fromTarball },
   { from: 'Git with npm 12', PATH: newer, install: fromGit },
-  ...(isExploring ? [{ from: 'Git with npm 10', PATH: older, install: fromGit }] : []),
+  ...(isNightly ? [{ from: 'Git with npm 10', PATH: older, install: fromGit }] : []),
 ];
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));

@@ -90,7 +90,7 @@ describe.skipIf(!requireDatabase('postgres', 'redis'))('trackCalls', () => {
           expect(plain.results).not.toMatch(/is not a function|Cannot read/);
           expect(await observe(program, true)).toEqual(plain);
         }),
-        { numRuns: runs({ always: 8, exploring: 100 }), examples: [[each]], endOnFailure: true },
+        { numRuns: runs({ always: 8, nightly: 100 }), examples: [[each]], endOnFailure: true },
       );
     });
 

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { installNode } from '../harness/node-release.js';
 import { npmEnvironment, pack, unpackPackage } from '../harness/package.js';
 import { runs } from '../harness/seed.js';
-import { needsExplore } from '../harness/requirements.js';
+import { needsNightly } from '../harness/requirements.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-testing-'));
@@ -62,7 +62,7 @@ describe('the fault injection test of the example application', () => {
   });
 
   it('passes if no deliberate bug is enabled', async () => {
-    const seeds = runs({ always: 6, exploring: 1_000 });
+    const seeds = runs({ always: 6, nightly: 1_000 });
     expect(await node(['shop-failover.js', String(seeds)])).toEqual({
       code: 0,
       output: expect.stringMatching(`^${seeds} seeds passed, in which [1-9]\\d* locks were lost\n$`),
@@ -72,7 +72,7 @@ describe('the fault injection test of the example application', () => {
   it.skipIf(node24 === undefined)(
     'produces the same event timelines in two runs, and on Node.js 20 and 24',
     async () => {
-      const seeds = runs({ always: 2, exploring: 100 });
+      const seeds = runs({ always: 2, nightly: 100 });
       const program = `
       import { createHash } from 'node:crypto';
       import { explore } from 'quorate/testing';
@@ -143,8 +143,8 @@ describe('quorate/testing installed from the npm tarball', () => {
     expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
   });
 
-  // CI covers Vitest with cluster.test.ts.
-  it.runIf(needsExplore())('runs tests and explains stalled ones under Vitest', async () => {
+  // CI covers Vitest with cluster.slow.test.ts.
+  it.runIf(needsNightly())('runs tests and explains stalled ones under Vitest', async () => {
     const imports = `import * as sdk from 'quorate'; import { explore, testCluster } from 'quorate/testing';
       import servicesOf from './services.cjs'; const services = servicesOf(sdk), limit = [3000];`;
     await writeFile(join(project, 'vi.test.js'), imports + tests('vi.useFakeTimers()'));
@@ -154,7 +154,7 @@ describe('quorate/testing installed from the npm tarball', () => {
   });
 
   // Jest has about 300 packages, so CI does not install it.
-  it.runIf(needsExplore())(
+  it.runIf(needsNightly())(
     'runs tests and explains stalled ones under Jest, even with global fake timers',
     async () => {
       const prefix = join(project, 'jest');

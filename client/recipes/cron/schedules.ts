@@ -4,7 +4,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft, withTimeout } from '../../calls/waiting.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { readScheduleState, newestRuns } from './schedule-state.js';

@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { checkInteger } from '../../core/numbers.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';

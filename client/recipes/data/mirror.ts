@@ -6,7 +6,7 @@ import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.js';
 import { checkCapacity } from '../../core/capacity.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';

@@ -6,7 +6,7 @@
 import type { CallOptions } from '../../calls/caller.js';
 import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';

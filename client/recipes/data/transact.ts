@@ -7,7 +7,7 @@ import { type Revision, revision } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { runCallback } from '../../core/timeout-errors.js';
+import { runCallback } from '../../calls/timeout-errors.js';
 import type { RecipeDeps } from '../runtime/range-mirror.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
 import { KeyValue } from '../../wire/key-value.js';

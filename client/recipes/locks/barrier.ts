@@ -8,7 +8,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import type { Revision } from '../../core/ids.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';

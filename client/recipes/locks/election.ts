@@ -4,7 +4,7 @@ import type { Caller, CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { retryLoop } from '../../calls/retry-loop.js';
 import { checkCapacity } from '../../core/capacity.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { invalid } from '../../core/numbers.js';
 import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';

@@ -6,7 +6,7 @@ import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { Caller, CallOptions } from '../../calls/caller.js';
 import { pause, waitAtMost, withTimeout } from '../../calls/waiting.js';
 import { type Fate, type FateEvent, transition } from '../../core/grant-fate.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantProclaim } from '../../wire/grant-wire.js';

@@ -1,6 +1,6 @@
 import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';

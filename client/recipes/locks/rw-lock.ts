@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../core/quorate-error.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, type GrantSpec, tryGrant } from './acquire.js';
 import type { Grant } from './grant.js';
 import { assertNotHeld, inCallOrder, keysOf, type LockDeps, WAIT_HINT, warnOfSelfDeadlock } from './own-locks.js';

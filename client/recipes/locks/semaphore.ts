@@ -1,5 +1,5 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';

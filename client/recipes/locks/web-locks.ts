@@ -1,6 +1,6 @@
 import { createDeferred } from '#common/deferred.js';
 import { evictionError } from '../../core/lock-loss.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { isLoss } from '../runtime/under-lease.js';

@@ -5,7 +5,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, checkMs, invalid, UINT32_MAX } from '../../core/numbers.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll, warnOrThrow } from '../../core/option-names.js';
 import { invalidArgument, QuorateError, unsupportedByEtcd } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';

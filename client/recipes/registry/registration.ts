@@ -7,7 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { pause, withTimeout } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';

@@ -7,7 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { invalid } from '../../core/numbers.js';
-import { describeTimeouts } from '../../core/timeout-errors.js';
+import { describeTimeouts } from '../../calls/timeout-errors.js';
 import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';

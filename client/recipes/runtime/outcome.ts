@@ -1,5 +1,5 @@
 import { type ErrorFacts, isQuorateError, QuorateError } from '../../core/quorate-error.js';
-import { fromCallback } from '../../core/timeout-errors.js';
+import { fromCallback } from '../../calls/timeout-errors.js';
 
 /**
  * Returns the error to report for a call that may have had effects, because its callback has started.

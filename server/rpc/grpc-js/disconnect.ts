@@ -1,6 +1,6 @@
 /**
  * Detects that the client of a grpc-js stream has disconnected. grpc-js reports every end of a call as 'cancelled', so
- * this reads private fields of grpc-js and Node.js. test/server/rpc/lease/disconnect.test.ts covers that access.
+ * this reads private fields of grpc-js and Node.js. test/server/rpc/lease/disconnect.slow.test.ts covers that access.
  */
 import { constants, type ServerHttp2Stream } from 'node:http2';
 import { isClosedByRemote } from '../call/remote-close.js';

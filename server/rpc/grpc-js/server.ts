@@ -122,7 +122,7 @@ export class GrpcJsServer {
 
 /**
  * Returns the private HTTP/2 server inside grpc-js. This is safe because the grpc-js version is pinned and
- * stream-hook.test.ts covers this access.
+ * stream-hook.slow.test.ts covers this access.
  */
 function http2ServerOf(server: Server): Http2Server {
   const { http2Servers } = server as unknown as { readonly http2Servers?: unknown };

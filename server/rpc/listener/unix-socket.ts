@@ -43,7 +43,7 @@ export function nameUnixClient(socket: Socket, number = ++connectionsNamed): voi
 
 /**
  * Copies the address of a Unix connection to the TLS socket that wraps it. Node.js links the two only through the
- * private `_parent`, which unix-sockets.test.ts covers.
+ * private `_parent`, which unix-sockets.slow.test.ts covers.
  */
 export function inheritUnixName(socket: TLSSocket): void {
   const parent: unknown = Reflect.get(socket, '_parent');

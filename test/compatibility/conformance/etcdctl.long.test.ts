@@ -4,14 +4,14 @@
  */
 import { describe, expect, it } from 'vitest';
 import { type Members, requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
-import { isExploring } from '../../harness/seed.js';
+import { isNightly } from '../../harness/seed.js';
 import { grpcServer } from '../../server/rpc/server-under-test.js';
 import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.js';
 import { type Step, stepGroups } from './etcdctl-steps.js';
 
 const memberNumbers = [1, 2, 3];
 /** Each round starts the rotation at another member, so three rounds run every step at every member. */
-const rounds = isExploring ? memberNumbers : [1];
+const rounds = isNightly ? memberNumbers : [1];
 const timeoutMs = 120_000;
 
 describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl on ${targetProgram} vs. etcd`, () => {

@@ -1,6 +1,6 @@
 /**
  * Runs Patroni and the tests of etcd3gw against the JSON gateway. It downloads Debian packages, so it runs only in `npm
- * run explore`. It needs root on Linux, to create a network namespace in which etcd's ports are free.
+ * run test:nightly`. It needs root on Linux, to create a network namespace in which etcd's ports are free.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -9,12 +9,12 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { requirePeer } from '../../harness/etcd.js';
-import { needs, needsExplore, needsLinux } from '../../harness/requirements.js';
+import { needs, needsNightly, needsLinux } from '../../harness/requirements.js';
 
 const run = promisify(execFile);
 const quorate = resolve(import.meta.dirname, '../../../server/dist/quorate.cjs');
 const script = (name: string): string => join(import.meta.dirname, 'gateway-clients', `${name}.sh`);
-const isPossible = needsExplore() && needsLinux() && needs('root', process.getuid?.() === 0) && requirePeer('quorate');
+const isPossible = needsNightly() && needsLinux() && needs('root', process.getuid?.() === 0) && requirePeer('quorate');
 
 describe.skipIf(!isPossible)('the JSON gateway', () => {
   let folder = '';

@@ -107,7 +107,7 @@ describe.skipIf(!requirePeer('etcd', targetProgram))('key permissions', () => {
   }, async () => {
     const users = accounts.users.filter(({ login }) => login === 'valid');
     const counts = { allowed: 0, denied: 0, forgotten: 0 };
-    for (let number = 0; number < runs({ always: 2_000, exploring: 20_000 }); number += 1) {
+    for (let number = 0; number < runs({ always: 2_000, nightly: 20_000 }); number += 1) {
       const generator = new EtcdArgumentGenerator(random, pick(random, users), number);
       const request = generator.pick(requests)(generator);
       if (OWN_WORDS.test(request.text) || [...generator.leases.values()].some(({ names }) => names.length > 0))

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect, fence, type Grant, put, revision, type Watch } from '@quorate/client';
 import { expect } from 'vitest';
 import { until } from '../../harness/cluster.js';
-import { isExploring } from '../../harness/seed.js';
+import { isNightly } from '../../harness/seed.js';
 
 const WRITERS = 3;
 const LOCKERS = 2;
@@ -67,7 +67,7 @@ export class Load {
 
   /** Slows the workload down while `work` runs, so that starting processes get the CPU. Exploration keeps the full speed. */
   async throttledDuring<Result>(work: () => Promise<Result>): Promise<Result> {
-    this.#isThrottled = !isExploring;
+    this.#isThrottled = !isNightly;
     try {
       return await work();
     } finally {

@@ -1,6 +1,6 @@
 /**
  * Upgrades a running cluster from each release to the current code and back, one member at a time, while clients write,
- * watch and hold locks. No call may fail. QUORATE_EXPLORE=1 repeats this ten times.
+ * watch and hold locks. No call may fail. QUORATE_NIGHTLY=1 repeats this ten times.
  */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Cluster, withCluster } from '../../harness/cluster.js';
@@ -11,7 +11,7 @@ import { Load } from './load.js';
 import { buildRelease, needsHistory, RELEASES } from './old-release.js';
 
 const buildTimeoutMs = 600_000;
-const times = runs({ always: 1, exploring: 10 });
+const times = runs({ always: 1, nightly: 10 });
 const timeoutMs = 300_000 * times;
 
 describe.runIf(requirePeer('quorate') && needsHistory()).concurrent.each(RELEASES)(

@@ -4,7 +4,7 @@ import { firstSeed, runs } from '../../harness/seed.js';
 import { Matrix } from './matrix.js';
 
 it('every member allows or denies random requests as the permission model predicts', async () => {
-  const cases = runs({ always: 2_000, exploring: 60_000 });
+  const cases = runs({ always: 2_000, nightly: 60_000 });
   const mismatches: string[] = [];
   const { verdicts, notServed } = await new Matrix(firstSeed(), (one) => mismatches.push(one)).run(cases);
   expect(mismatches.slice(0, 10)).toEqual([]);

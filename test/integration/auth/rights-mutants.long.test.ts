@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { fastNodeEnvironment } from '../../harness/node-release.js';
-import { firstSeed, isExploring, runs } from '../../harness/seed.js';
+import { firstSeed, isNightly, runs } from '../../harness/seed.js';
 import { checkCompiles, ROOT } from '../../verification/sim/mutants/mutant-copy.js';
 import { editsOf } from '../../verification/sim/mutants/run-mutant.js';
 import { bundle } from '../../verification/sim/runner/bundle.js';
@@ -11,7 +11,7 @@ import { RIGHTS_MUTANTS } from './rights-mutants.js';
 const env = await fastNodeEnvironment();
 const CASES_MAX = 10_000;
 /** Only a few mutants run by default, because each needs its own compilation and cluster. */
-const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, exploring: RIGHTS_MUTANTS.length }));
+const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, nightly: RIGHTS_MUTANTS.length }));
 
 /** Runs a bundle of main.ts and returns its output. */
 function run(script: string): Promise<string> {
@@ -26,7 +26,7 @@ function run(script: string): Promise<string> {
 }
 
 it.each(MUTANTS)('the authorization tests detect the injected bug: $name', async (mutant) => {
-  if (isExploring) await checkCompiles(mutant);
+  if (isNightly) await checkCompiles(mutant);
   const script = await bundle(new URL('main.ts', import.meta.url), editsOf(mutant));
   expect(await run(script)).toMatch(/^case \d+, .* asks member \d for /);
 });

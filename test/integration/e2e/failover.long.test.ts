@@ -2,7 +2,7 @@
  * Kills members with SIGKILL while clients read and write. The clients' history must pass the same checkers as the
  * simulator's histories, and all members must end with identical data.
  *
- * With QUORATE_EXPLORE=1, more members are killed, and real etcd runs the same test to validate the checkers. Quorate's
+ * With QUORATE_NIGHTLY=1, more members are killed, and real etcd runs the same test to validate the checkers. Quorate's
  * outage after a leader crash must also be no longer than etcd's in the same run. That comparison uses a rank test,
  * because the medians of so few random outages are too noisy.
  */
@@ -23,10 +23,10 @@ import { measureLeaderDeath } from './leader-loss.js';
 import { hasSubject, seed, subject } from './subject.js';
 import { readTimeline } from './timeline.js';
 import { Writers } from './writers.js';
-import { isExploring } from '../../harness/seed.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { isNightly } from '../../harness/seed.js';
+import { needsNightly } from '../../harness/requirements.js';
 
-const rounds = isExploring ? 32 : 4;
+const rounds = isNightly ? 32 : 4;
 const writerCount = 6;
 const deathsOfEach = 21;
 /** Maximum number of violations shown per checker. */
@@ -36,9 +36,9 @@ const testTimeoutMs = 300_000;
 const excessMax = 3;
 
 /** With fewer acknowledged writes, the run would prove nothing. */
-const acknowledgedMin = isExploring ? 500 : 100;
+const acknowledgedMin = isNightly ? 500 : 100;
 
-for (const program of new Set([subject, ...(isExploring ? (['etcd 3.4'] as const) : [])])) {
+for (const program of new Set([subject, ...(isNightly ? (['etcd 3.4'] as const) : [])])) {
   describe.runIf(requirePeer(program))(`${program} while members are killed`, () => {
     it('has no lost, phantom or reordered writes', { timeout: testTimeoutMs }, async () => {
       const folder = await mkdtemp(join(tmpdir(), 'quorate-history-'));
@@ -113,7 +113,7 @@ function reportChecks(program: Program, { operations, appends }: History, violat
   );
 }
 
-describe.runIf(needsExplore() && hasSubject() && requirePeer('etcd 3.4'))(`${subject} after a leader crash`, () => {
+describe.runIf(needsNightly() && hasSubject() && requirePeer('etcd 3.4'))(`${subject} after a leader crash`, () => {
   it('resumes accepting writes at least as quickly as etcd', { timeout: testTimeoutMs }, async () => {
     const random = seededRandom(seed);
     const outages = await withCluster({ program: subject }, (ours) =>

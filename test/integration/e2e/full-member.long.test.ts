@@ -40,7 +40,7 @@ const OPTIONS: ClusterOptions = {
   extraArgs: ['--snapshot-count', '50', '--snapshot-catchup-entries', '50', '--auth-token-ttl', '3600'],
 };
 
-const seeds = Array.from({ length: runs({ always: 1, exploring: SHAPES.length }) }, (_, run) => firstSeed() + run);
+const seeds = Array.from({ length: runs({ always: 1, nightly: SHAPES.length }) }, (_, run) => firstSeed() + run);
 
 it('the memory exhaustion test has a request generator for every RPC', () => {
   const paths = servedServices.flatMap(({ fullName, methods }) =>

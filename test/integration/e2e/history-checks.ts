@@ -1,6 +1,6 @@
 /**
  * Checks a history recorded from real processes, with the simulator's checkers and against each member's final data.
- * The functions are pure, and history-checks.test.ts injects a fault for every check.
+ * The functions are pure, and history-checks.slow.test.ts injects a fault for every check.
  */
 import type { AppendRecord } from '../../verification/checkers/append-op.js';
 import { checkHistory } from '../../verification/checkers/check-history.js';

@@ -1,5 +1,5 @@
 /**
- * Checks clients and members for memory leaks under a mixed load. Takes ten minutes, so only `npm run explore` runs it.
+ * Checks clients and members for memory leaks under a mixed load. Takes ten minutes, so only `npm run test:nightly` runs it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../../client/index.js';
 import { withCluster } from '../../harness/cluster.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 
 const MINUTE_MS = 60_000;
 /** The warm-up outlasts the five minutes for which members keep the session of a disconnected client. */
@@ -54,7 +54,7 @@ async function keptBytes(endpoint: string): Promise<number> {
   return Number(/^quorate_heap_kept_bytes (\d+)/m.exec(page)?.[1]);
 }
 
-it.runIf(needsExplore())(
+it.runIf(needsNightly())(
   'client and member memory does not grow under sustained load',
   { timeout: 2 * (WARM_MS + SOAK_MS) },
   async () => {

@@ -6,7 +6,7 @@ import { exitCodes } from '../../../server/host/exit-codes.js';
 import { fill } from '../../harness/fill.js';
 import { Cluster, ClusterMember, until } from '../../harness/cluster.js';
 import { RawClient } from '../../harness/raw-client.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 
 const TIMEOUT_MS = 120_000;
 const VALUE_BYTES = 20_000;
@@ -55,8 +55,8 @@ it(
   TIMEOUT_MS * 2,
 );
 
-// The amount of uncollected garbage varies between runs, so this test runs only in `npm run explore`.
-it.runIf(needsExplore()).each(['16', '64'])(
+// The amount of uncollected garbage varies between runs, so this test runs only in `npm run test:nightly`.
+it.runIf(needsNightly()).each(['16', '64'])(
   'a member whose heap is full of small keys can delete them all at once (semi-space: %s MiB)',
   async (newMb) => {
     const nodeArgs = ['--max-old-space-size=200', `--max-semi-space-size=${newMb}`];

@@ -19,7 +19,7 @@ import { mayRaisePriority } from '../../harness/priority.js';
 import type { ProcessExit, RunningProcess } from '../../harness/process.js';
 import { needs, needsLinux } from '../../harness/requirements.js';
 import { needsRocksdb } from '../../harness/rocksdb.js';
-import { isExploring } from '../../harness/seed.js';
+import { isNightly } from '../../harness/seed.js';
 import { measureLeaderShutdown } from './leader-loss.js';
 import { hasSubject, subject } from './subject.js';
 
@@ -77,7 +77,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
     expect(await etcdctl(spec.endpoint, 'get', 'greeting')).toBe('greeting\nhello\n');
     const signalMs = performance.now();
     expect(await first.stop()).toEqual(stopped[subject]);
-    if (isExploring) expect(performance.now() - signalMs).toBeLessThan(stopLimitMs);
+    if (isNightly) expect(performance.now() - signalMs).toBeLessThan(stopLimitMs);
 
     await serve(spec);
     expect(await etcdctl(spec.endpoint, 'get', 'greeting')).toBe('greeting\nhello\n');
@@ -147,8 +147,8 @@ describe.runIf(hasSubject())(`${subject}: three members`, () => {
         `${subject}: the leader left in ${exitMs.toFixed(0)} ms; no writes for ${longestGapMs.toFixed(0)} ms`,
       );
       expect(exit).toEqual(stopped[subject]);
-      if (isExploring) expect(exitMs).toBeLessThan(stopLimitMs);
-      if (isExploring) expect(longestGapMs).toBeLessThan(electionTimeoutMs);
+      if (isNightly) expect(exitMs).toBeLessThan(stopLimitMs);
+      if (isNightly) expect(longestGapMs).toBeLessThan(electionTimeoutMs);
     });
   });
 });

@@ -11,7 +11,7 @@ import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import { describe, expect, it } from 'vitest';
 import { until, withCluster } from '../../harness/cluster.js';
 import { RawClient } from '../../harness/raw-client.js';
-import { isExploring } from '../../harness/seed.js';
+import { isNightly } from '../../harness/seed.js';
 import { OpenStream } from '../../server/rpc/call-on.js';
 import { hasSubject, subject } from './subject.js';
 
@@ -82,7 +82,7 @@ describe.runIf(subject === 'quorate' && hasSubject())('quorate: graceful shutdow
         const exitMs = performance.now() - signalMs;
         console.log(`${which} left in ${exitMs.toFixed(0)} ms`);
         expect(exit).toEqual({ code: 0, signal: null });
-        if (isExploring) expect(exitMs).toBeLessThan(stopLimitMs);
+        if (isNightly) expect(exitMs).toBeLessThan(stopLimitMs);
         expect(await Promise.all(calls.map(({ ended }) => ended))).toEqual(calls.map(() => stopped));
         // The keys of the two waiters are deleted.
         await until('the waiters to be removed', 20_000, async () => (await keysOf(holder)).length === 2 || undefined);

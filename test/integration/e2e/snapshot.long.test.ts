@@ -6,13 +6,13 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { type Cluster, type ClusterMember, type Leadership, until, withCluster } from '../../harness/cluster.js';
-import { isExploring } from '../../harness/seed.js';
+import { isNightly } from '../../harness/seed.js';
 import { percentile } from './figures.js';
 import { hasSubject, subject } from './subject.js';
 
 /** With few writes in flight, Quorate batches little, so a short run still appends hundreds of log entries. */
 const { missedWrites, inFlight, valueBytes } =
-  isExploring || subject === 'etcd'
+  isNightly || subject === 'etcd'
     ? { missedWrites: 50_000, inFlight: 64, valueBytes: 128 }
     : { missedWrites: 2_400, inFlight: 4, valueBytes: 1_024 };
 const keyCount = missedWrites / 10;

@@ -1,12 +1,12 @@
 /**
  * Tests that a leader under heavy client load keeps its leadership and serves small reads promptly. Runs only in `npm
- * run explore`, because it needs an idle machine.
+ * run test:nightly`, because it needs an idle machine.
  */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { RemoteProcess } from '../../harness/remote-process.js';
 import { withCluster } from '../../harness/cluster.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 import { percentile } from './figures.js';
 import type { LoadRequest } from './loads.js';
 import type { PingerRequest } from './pinger.js';
@@ -50,7 +50,7 @@ async function delaysOf(program: 'etcd 3.4' | 'quorate'): Promise<readonly numbe
   return delays;
 }
 
-it.runIf(needsExplore())(
+it.runIf(needsNightly())(
   `under each tested load, the p99.9 latency of small reads is at most ${RATIO_MAX} times that of etcd, and no election starts`,
   async () => {
     const etcd = await delaysOf('etcd 3.4');

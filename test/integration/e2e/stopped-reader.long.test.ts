@@ -1,6 +1,6 @@
 /**
  * A watch client stops reading for a minute while 1 GiB of events is written. The member must not buffer the unread
- * events, and the client must receive all of them afterwards. Runs only in `npm run explore`, because RSS is noisy.
+ * events, and the client must receive all of them afterwards. Runs only in `npm run test:nightly`, because RSS is noisy.
  */
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,7 +10,7 @@ import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/
 import { expect, it } from 'vitest';
 import { until, withCluster } from '../../harness/cluster.js';
 import { RawClient } from '../../harness/raw-client.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 
 const mebibyte = 1024 * 1024;
 const totalBytes = 1024 * mebibyte;
@@ -22,7 +22,7 @@ const growthMaxBytes = 64 * mebibyte;
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
-it.runIf(needsExplore())(
+it.runIf(needsNightly())(
   'a watcher that stops reading costs the member less than 64 MiB, and later gets every event',
   {
     timeout: 580_000,

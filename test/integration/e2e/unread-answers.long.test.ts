@@ -1,6 +1,6 @@
 /**
  * A client requests 4 GB in 200 responses and reads none of them. The member must reject the requests that exceed its
- * response memory budget, and keep serving other clients. Runs only in `npm run explore`, because RSS is noisy.
+ * response memory budget, and keep serving other clients. Runs only in `npm run test:nightly`, because RSS is noisy.
  */
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:http2';
@@ -10,7 +10,7 @@ import { expect, it } from 'vitest';
 import { until, withCluster } from '../../harness/cluster.js';
 import { RawClient } from '../../harness/raw-client.js';
 import { askWithoutReading } from '../../harness/unread-answers.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 
 const mebibyte = 1024 * 1024;
 const answers = 200;
@@ -22,7 +22,7 @@ const rangeOfBig = RangeRequest.encode(
   RangeRequest.fromPartial({ key: Buffer.from('big'), rangeEnd: Buffer.from('bih') }),
 ).finish();
 
-it.runIf(needsExplore())('4 GB of unread responses use a bounded amount of member memory', async () => {
+it.runIf(needsNightly())('4 GB of unread responses use a bounded amount of member memory', async () => {
   await withCluster({ program: 'quorate', size: 1 }, async ({ members: [member] }) => {
     if (member === undefined) throw new Error('no member');
     const client = new RawClient(member.spec.endpoint);

@@ -9,9 +9,9 @@ import { memberArguments, planMembers, untilServing } from '../../harness/etcd.j
 import { downloadPackage, newestToolchain, oldestToolchain, toolchainPath } from '../../harness/node-release.js';
 import { installPackage, npmEnvironment, pack } from '../../harness/package.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 
-const [older, newer, headers] = needsExplore()
+const [older, newer, headers] = needsNightly()
   ? await Promise.all([
       toolchainPath(oldestToolchain),
       toolchainPath(newestToolchain),

@@ -3,8 +3,8 @@ import { firstSeed, runs } from '../../harness/seed.js';
 import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
 import { cutPoints, powerCutRun, clusterScript } from './power-cut.js';
 
-/** The number of random cut points, in addition to the sample of power-cut.test.ts. `npm run explore` runs all points. */
-const POINTS = runs({ always: 12, exploring: Infinity });
+/** The number of random cut points, in addition to the sample of power-cut.slow.test.ts. `npm run test:nightly` runs all points. */
+const POINTS = runs({ always: 12, nightly: Infinity });
 
 describe('a three-member cluster', () => {
   for (const scope of ['one', 'all'] as const) {

@@ -2,12 +2,12 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { needsExplore } from '../../harness/requirements.js';
+import { needsNightly } from '../../harness/requirements.js';
 
 const VERSIONS = 30_000_000;
 const TIMEOUT_MS = 600_000;
 
-it.runIf(needsExplore())(
+it.runIf(needsNightly())(
   'the state machine rebuilds, extends, reads and compacts 30 million versions of one key',
   async () => {
     const node = ['--max-old-space-size=4096', '--conditions=quorate-source', '--import', 'tsx'];

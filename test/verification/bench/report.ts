@@ -76,7 +76,7 @@ function ratioOf<F extends { readonly program: Program }>(
   return ours === undefined || theirs === undefined ? [] : [(rateOf(ours) / rateOf(theirs)).toFixed(2)];
 }
 
-/** Formats the result of one target. `npm run explore` reports each line that starts with MISSED. */
+/** Formats the result of one target. `npm run test:nightly` reports each line that starts with MISSED. */
 export function verdict(isReached: boolean, text: string): string {
   return `${isReached ? 'reached' : 'MISSED '}  ${text}`;
 }

@@ -4,7 +4,7 @@ import { runs } from '../../harness/seed.js';
 import { checkAppendCycles } from './append-cycles.js';
 import { generatedHistory } from './append-cycles-generated.js';
 
-const records = runs({ always: 10_000, exploring: 100_000 });
+const records = runs({ always: 10_000, nightly: 100_000 });
 
 test('the list-append checker accepts a large valid history, and detects one stale read added to it', () => {
   const history = generatedHistory(seededRandom(1), { records, clients: 10, keys: 20, lengthMax: 100 });

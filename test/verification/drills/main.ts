@@ -1,5 +1,5 @@
 /**
- * npm run drills -- [--only NAME]... [--silence SECONDS] [--keep]
+ * npm run test:pod-failures -- [--only NAME]... [--silence SECONDS] [--keep]
  *
  * Runs members as the pods of the StatefulSet in deploy/kubernetes, as real processes in their own network namespaces,
  * through scenarios such as scaling, updates and volume loss. During each drill, clients write and contend for a lock.
@@ -32,7 +32,7 @@ const silenceMs = Number(values.silence) * 1_000;
 const unknown = (values.only ?? []).filter((name) => !DRILLS.some((drill) => drill.name === name));
 if (!(silenceMs > 0) || unknown.length > 0) {
   const names = DRILLS.map(({ name }) => name).join('|');
-  console.error(`usage: npm run drills -- [--only ${names}]... [--silence SECONDS] [--keep]`);
+  console.error(`usage: npm run test:pod-failures -- [--only ${names}]... [--silence SECONDS] [--keep]`);
   process.exit(2);
 }
 if (!isIsolated) {

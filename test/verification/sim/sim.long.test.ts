@@ -1,6 +1,6 @@
 /**
  * The simulator's full suite, with fixed seeds: the seeds that once failed, seeds that cover every fault, a determinism
- * check across processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
+ * check across processes, and a few mutants. `npm run test:nightly` tries new seeds and more mutants.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -16,7 +16,7 @@ import { type MemberSpec, planMembers, requirePeer, startMember } from '../../..
 import { installPackage, npmEnvironment, pack, preferNpmCache } from '../../../harness/package.js';
 import { freePort } from '../../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
-import { needsExplore } from '../../../harness/requirements.js';
+import { needsNightly } from '../../../harness/requirements.js';
 import { nextjsFiles, outputOf, untilPrinted, untilReady } from './programs.js';
 
 const run = promisify(execFile);
@@ -41,7 +41,7 @@ export async function POST() {
   return new Response(await getClient().mutex('slow').run(() => 'served'));
 }`;
 
-describe.runIf(needsExplore() && requirePeer('quorate'))('the Next.js application of the guide', () => {
+describe.runIf(needsNightly() && requirePeer('quorate'))('the Next.js application of the guide', () => {
   let project: string;
   let members: readonly MemberSpec[];
   let endpoints: string;

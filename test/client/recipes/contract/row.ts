@@ -1,4 +1,4 @@
-/** Describes a recipe to `contract.test.ts`. */
+/** Describes a recipe to `contract.slow.test.ts`. */
 import { z } from 'zod';
 import type { Client } from '../../../../client/index.js';
 

@@ -8,12 +8,12 @@ import { connect } from '../../../../client/index.js';
 import { createDeferred } from '../../../../common/deferred.js';
 import { until } from '../../../harness/cluster.js';
 import { requirePeer, useMembers } from '../../../harness/etcd.js';
-import { isExploring } from '../../../harness/seed.js';
+import { isNightly } from '../../../harness/seed.js';
 import { type InstanceOptions, InstanceProcess, runsOf } from './instance-process.js';
 
-const SECONDS = isExploring ? 120 : 20;
-const STOPPED_MS = isExploring ? 15_000 : 5_000;
-const DOWN_MS = isExploring ? 600_000 : 0;
+const SECONDS = isNightly ? 120 : 20;
+const STOPPED_MS = isNightly ? 15_000 : 5_000;
+const DOWN_MS = isNightly ? 600_000 : 0;
 /** How long to wait for the next run, generous enough for a busy machine. */
 const TIMEOUT_MS = 60_000;
 /** The allowed gap between runs: an instance that dies during a run blocks later runs until its lease expires. */
@@ -75,7 +75,7 @@ describe.runIf(requirePeer('quorate')).concurrent('cron instances in separate pr
       const { length } = runs.filter(({ startedAt }) => startedAt >= beganAt);
       console.log(`${product}: ${length} runs in ${seconds.toFixed(1)} s, by ${runs.map(({ by }) => by).join('')}`);
       // The number of runs is meaningless on a busy machine. `runner` has already seen three times that runs continue.
-      if (isExploring) expect(length).toBeGreaterThanOrEqual(seconds * SHARE - GAP_SECONDS);
+      if (isNightly) expect(length).toBeGreaterThanOrEqual(seconds * SHARE - GAP_SECONDS);
     },
   );
 

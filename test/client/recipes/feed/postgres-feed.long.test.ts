@@ -1,6 +1,6 @@
 /**
  * Kills and pauses the consumer of a feed that copies a prefix into PostgreSQL, while a client writes and compacts.
- * Only `npm run explore` runs it. QUORATE_RUNS sets the number of kills, which must be 3 or more.
+ * Only `npm run test:nightly` runs it. QUORATE_RUNS sets the number of kills, which must be 3 or more.
  */
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,7 +14,7 @@ import { until } from '../../../harness/cluster.js';
 import { useMembers } from '../../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
-import { needsExplore } from '../../../harness/requirements.js';
+import { needsNightly } from '../../../harness/requirements.js';
 import { compileProgram } from '../../compile-program.js';
 import { useDatabase } from '../../integrations/fence/databases.js';
 import { openPool } from '../../integrations/fence/postgres-register.js';
@@ -23,7 +23,7 @@ import { StoreHistory } from '../../watches/store-history.js';
 import { WATCHED, Workload } from '../../watches/workload.js';
 import { CREATE_COPY, type Delivery, readCopy, readDeliveries } from './postgres-copy.js';
 
-const KILLS = runs({ always: 0, exploring: 100 });
+const KILLS = runs({ always: 0, nightly: 100 });
 /**
  * Of five kills, the second follows a pause, the third precedes a forced resync, and the fourth hits that resync. The
  * fifth comes right after a commit in PostgreSQL, a moment that random kills rarely hit.
@@ -100,7 +100,7 @@ function expectHistory(deliveries: readonly Delivery[], observer: HistoryRecorde
   }
 }
 
-describe.runIf(needsExplore())('a change feed that copies events into PostgreSQL', () => {
+describe.runIf(needsNightly())('a change feed that copies events into PostgreSQL', () => {
   const members = useMembers('quorate', 1);
   const port = useDatabase('postgres');
 

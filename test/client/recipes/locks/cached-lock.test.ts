@@ -9,7 +9,7 @@ const KEEP_MS = 60_000;
 /** The tokens reserved per grant. This many uses cost only two log entries. */
 const USES = 256;
 /** More than the 100 locks that a client caches. */
-const MUTEXES = runs({ always: 130, exploring: 1_100 });
+const MUTEXES = runs({ always: 130, nightly: 1_100 });
 
 let server: RunningServer;
 let grants: ServerGrants;

@@ -4,7 +4,7 @@
  * may lack a leader for at most the TTL plus a second. A Raft election restarts that time, because it renews all
  * leases, and a candidate connected to a paused member also gets the client's failover time.
  *
- * By default each fault occurs once, in half a minute. With QUORATE_EXPLORE=1 the test runs for five minutes.
+ * By default each fault occurs once, in half a minute. With QUORATE_NIGHTLY=1 the test runs for five minutes.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -16,10 +16,10 @@ import { requirePeer } from '../../../harness/etcd.js';
 import { monotonicMs } from '../../../harness/monotonic.js';
 import { Candidates } from './candidates/candidates.js';
 import { gapLimitMs, gapsOf, checkObservations, checkTerms, type Outage, type Seen } from './candidates/checker.js';
-import { isExploring } from '../../../harness/seed.js';
+import { isNightly } from '../../../harness/seed.js';
 
 /** The minimum duration. At least one round of faults always runs. */
-const durationMs = isExploring ? 300_000 : 0;
+const durationMs = isNightly ? 300_000 : 0;
 const candidateCount = 7;
 const ELECTION = 'captain';
 const ttlMs = 2_000;
@@ -53,7 +53,7 @@ class FaultInjector {
       for (const fault of faults) {
         await this.#strike(fault);
         this.counts[fault] += 1;
-        await delay(1_000 + this.#random.below(isExploring ? 2_000 : 500));
+        await delay(1_000 + this.#random.below(isNightly ? 2_000 : 500));
       }
     } while (performance.now() < endMs);
   }
@@ -156,11 +156,11 @@ describe.runIf(requirePeer('quorate'))('an election among seven processes', () =
       expect(checkTerms(terms)).toEqual([]);
       expect(checkObservations(sightings, terms)).toEqual([]);
       // At least two leaders are killed or paused, and others take over.
-      expect(terms.length).toBeGreaterThan(isExploring ? 20 : 2);
-      for (const seen of sightings) expect(seen.length).toBeGreaterThan(isExploring ? 20 : 2);
+      expect(terms.length).toBeGreaterThan(isNightly ? 20 : 2);
+      for (const seen of sightings) expect(seen.length).toBeGreaterThan(isNightly ? 20 : 2);
       for (const fault of faults) expect(injector.counts[fault]).toBeGreaterThan(0);
-      // Timing is checked only when exploring, because it is meaningless on a busy machine.
-      if (isExploring) expect(gaps.filter(({ ms, limitMs }) => ms > limitMs)).toEqual([]);
+      // Timing is checked only in the nightly search, because it is meaningless on a busy machine.
+      if (isNightly) expect(gaps.filter(({ ms, limitMs }) => ms > limitMs)).toEqual([]);
     });
   });
 });

@@ -1,4 +1,4 @@
-/** Tests the ways in which a lock can end, beyond the rules that `contract.test.ts` checks for every recipe. */
+/** Tests the ways in which a lock can end, beyond the rules that `contract.slow.test.ts` checks for every recipe. */
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { createDeferred } from '../../../../common/deferred.js';

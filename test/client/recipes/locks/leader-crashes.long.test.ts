@@ -14,9 +14,9 @@ import { advanceExactly, internalsOf, leaderOf } from '../../fixture-internals.j
 const longTimeout = { timeout: 300_000 };
 const CLIENTS = 3;
 const TTL_MS = 5_000;
-const SEEDS = runs({ always: 1, exploring: 10 });
+const SEEDS = runs({ always: 1, nightly: 10 });
 const DEATHS_PER_SEED = 30;
-const REVOCATIONS = runs({ always: 15, exploring: 200 });
+const REVOCATIONS = runs({ always: 15, nightly: 200 });
 
 interface Setup {
   readonly cluster: TestCluster;

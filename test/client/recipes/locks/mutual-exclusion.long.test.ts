@@ -3,7 +3,7 @@
  * read and write, and workers and Raft leaders are killed and paused. The unfenced counter must lose updates, which
  * proves that the faults work. The fenced counter and the key written with `require` must lose none.
  *
- * By default each fault occurs once and the holder is paused four times, in half a minute. With QUORATE_EXPLORE=1 the
+ * By default each fault occurs once and the holder is paused four times, in half a minute. With QUORATE_NIGHTLY=1 the
  * test runs for ten minutes.
  *
  * The second suite tests the locks of etcd's API. Their writes are not fenced, so its only fault is a killed leader.
@@ -25,16 +25,16 @@ import type { LockKind } from './exclusion/locks.js';
 import type { Register } from './exclusion/messages.js';
 import { Registers } from './exclusion/registers.js';
 import { Workers } from './exclusion/workers.js';
-import { isExploring } from '../../../harness/seed.js';
+import { isNightly } from '../../../harness/seed.js';
 
 /** The minimum duration. At least one round of faults always runs. */
-const durationMs = isExploring ? 600_000 : 0;
+const durationMs = isNightly ? 600_000 : 0;
 const workerCount = 5;
 const holdMs = 40;
 const waitMs = 120_000;
 /** The range of pause lengths, all longer than the lock's two-second TTL. */
-const stopMs = { from: 3_000, below: isExploring ? 6_000 : 3_500 } as const;
-const pauseMs = { from: 300, below: isExploring ? 1_000 : 301 } as const;
+const stopMs = { from: 3_000, below: isNightly ? 6_000 : 3_500 } as const;
+const pauseMs = { from: 300, below: isNightly ? 1_000 : 301 } as const;
 const KEY = 'counter';
 
 const faults = ['holderStopped', 'workerStopped', 'workerKilled', 'leaderStopped', 'leaderKilled'] as const;
@@ -172,8 +172,8 @@ describe.runIf(requirePeer('quorate'))('five processes that share a mutex under 
 });
 
 /** Enough for the first workers to reach the cycle in which they abandon the lock (see etcd-worker.ts). */
-const cyclesMin = isExploring ? 200 : 80;
-const leaderKills = isExploring ? 3 : 1;
+const cyclesMin = isNightly ? 200 : 80;
+const leaderKills = isNightly ? 3 : 1;
 /** Cycles before and after each leader kill, so that every kill happens while the lock is in use. */
 const cyclesBetween = 20;
 

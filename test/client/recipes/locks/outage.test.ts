@@ -9,7 +9,7 @@ import { advanceExactly, connectCustom } from '../../fixture-internals.js';
 
 const HOUR_MS = 3_600_000;
 /** At least twice the session TTL, and a multiple of the ten minutes between the runs of the schedule. */
-const OUTAGE_MS = runs({ always: 10, exploring: 60 }) * 60_000;
+const OUTAGE_MS = runs({ always: 10, nightly: 60 }) * 60_000;
 /** The time allowed after the outage for old leases to expire and new ones to be granted. */
 const RECOVERY_MS = 60_000;
 

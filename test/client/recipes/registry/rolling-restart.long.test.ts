@@ -1,5 +1,5 @@
 /**
- * A gRPC client and `dig` follow a service of real processes through rolling restarts. Only `npm run explore` runs it.
+ * A gRPC client and `dig` follow a service of real processes through rolling restarts. Only `npm run test:nightly` runs it.
  * It needs CoreDNS (`scripts/conda-tool.sh coredns`) and `dig`. QUORATE_RUNS sets the number of replaced instances.
  */
 import { execFile } from 'node:child_process';
@@ -13,14 +13,14 @@ import { useMembers } from '../../../harness/etcd.js';
 import { freePort } from '../../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../../harness/process.js';
 import { runs } from '../../../harness/seed.js';
-import { needsExplore } from '../../../harness/requirements.js';
+import { needsNightly } from '../../../harness/requirements.js';
 import { compileProgram } from '../../compile-program.js';
 import { runCoreDns } from './coredns.js';
 import { NameClient } from './name-service.js';
 
 const run = promisify(execFile);
 const INSTANCES = 3;
-const REPLACEMENTS = runs({ always: 0, exploring: 30 });
+const REPLACEMENTS = runs({ always: 0, nightly: 30 });
 const CALLERS = 8;
 const DOMAIN = 'names.example.test';
 const WAIT_MS = 60_000;
@@ -113,7 +113,7 @@ class Traffic {
   }
 }
 
-describe.runIf(needsExplore())('a rolling restart of a service', () => {
+describe.runIf(needsNightly())('a rolling restart of a service', () => {
   const members = useMembers('quorate', 1);
 
   it.each(SETUPS)('fails no gRPC call, and CoreDNS (path $pluginPath) lists ready instances', async (setup) => {

@@ -50,7 +50,7 @@ it.each(RULE_MUTANTS)(
 );
 
 it('removals, recoveries and further bootstraps give no client two histories, and stop no healthy member or client', () => {
-  expect(enumerateLifetime(rules, runs({ always: 2, exploring: 3 }))).toBeGreaterThan(1_000);
+  expect(enumerateLifetime(rules, runs({ always: 2, nightly: 3 }))).toBeGreaterThan(1_000);
 });
 
 it.each(LIFETIME_MUTANTS)(

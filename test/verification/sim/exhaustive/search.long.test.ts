@@ -1,5 +1,5 @@
 /**
- * For `npm run explore`: searches each space of searches.ts for a minute or two (main.ts goes further). No space is
+ * For `npm run test:nightly`: searches each space of searches.ts for a minute or two (main.ts goes further). No space is
  * exhausted, so the test requires only that there is no violation and that the search reached interesting states.
  */
 import { describe, expect, test } from 'vitest';
@@ -7,9 +7,9 @@ import { SOUND } from './builds.js';
 import { Search } from './search.js';
 import { SEARCHES, type SearchName } from './searches.js';
 import { formatViolation } from './trace.js';
-import { needsExplore } from '../../../harness/requirements.js';
+import { needsNightly } from '../../../harness/requirements.js';
 
-describe.runIf(needsExplore())('the Raft model checker on large state spaces', () => {
+describe.runIf(needsNightly())('the Raft model checker on large state spaces', () => {
   test.each<{ name: SearchName; statesMax: number; depth: number; termsLed: number; committed: number }>([
     { name: 'elections', statesMax: 2_500_000, depth: 14, termsLed: 1, committed: 1 },
     { name: 'forced', statesMax: 2_000_000, depth: 15, termsLed: 2, committed: 2 },

@@ -5,7 +5,7 @@ import * as NARROW from './narrow-focus.js';
 const CLAIM = 'client/recipes/cron/claim.ts';
 const PERFORM = 'client/recipes/cron/perform.ts';
 const SCHEDULE = 'client/recipes/cron/schedule.ts';
-const UNFINISHED_TEST = 'test/client/recipes/cron/unfinished-runs.test.ts';
+const UNFINISHED_TEST = 'test/client/recipes/cron/unfinished-runs.slow.test.ts';
 
 export const CRON_MUTANTS: readonly Mutant[] = [
   {

@@ -6,7 +6,7 @@ const FAILOVER = 'client/calls/failover/failover.ts';
 const LINK = 'client/calls/failover/link.ts';
 const PACE = 'client/core/search-pace.ts';
 const RENEWALS = 'client/calls/stream/renewal-streams.ts';
-const BAD_MEMBER_TEST = 'test/client/failover/bad-member.test.ts';
+const BAD_MEMBER_TEST = 'test/client/failover/bad-member.slow.test.ts';
 
 export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
   {

@@ -6,7 +6,7 @@ import type { FocusedMutant } from './mutant.js';
 const HEARTBEATS = 'rpc/call/heartbeats.ts';
 const SERVING = 'node/health/serving.ts';
 const SLOW = 'node/health/slow-members.ts';
-const HEARTBEATS_TEST = 'test/server/rpc/call/heartbeats.test.ts';
+const HEARTBEATS_TEST = 'test/server/rpc/call/heartbeats.slow.test.ts';
 
 export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
   {

@@ -254,7 +254,10 @@ export const LOCK_MUTANTS: readonly FocusedMutant[] = [
   {
     name: 'locks: lagging member reports a loss',
     focus: lockDrillWith({ step: 'loss subscription' }),
-    test: { file: 'test/server/rpc/session/session-notices.test.ts', title: 'has not applied the acquire request' },
+    test: {
+      file: 'test/server/rpc/session/session-notices.slow.test.ts',
+      title: 'has not applied the acquire request',
+    },
     hazard: 'A holder gives up its lock because a member has not yet applied the acquire request.',
     replacements: [{ file: SUBSCRIPTIONS, find: ' && machine.grants.clock.changes >= change', replace: '' }],
   },

@@ -1,4 +1,4 @@
-/** A fake worker for run-many.test.ts. The seed selects whether it succeeds, throws, dies or hangs. */
+/** A fake worker for run-many.slow.test.ts. The seed selects whether it succeeds, throws, dies or hangs. */
 import { fakeResult } from './fake-run.js';
 import { FAKE_SEEDS } from './fake-seeds.js';
 import type { Plan } from '../plan/plan-types.js';

@@ -6,9 +6,9 @@ import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
 
 /** A seed whose run has few events. */
 const SMALL_SEED = 11;
-const REPEATED_SEEDS = runs({ always: 2, exploring: 12 });
+const REPEATED_SEEDS = runs({ always: 2, nightly: 12 });
 /** Each of these runs enables a third of the fault kinds. */
-const MIXED_RUNS = runs({ always: 9, exploring: 36 });
+const MIXED_RUNS = runs({ always: 9, nightly: 36 });
 const FAULT_RUNS_MAX = MIXED_RUNS + 50;
 
 /** Returns the seed's plan with a fault phase of only 5 s. */

@@ -68,7 +68,7 @@ export async function judgedRun({
   return { findings, counts };
 }
 
-const CLEAN_SEEDS_MIN = runs({ always: 2, exploring: 12 });
+const CLEAN_SEEDS_MIN = runs({ always: 2, nightly: 12 });
 const CLEAN_SEEDS_MAX = Math.max(12, CLEAN_SEEDS_MIN);
 
 /**

@@ -1,0 +1,62 @@
+/**
+ * Adds the call, its timeout and the application's line to DEADLINE_EXCEEDED. A timer creates that error, so its stack
+ * has no frame of the application. A copy that is created in a handler of the call's promise gets V8's async stack trace,
+ * which leads to the line that awaits the call. A successful call pays only for one more promise.
+ */
+import { secondsHint } from '../core/durations.js';
+import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+
+/** For each method that takes a `timeout`: the position of its options among the arguments. */
+type OptionPositions<Api> = { readonly [Name in keyof Api]?: number };
+
+/** The errors of the application's callbacks. Their timeout belongs to a call inside the callback. */
+const fromCallbacks = new WeakSet<object>();
+
+/** Makes the listed methods of a class describe their timeouts. `defaultMs` returns the timeout of a call without one. */
+export function describeTimeouts<Api extends object>(
+  { prototype }: { readonly prototype: Api },
+  prefix: string,
+  methods: OptionPositions<Api>,
+  defaultMs: (self: Api) => number = () => Infinity,
+): void {
+  for (const [name, position] of Object.entries(methods) as [string, number][]) {
+    const method = Reflect.get(prototype, name) as (...args: unknown[]) => Promise<unknown>;
+    function described(this: Api, ...args: unknown[]): Promise<unknown> {
+      const { timeout } = (args[position] ?? {}) as { readonly timeout?: number };
+      return method.apply(this, args).catch((error: unknown) => {
+        throw describeTimeout(error, `${prefix}.${name}`, timeout ?? defaultMs(this));
+      });
+    }
+    Reflect.set(prototype, name, Object.defineProperty(described, 'name', { value: name }));
+  }
+}
+
+/** Returns a copy of a timeout error that names the call. An outer call replaces the name of an inner one. */
+export function describeTimeout(error: unknown, call: string, timeoutMs: number): unknown {
+  if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || fromCallbacks.has(error) || timeoutMs === Infinity) return error;
+  // The SDK passes its remaining time to inner calls, which is rarely a whole number, and at least 1.
+  const hint = Number.isInteger(timeoutMs) && timeoutMs > 1 ? secondsHint(timeoutMs) : undefined;
+  const reason = `${error.detail || 'the time ran out before the call could finish'}${hint ? `. ${hint}` : ''}`;
+  const text = `${call} (timeout: ${Math.round(timeoutMs)} ms): ${reason}`;
+  // Under overload, most errors have no frames, because a stack trace costs more than the dropped call.
+  const message = `${error.code}: ${text}`;
+  if (error.stack?.includes('\n') !== true)
+    return Object.assign(error, { message, stack: `${error.name}: ${message}` });
+  const copy = new QuorateError(error.code, { detail: text, ...('cause' in error && { cause: error.cause }) });
+  return Object.assign(copy, error);
+}
+
+/** Marks an error that a callback of the application has thrown, so that the enclosing call does not rename it. */
+export function fromCallback<Thrown>(error: Thrown): Thrown {
+  if (isQuorateError(error)) fromCallbacks.add(error);
+  return error;
+}
+
+/** Settles like the application's `callback`, and marks its error. */
+export async function runCallback<Result>(callback: () => Result): Promise<Awaited<Result>> {
+  try {
+    return await callback();
+  } catch (error) {
+    throw fromCallback(error);
+  }
+}

@@ -1,0 +1,103 @@
+/** The parts of `npm run test:nightly`, and each part's share of the time. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { DRILLS } from '../drills/drills.js';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
+import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
+import { MUTANTS } from '../sim/mutants/mutants.js';
+import {
+  benchStep,
+  drillStep,
+  kubernetesStep,
+  mutantStep,
+  simulatorStep,
+  soakStep,
+  type Step,
+  testStep,
+} from './steps.js';
+
+interface Part {
+  readonly name: string;
+  /** The part's weight when the total time is divided. */
+  readonly share: number;
+  readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
+}
+
+/** A shorter soak does not write enough history on two cores. */
+const SOAK_MINUTES_MIN = 20;
+
+const WORK_TESTS = [
+  'test/client/recipes/feed/postgres-feed.long.test.ts',
+  'test/client/recipes/registry/rolling-restart.long.test.ts',
+];
+
+const FRAMEWORK_TEST = 'test/client/integrations/frameworks/nextjs.long.test.ts';
+const RUNTIME_TEST = 'test/client/runtimes.long.test.ts';
+const ROCKSDB_TEST = 'test/server/engines/rocksdb-steps.long.test.ts';
+
+export const PARTS: readonly Part[] = [
+  {
+    name: 'properties',
+    share: 6,
+    steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'slow', [])],
+  },
+  { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(seed, minutes)] },
+  { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
+  { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
+  { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
+  { name: 'frameworks', share: 4, steps: ({ seed }) => [testStep(seed, 'long', [FRAMEWORK_TEST])] },
+  { name: 'soak', share: 20, steps: ({ minutes }) => [soakStep(Math.max(SOAK_MINUTES_MIN, Math.round(minutes)))] },
+  {
+    name: 'drills',
+    share: 10,
+    steps: ({ seed }) => shuffled(streamOf(seed, 'drills'), DRILLS).map(({ name }) => drillStep(name)),
+  },
+  {
+    name: 'gateway-clients',
+    share: 4,
+    steps: ({ seed }) => [testStep(seed, 'long', ['test/compatibility/conformance/gateway-clients.long.test.ts'])],
+  },
+  { name: 'runtimes', share: 1, steps: ({ seed }) => [testStep(seed, 'long', [RUNTIME_TEST])] },
+  { name: 'rocksdb', share: 10, steps: ({ seed }) => [testStep(seed, 'long', [ROCKSDB_TEST])] },
+  { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
+  { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
+  {
+    name: 'benches',
+    share: 6,
+    steps: () => [
+      benchStep('sdk', '3'),
+      benchStep('lock', '3', ['--part', 'plain,guarded,release-op,handover']),
+      benchStep('crash', '1'),
+    ],
+  },
+  { name: 'failover', share: 3, steps: () => [benchStep('failover', '3')] },
+  {
+    name: 'failures',
+    share: 10,
+    steps: () => [benchStep('failures', '1'), benchStep('disconnect', '3'), benchStep('idle', '1')],
+  },
+];
+
+const MUTANTS_PER_STEP = 6;
+
+function mutantSteps(seed: number): readonly Step[] {
+  const tested = MUTANTS.filter(({ test }) => test !== undefined).map(({ name }) => name);
+  const names = shuffled(streamOf(seed, 'planted bugs'), [...Object.keys(readKnownSeeds()), ...tested]);
+  const steps = Math.ceil(names.length / MUTANTS_PER_STEP);
+  return Array.from({ length: steps }, (_, place) =>
+    mutantStep(names.slice(place * MUTANTS_PER_STEP, (place + 1) * MUTANTS_PER_STEP)),
+  );
+}
+
+/** Returns one step for each long test file outside the simulator and the part `work`, and one for the recorded seeds, shuffled by the seed. */
+function processSteps(seed: number): readonly Step[] {
+  const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter(
+      (file) =>
+        file.endsWith('.long.test.ts') && (!file.startsWith('verification/sim') || file.endsWith('sim.long.test.ts')),
+    )
+    .map((file) => join('test', file))
+    .filter((file) => ![FRAMEWORK_TEST, RUNTIME_TEST, ROCKSDB_TEST].includes(file))
+    .filter((file) => !WORK_TESTS.includes(file));
+  return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
+}
