@@ -100,7 +100,7 @@ describe('a mutex', () => {
     const refusal = await mutex.run(() => one.mutex('other').run(() => mutex.acquire().catch(String)));
     expect(refusal).toContain('use the grant that run() passes');
     const lock = await mutex.acquire();
-    await expect(mutex.acquire()).rejects.toThrow('{ queue: true }');
+    await expect(mutex.acquire()).rejects.toThrow('{ waitForOwnLocks: true }');
     await lock.release();
   });
 
@@ -203,7 +203,7 @@ describe('a mutex', () => {
     const lock = await one.mutex(name).acquire();
     // The message depends on the member having queued the request before the timeout.
     await expect(two.mutex(name).acquire({ timeout: 2_000 })).rejects.toThrow(
-      'DEADLINE_EXCEEDED: timed out waiting behind a holder, an earlier waiter or a lock-delay',
+      'mutex.acquire (timeout: 2000 ms): timed out waiting behind a holder, an earlier waiter or a lock-delay',
     );
     const aborter = new AbortController();
     const waiting = codeOf(two.mutex(name).acquire({ signal: aborter.signal }));
