@@ -21,9 +21,13 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
     page.on('pageerror', (error) => errors.push(String(error)));
 
     for (const screen of LISTS) await open(page, endpoint, screen);
-    const shape = await page.evaluate(`(({ scrollWidth, clientWidth, clientHeight }) =>
-      ({ isClipped: scrollWidth > clientWidth, hasOneLine: clientHeight < 28 }))(document.querySelector('.cluster'))`);
-    expect(shape, await page.locator('.cluster').innerText()).toEqual({ isClipped: false, hasOneLine: true });
+    const shape = await page.evaluate(`(({ scrollWidth, clientWidth, firstChild: text }) => {
+      const id = new Range();
+      id.setStart(text, 'cluster '.length);
+      id.setEnd(text, text.length);
+      return { isClipped: scrollWidth > clientWidth, idLines: id.getClientRects().length };
+    })(document.querySelector('.cluster'))`);
+    expect(shape).toEqual({ isClipped: false, idLines: 1 });
     await open(page, endpoint, 'key', { key: 'greeting' });
     await page.locator('pre', { hasText: 'hello' }).waitFor();
     await page.getByRole('button', { name: 'Edit', exact: true }).click();
