@@ -34,6 +34,6 @@ export function leaseWarning(event: LeaseEvent): string | undefined {
       return `lease ${event.lease} is at risk: ${cause} in ${Math.round(event.remainingMs)} ms`;
     }
     case 'leaseLost':
-      return `lease ${event.lease} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`;
+      return `lease ${event.lease} is lost: it expired in an outage or behind a blocked event loop, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`;
   }
 }

@@ -134,8 +134,15 @@ export function checkOptions(
     // The message omits the value, which could be a password.
     warnOrThrow(policy, method, invalidArgument(`the options of ${method} must be an object, not a ${typeof given}`));
   }
+  warnIfCallback(policy, method, given);
   reportUnknownOptions(policy, findUnknownOptions(method, given, known, isRejected));
   if (typeof given === 'object' && given !== null) checkDurations(policy.logger, method, given, known);
+}
+
+/** Reports a function in the place of the options, as in `mutex.acquire(callback)`. */
+export function warnIfCallback({ logger }: OptionPolicy, method: string, options: unknown): void {
+  if (typeof options !== 'function') return;
+  warnOnce(logger, `callback of ${method}`, `${method} got a function instead of options, and never calls it`);
 }
 
 function describe({ method, name, known }: UnknownOption, verb: string): string {

@@ -102,9 +102,14 @@ export function unsupportedByEtcd(feature: string): QuorateError {
   return new QuorateError('UNSUPPORTED', { detail: `etcd does not support ${feature}` });
 }
 
-/** Returns the message of any thrown value. */
+/** Returns the message of any thrown value. That of a plain object is its JSON, if it has any. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  if (error instanceof Error) return error.message;
+  try {
+    return Object(error).toString === Object.prototype.toString && error ? JSON.stringify(error) : String(error);
+  } catch {
+    return Object.prototype.toString.call(error);
+  }
 }
 
 /** Returns a property of any thrown value, such as a driver's error `code`. Undefined if the value has none. */

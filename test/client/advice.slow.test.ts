@@ -65,6 +65,21 @@ it.each([{ id: 1 }, 7])('the value %j is rejected with a hint about JSON and key
     await expect(call()).rejects.toThrow(/INVALID_ARGUMENT.*JSON\.stringify.*client\.keyspace/);
 });
 
+it('an object as the metadata of a lock is rejected by the name of the option', async () => {
+  const { client } = await start();
+  await expect(client.mutex('l').acquire({ metadata: {} as never })).rejects.toThrow('metadata must be a string');
+});
+
+it.each<(client: Client, callback: never) => Promise<unknown>>([
+  (client, callback) => client.mutex('l').acquire(callback),
+  (client, callback) => client.rwLock('l').write(callback),
+  (client, callback) => client.semaphore('l', { permits: 1 }).acquire(callback),
+])('a callback for a method that takes none causes a warning (%#)', async (acquire) => {
+  const { client, warnings } = await start();
+  await acquire(client, never as never);
+  expect(warnings).toEqual([expect.stringContaining('got a function instead of options')]);
+});
+
 describe('a name of a rwLock', () => {
   it.each<[string, (client: Client, name: string) => unknown]>([
     ['locks.request', (client, name) => client.locks.request(name, () => undefined)],
@@ -110,6 +125,14 @@ describe("the error of an application's callback", () => {
     cluster.heal();
     await errorOf(cluster, client.close({ timeout: 100 }));
     expect(errors).toContain(bug);
+  });
+
+  it('is shown as JSON if it is a plain object', async () => {
+    const { cluster, client, warnings } = await start();
+    await addJob(client);
+    void client.queue('q', { value: ANY }).process(() => Promise.reject({ status: 500 }));
+    await cluster.advance(100);
+    expect(warnings[0]).toContain('failed: {"status":500}');
   });
 
   function checkOnce(): () => boolean {

@@ -74,6 +74,13 @@ describe('a timeout', () => {
     expect(message).not.toContain('cluster');
   });
 
+  it('names a lock that is held', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await other.mutex('l').acquire();
+    const { message } = (await errorOf(cluster, client.locks.request('l', limit, never))) as Error;
+    expect(message).toContain('(lock "app/mutex/l")');
+  });
+
   const wait = (client: Client): Promise<never> => client.latch('l', ['a']).wait({ timeout: 200 }).then(never);
   it.each<[string, (client: Client) => Promise<unknown>]>([
     ['a lock', (client) => client.locks.request('l', limit, () => wait(client))],

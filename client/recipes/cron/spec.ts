@@ -100,7 +100,7 @@ export function specFrom(options: Readonly<Record<string, unknown>> | CronOption
   checkTimezone(timezone);
   if (dayFields !== 'both' && dayFields !== 'crontab')
     throw invalid("dayFields must be 'both' or 'crontab'", dayFields);
-  if (startWithin !== Infinity) checkInteger('startWithin', startWithin, START_WITHIN_MS_MIN);
+  if (startWithin !== Infinity) checkInteger('startWithin, in milliseconds,', startWithin, START_WITHIN_MS_MIN);
   checkInteger('retries', retries, 0, RETRIES_MAX);
   checkInteger('spread', spread, 0, DAY_MS);
   checkInteger('keep', keep, 1, KEEP_MAX);

@@ -1,7 +1,7 @@
 import { timeLeft } from '../../calls/waiting.js';
 import { checkMs } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
-import { checkOptions, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, type NamesOf, warnIfCallback } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
@@ -119,6 +119,7 @@ export class Mutex {
     acquire: (deps: GrantDeps, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
+    warnIfCallback(this.#deps, 'the mutex', options);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     if (copy.read !== undefined) copy.read = keysToRead(copy.read);

@@ -1,5 +1,6 @@
 import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { warnIfCallback } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantDeps, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import { type LockCallback, type RunOptions, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
@@ -33,11 +34,13 @@ export class Semaphore {
    * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
    */
   acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
+    warnIfCallback(this.#deps, 'the semaphore', arguments[0]);
     return acquireGrant(this.#deps, this.#spec(weight), options);
   }
 
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
+    warnIfCallback(this.#deps, 'the semaphore', arguments[0]);
     return tryGrant(this.#deps, this.#spec(weight), options);
   }
 

@@ -2,12 +2,14 @@ import type { ClientState } from '../../calls/caller.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 
 /** Returns the error of a call that timed out in the queue of a lock. Without a connection, the lock may be free. */
-export function queueTimeout(state: ClientState): QuorateError {
+export function queueTimeout(state: ClientState, names: readonly Buffer[] = []): QuorateError {
   const isHeld = state === 'connected';
+  const [first, second] = names;
+  const lock = first === undefined ? '' : ` (lock ${JSON.stringify(String(first))}${second ? ' and others' : ''})`;
   return new QuorateError('DEADLINE_EXCEEDED', {
     outcome: 'notApplied',
     detail: isHeld
-      ? 'timed out waiting behind a holder, an earlier waiter or a lock-delay'
+      ? `timed out waiting behind a holder, an earlier waiter or a lock-delay${lock}`
       : `timed out waiting for the lock while the client was ${state}`,
     timeoutReason: isHeld ? 'held' : 'unreachable',
   });

@@ -32,7 +32,7 @@ describe('the default logger', () => {
     await new Promise((done) => setImmediate(done));
     expect(warnings).toEqual([
       'QuorateWarning: the ttl of client.lease.grant is 10 ms. Durations are in milliseconds: for 10 s, pass 10000',
-      `QuorateWarning: lease ${lease.id} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`,
+      `QuorateWarning: lease ${lease.id} is lost: it expired in an outage or behind a blocked event loop, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`,
     ]);
   });
 

@@ -436,7 +436,7 @@ describe('client.cron validation', () => {
     ['x', { rule: 5 }, 'not 5'],
     ['x', { timezone: 'Europe/Atlantis' }, 'Europe/Atlantis'],
     ['x', { timezone: undefined }, 'timezone'],
-    ['x', { startWithin: 5_000 }, 'startWithin must be a whole number from 10000, not 5000'],
+    ['x', { startWithin: 5_000 }, 'startWithin, in milliseconds, must be a whole number from 10000, not 5000'],
     ['x', { missed: { all: 51 } }, 'missed.all must be a whole number from 1 to 50, not 51'],
     ['x', { missed: 'all' }, 'not "all"'],
     ['x', { overlap: 'maybe' }, 'not "maybe"'],
