@@ -205,8 +205,9 @@ export class SdkGrantWorker {
         return;
       }
       if (wasHeld === (end === 'released')) return;
-      // The lease expired locally before the cluster's response arrived.
-      if (!wasHeld && (grant.signal.aborted || instance.process.clock.now() >= holding.goodUntilMs - 1)) return;
+      // The lease expired locally, or the closing client revoked it, before the cluster's response arrived.
+      const hasLeaseEnded = instance.isOver || instance.process.clock.now() >= holding.goodUntilMs - 1;
+      if (!wasHeld && (grant.signal.aborted || hasLeaseEnded)) return;
       findings.add(
         'sdk-release',
         `${holding.who}: the release of token ${grant.token} says ${wasHeld}, the log ${end}`,
