@@ -475,11 +475,11 @@ export class StateMachine {
 
   #applyMemberChange(command: ChangeMemberCommand): Applied {
     const records = this.#members.change(command);
-    if (records.length === 0) return this.#refused(refuse('MEMBER_NOT_FOUND', memberName(command.id)));
-    const writes = records.flatMap((member): readonly StateWrite[] => [
-      { kind: 'member', member },
-      ...(member.isRemoved === true ? this.#alarms.forget(member.id) : []),
-    ]);
+    // A member that has joined later starts with the changed list, and must still clear the former member's alarms.
+    const gone = command.change === 'remove' ? command.id : command.change === 'replace' ? command.replaces : undefined;
+    const cleared = gone === undefined ? [] : this.#alarms.forget(gone);
+    const writes = [...records.map((member): StateWrite => ({ kind: 'member', member })), ...cleared];
+    if (writes.length === 0) return this.#refused(refuse('MEMBER_NOT_FOUND', memberName(command.id)));
     return this.#applied({ kind: 'changeMember' }, { events: [], writes });
   }
 
