@@ -2,7 +2,7 @@
 import { type Logger, warnOnce } from '../lib/logger.js';
 
 /** The cluster counts TTLs in whole seconds. */
-const TTL_MS_MIN = 1_000;
+export const TTL_MS_MIN = 1_000;
 const WAIT_MS_MIN = 100;
 
 /** The least plausible value of each option. The `timeout` of a call has none, because callers pass their remaining time. */

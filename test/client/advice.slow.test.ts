@@ -45,6 +45,12 @@ describe('a duration that looks like seconds', () => {
     expect(warnings.filter((warning) => warning.startsWith(`the ${name} `))).toHaveLength(1);
   });
 
+  it('is not reported for the keys of a rate limiter with a short window', async () => {
+    const { client, warnings } = await start();
+    await client.rateLimiter('r', { limit: 1, window: 100 }).take();
+    expect(warnings).toEqual([]);
+  });
+
   it("causes a warning as the client's timeout, but not as the remaining time of a call", async () => {
     const { client, warnings } = await start({ timeout: 90 });
     await client.kv.put('k', 'v', { timeout: 80 });

@@ -7,6 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
 import { describeTimeouts } from '../../calls/timeout-errors.js';
+import { TTL_MS_MIN } from '../../core/durations.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -191,7 +192,7 @@ export class RateLimiter {
       const { ok, value } = await kv.add(`${this.#prefix}${start}`, chunk, {
         ...attempt,
         max,
-        ttl: 2 * this.#windowMs,
+        ttl: Math.max(TTL_MS_MIN, 2 * this.#windowMs),
       });
       const granted = ok ? Math.max(0, Math.min(chunk, this.#limit - (value - chunk))) : 0;
       const now = knownTime(this.#deps);

@@ -23,7 +23,7 @@ import { entryOf, type GrantValues } from './grant-values.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
 import { withRetries } from '../runtime/retry.js';
-import { withUnknownOutcome } from '../runtime/outcome.js';
+import { asUnknown, withUnknownOutcome } from '../runtime/outcome.js';
 import { LazyAbortController } from '../runtime/stopping.js';
 
 /**
@@ -408,7 +408,7 @@ export class Grant implements AsyncDisposable {
     const releasing = this.#releasing as Promise<boolean>;
     if (!this.#isPending && !this.#isHeld) return releasing;
     return withTimeout(this.#args.deps.clock, options, releasing).catch((error: unknown) => {
-      throw withUnknownOutcome(error);
+      throw asUnknown(error);
     });
   }
 
