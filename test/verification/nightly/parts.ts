@@ -23,8 +23,8 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** A shorter soak does not write enough history on two cores. */
-const SOAK_MINUTES_MIN = 20;
+/** A shorter soak does not write enough history. */
+const SOAK_MINUTES_MIN = 45;
 
 const WORK_TESTS = [
   'test/client/recipes/feed/postgres-feed.long.test.ts',

@@ -1,5 +1,5 @@
 /**
- * npm run soak -- [--minutes 20]
+ * npm run soak -- [--minutes 45]
  *
  * Runs an application against three members with default flags and a 128 MiB heap; see README.md. Exits with 0 on success,
  * 1 for findings and 2 for an invalid command line.
@@ -14,12 +14,12 @@ import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
 const HISTORY_MULTIPLE_MIN = 10;
 /** The test kills a worker that holds locks, and this alert exists to report that. */
 const PROVOKED_ALERT = 'QuorateGrantsLost';
-/** Orders in progress per worker. More saturate two cores, which correctly raises QuorateProcessBusy. */
-const CHECKOUTS = 2;
+/** At most eight orders per second. Twice as many saturate two cores, which correctly raises QuorateProcessBusy. */
+const LOAD = { checkouts: 2, orderMsMin: 500 } as const;
 const GROWTH_MAX = 0.25;
 const PROGRESS_SECONDS = 60;
 
-const { values } = parseArgs({ options: { minutes: { type: 'string', default: '20' } } });
+const { values } = parseArgs({ options: { minutes: { type: 'string', default: '45' } } });
 const minutes = Number(values.minutes);
 if (!(minutes >= 1 && Number.isFinite(minutes))) {
   console.error(`--minutes must be a number of at least 1, not "${values.minutes}"`);
@@ -41,7 +41,7 @@ const start = { idleMs: idleMs(), ms: performance.now() };
 const result = await soak({
   heapMib: 128,
   items: 48,
-  checkouts: CHECKOUTS,
+  ...LOAD,
   restarts: 18,
   progress: ({ seconds }) => seconds / 60 / minutes,
   onSample: printProgress,

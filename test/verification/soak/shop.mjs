@@ -10,6 +10,7 @@ import { z } from 'zod';
 
 const ITEMS = Number(process.env.SHOP_ITEMS);
 const CHECKOUTS = Number(process.env.SHOP_CHECKOUTS);
+const ORDER_MS_MIN = Number(process.env.SHOP_ORDER_MS_MIN);
 const TTL_MS = 3_000;
 const ORDERS_PER_VISIT = 50;
 const ORDERS_PER_HANDOVER = 500;
@@ -156,7 +157,7 @@ const standby = await connect(undefined, options);
 await Promise.all([
   standBy(client),
   standBy(standby),
-  ...Array.from({ length: CHECKOUTS }, () => repeat('checkout', checkout)),
+  ...Array.from({ length: CHECKOUTS }, () => repeat('checkout', () => Promise.all([checkout(), delay(ORDER_MS_MIN)]))),
   repeat('backlog', checkBacklog),
   repeat('queue', () => shipments.process(ship, { concurrency: 2 * CHECKOUTS, signal })),
   repeat('outbox', () => client.feed('relay', { prefix: 'outbox/' }).consume(relay, { signal })),

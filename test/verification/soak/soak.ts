@@ -21,6 +21,8 @@ export interface SoakOptions {
   readonly items: number;
   /** How many orders each worker has in progress. */
   readonly checkouts: number;
+  /** The least time between the starts of two orders of one checkout. */
+  readonly orderMsMin: number;
   /** How often a member and a worker are restarted, at even steps of the progress. */
   readonly restarts: number;
   /** Returns how far the run is. It ends at 1. */
@@ -74,6 +76,7 @@ async function runShop(cluster: Cluster, script: string, options: SoakOptions): 
     QUORATE_USER: `shop:${PASSWORD}`,
     SHOP_ITEMS: `${options.items}`,
     SHOP_CHECKOUTS: `${options.checkouts}`,
+    SHOP_ORDER_MS_MIN: `${options.orderMsMin}`,
   };
   const workers = [new Worker(script, env), new Worker(script, env)];
   try {
