@@ -24,7 +24,7 @@ interface Part {
 }
 
 /** A shorter soak does not write enough history. */
-const SOAK_MINUTES_MIN = 45;
+const SOAK_MINUTES_MIN = 55;
 
 const WORK_TESTS = [
   'test/client/recipes/feed/postgres-feed.long.test.ts',

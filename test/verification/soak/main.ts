@@ -1,5 +1,5 @@
 /**
- * npm run soak -- [--minutes 45]
+ * npm run soak -- [--minutes 55]
  *
  * Runs an application against three members with default flags and a 128 MiB heap; see README.md. Exits with 0 on success,
  * 1 for findings and 2 for an invalid command line.
@@ -19,7 +19,7 @@ const LOAD = { checkouts: 2, orderMsMin: 500 } as const;
 const GROWTH_MAX = 0.25;
 const PROGRESS_SECONDS = 60;
 
-const { values } = parseArgs({ options: { minutes: { type: 'string', default: '45' } } });
+const { values } = parseArgs({ options: { minutes: { type: 'string', default: '55' } } });
 const minutes = Number(values.minutes);
 if (!(minutes >= 1 && Number.isFinite(minutes))) {
   console.error(`--minutes must be a number of at least 1, not "${values.minutes}"`);
