@@ -22,7 +22,8 @@ beforeAll(async () => {
   server = await startServer(createConfig({ 'data-dir': ':memory:', ...tls, ...urls }));
   const { cert, key } = authority.issue('root');
   const means = ChannelCredentials.createSsl(Buffer.from(authority.cert), Buffer.from(key), Buffer.from(cert));
-  root = new GrpcClient((server.clientUrls[0] ?? '').replace('https://', ''), means);
+  // grpc-js sends the host as the TLS server name, which Node.js 26 rejects for an IP address.
+  root = new GrpcClient((server.clientUrls[0] ?? '').replace('https://127.0.0.1', 'localhost'), means);
   const { userAdd, userGrantRole, roleAdd, roleGrantPermission, authEnable } = AuthDefinition.methods;
   const options = { noPassword: true };
   const add = (name: string) =>

@@ -78,9 +78,10 @@ it('the client rereads its certificate files for each new connection', async () 
   use(member);
   const tls = { caFile: authority.certFile, certFile, keyFile };
   expect(await failureOf(url, { tls })).toContain('has the common name "member", which is not allowed here');
-  const connecting = connect(url, { tls, connectTimeout: 60_000 });
+  const client = createClient({ endpoints: url, tls, logger: silentLogger });
+  for await (const { kind } of client.status()) if (kind === 'connectFailed') break;
   use(alice);
-  const client = await connecting;
+  await expect.poll(() => client.state).toBe('connected');
   await client.close();
   rmSync(keyFile);
   expect(await failureOf(url, { tls })).toContain(`cannot read tls.keyFile: Error: ENOENT`);

@@ -14,7 +14,8 @@ let server: RunningServer;
 function as(username: string, password: string, more: Partial<IOptions> = {}): Etcd3 {
   const auth = { username, password };
   const client = new Etcd3({
-    hosts: server.clientUrls[0] ?? '',
+    // grpc-js sends the host as the TLS server name, which Node.js 26 rejects for an IP address.
+    hosts: (server.clientUrls[0] ?? '').replace('127.0.0.1', 'localhost'),
     credentials: { rootCertificate: Buffer.from(authority.cert) },
     ...(username !== '' && { auth }),
     ...more,
