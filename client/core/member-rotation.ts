@@ -54,6 +54,11 @@ export class MemberRotation {
     return this.#mode.kind === 'interleaved';
   }
 
+  /** The sole endpoint if it has failed at once, and no member has responded since. */
+  get refusingEndpoint(): string | undefined {
+    return this.#mode.kind === 'alternating' || this.isInterleaved ? this.#configured[0] : undefined;
+  }
+
   /** The configured endpoints, followed by the advertised ones while no configured endpoint is reachable. */
   get addresses(): readonly string[] {
     const others = this.#isCutOff

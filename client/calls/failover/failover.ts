@@ -2,7 +2,7 @@
  * Keeps a long-lived stream on a member that is serving. While no link is serving, it opens further links on new
  * connections. The current link stays in use until a better one is ready, so a false suspicion costs only a connection.
  */
-import { ReconnectBackoff } from '../../core/backoff.js';
+import { BACKOFF_CAP_MS, ReconnectBackoff } from '../../core/backoff.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import { QUICK_DIALS, SearchPace } from '../../core/search-pace.js';
 import type { Timer } from '../../lib/clock.js';
@@ -19,6 +19,8 @@ const LOGINS_MAX = 3;
 const OPEN_TIMEOUT_MS_MAX = 24_000;
 /** A link that fails within this time was refused, as opposed to unanswered. */
 const QUICK_FAILURE_MS = 500;
+/** The pause between the attempts on a refusing endpoint while other links wait. It is the mean of the longest backoff. */
+const REFUSED_RETRY_MS = BACKOFF_CAP_MS / 2;
 /** After QUICK_DIALS refusals in a row, the connection is replaced once per this many refusals. */
 const REFUSALS_PER_CONNECTION = 8;
 /** The errors with which a member ends a stream that has waited for a leader. */
@@ -47,6 +49,7 @@ export interface Rotation {
   readonly current: string;
   readonly addresses: readonly string[];
   readonly isInterleaved?: boolean;
+  readonly refusingEndpoint?: string | undefined;
   failed(address: string, reason?: string, isQuick?: boolean): void;
   select(address: string): void;
 }
@@ -98,6 +101,7 @@ export class Failover<Owner extends LinkOwner> {
   /** The addresses that the current round of the search has dialed. */
   readonly #dialed = new Set<string>();
   #reconnectTimer: Timer | undefined;
+  #retryTimer: Timer | undefined;
   /** The open links, oldest first. */
   #all: readonly Owner[] = [];
   #current: Owner | undefined;
@@ -146,6 +150,8 @@ export class Failover<Owner extends LinkOwner> {
     [this.#current, this.#wanted, this.#waitingSince] = [undefined, undefined, undefined];
     this.#searchTimer.stop();
     this.#cancelReconnect();
+    this.#retryTimer?.cancel();
+    this.#retryTimer = undefined;
     for (const owner of all) if (owner !== spared) owner.link.close();
   }
 
@@ -322,12 +328,28 @@ export class Failover<Owner extends LinkOwner> {
     if (this.#waitingSince === undefined) this.#pace.begin(now);
     this.#waitingSince ??= now;
     if (this.#all.length === 0 && this.#logins === 0) return this.#reconnect();
+    this.#retryRefusingEndpoint();
     const state = this.#current?.link.state ?? 'opening';
     const isReported = state === 'leaderless' || state === 'lagging';
     const isFirst = this.#pace.dials === 0 && state !== 'opening';
     const delayMs = isFirst ? (isReported ? this.#pace.spreadMs : 0) : this.#pace.delayMs(this.#isOutage);
     const dueAt = this.#waitingSince + Math.min(delayMs, this.#hooks.delayMsMax?.(true) ?? Infinity);
     this.#searchTimer.set(dueAt, delayMs === 0 ? 0 : undefined);
+  }
+
+  /**
+   * A stale advertised address is silent for seconds, and the search backs off meanwhile. A refusal costs the members
+   * nothing, so the sole endpoint is retried at a fixed pace. Naming the connection leaves the search's delay running.
+   */
+  #retryRefusingEndpoint(): void {
+    const { rotation, clock, connectionTo } = this.#options;
+    const member = rotation.refusingEndpoint;
+    if (member === undefined || this.#retryTimer !== undefined) return;
+    this.#retryTimer = clock.setTimer(() => {
+      this.#retryTimer = undefined;
+      const isWaiting = this.#all.length > 0 && this.#all.every(({ link }) => link.member !== member);
+      if (isWaiting && rotation.refusingEndpoint === member) this.#open(member, { connection: connectionTo(member) });
+    }, REFUSED_RETRY_MS);
   }
 
   /** Whether the search has reached several members that respond without serving, or all of several addresses. */

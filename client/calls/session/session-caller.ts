@@ -266,7 +266,11 @@ export class SessionCaller implements Caller {
 
   #onWelcome(link: Link, welcome: Welcome): void {
     // Two clusters can give this client the same session ID, but their sequence numbers and cached replies differ.
-    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) return this.#leaveSession();
+    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) {
+      this.#options.rotation.select(link.member);
+      this.#failover.resetBackoff();
+      return this.#leaveSession();
+    }
     // Each stream that was opened before the first Welcome registers a session of its own.
     if (this.#sessionId !== 0n && welcome.sessionId !== this.#sessionId)
       return link.fail({ kind: 'left', reason: 'another stream has opened the session first' });

@@ -15,6 +15,8 @@ const OWN = 5n;
 const MEMBERS = ['m1:1', 'm2:1', 'm3:1'];
 const EXTRA = 'extra:1';
 const ROOT = { user: 'root', password: 'secret' };
+const NO_ANSWER = { name: 'DEADLINE_EXCEEDED', text: 'no answer in time', wasSent: true } as const;
+const SILENT_STREAM = { send() {}, pause() {}, resume() {}, cancel() {} };
 
 async function start(otherId = 6n, hasAuth = false) {
   const clock = new VirtualClock();
@@ -172,8 +174,7 @@ describe('a client with an endpoint of another cluster', () => {
         const inner = options.transport.connect(address);
         const unary: typeof inner.unary = (method, request, call, done) => {
           if (!routes.has(address) || !method.endsWith('/Status')) return inner.unary(method, request, call, done);
-          const late = { name: 'DEADLINE_EXCEEDED', text: 'no answer in time', wasSent: true } as const;
-          const timer = clock.setTimer(() => done(late, undefined), call.timeoutMs);
+          const timer = clock.setTimer(() => done(NO_ANSWER, undefined), call.timeoutMs);
           return () => timer.cancel();
         };
         return { ...inner, unary };
@@ -197,6 +198,57 @@ describe('a client with an endpoint of another cluster', () => {
     routes.set(EXTRA, [other]);
     await expect(run(admin.roles.add('role'))).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'notApplied' });
     expect((await run(admin.maintenance.status({ endpoint: EXTRA }))).header.clusterId).toBe('0000000000000006');
+  });
+});
+
+describe('a client whose sole endpoint refuses connections while the advertised addresses are silent', () => {
+  const SERVICE = 'service:1';
+
+  /** As on Kubernetes: the Service has no ready pod, and DNS still returns the addresses of the deleted pods. */
+  async function startOutage(outageMs: number) {
+    const fixture = await start(successorId(OWN, 'restored', 9n));
+    const { clock, own, routes, options, open } = fixture;
+    let isSilent = false;
+    const transport: Transport = {
+      connect(address) {
+        const inner = options.transport.connect(address);
+        const isDropped = () => isSilent && MEMBERS.includes(address) && !routes.has(address);
+        return {
+          ...inner,
+          stream: (...call) => (isDropped() ? SILENT_STREAM : inner.stream(...call)),
+          unary: (method, request, call, done) => {
+            if (!isDropped()) return inner.unary(method, request, call, done);
+            const timer = clock.setTimer(() => done(NO_ANSWER, undefined), call.timeoutMs);
+            return () => timer.cancel();
+          },
+        };
+      },
+    };
+    routes.set(SERVICE, [own]);
+    const client = await open([SERVICE], { transport });
+    isSilent = true;
+    routes.clear();
+    for (const address of MEMBERS) own.network.cut(address);
+    await clock.advance(outageMs);
+    const msUntilRead = async () => {
+      const startedAt = clock.now();
+      await fixture.run(client.kv.get('name', { timeout: 50_000 }));
+      return clock.now() - startedAt;
+    };
+    return { ...fixture, msUntilRead };
+  }
+  const OUTAGES_MS = [10_000, 20_700, 31_400, 42_100];
+
+  it.each(OUTAGES_MS)('works within 1.5 s when its cluster returns after %i ms', async (outageMs) => {
+    const { own, routes, msUntilRead } = await startOutage(outageMs);
+    routes.set(SERVICE, [own]);
+    expect(await msUntilRead()).toBeLessThan(1_500);
+  });
+
+  it.each(OUTAGES_MS)('works within 4.5 s when a restored cluster serves after %i ms', async (outageMs) => {
+    const { other, routes, msUntilRead } = await startOutage(outageMs);
+    routes.set(SERVICE, [other]);
+    expect(await msUntilRead()).toBeLessThan(4_500);
   });
 });
 

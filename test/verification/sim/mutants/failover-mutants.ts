@@ -183,6 +183,13 @@ export const FAILOVER_MUTANTS: readonly FocusedMutant[] = [
     replacements: [{ file: FAILOVER, find: 'return untried ?? current;', replace: 'return current;' }],
   },
   {
+    name: 'failover waits for stale addresses before it retries a balancer',
+    focus: failoverWith('crash', 'follower'),
+    test: { file: 'test/client/calls/own-cluster.slow.test.ts', title: 'when its cluster returns after' },
+    hazard: 'A client works again many seconds after its cluster.',
+    replacements: [{ file: FAILOVER, find: 'this.#retryRefusingEndpoint();', replace: '' }],
+  },
+  {
     name: 'failover herd: keepalives borrow no connection',
     focus: failoverWith('freeze', 'follower'),
     test: { file: BAD_MEMBER_TEST, title: 'freezes and the client knows all members' },
