@@ -133,6 +133,23 @@ describe("the error of an application's callback", () => {
     expect(errors).toContain(bug);
   });
 
+  it.each([
+    ['a mistake', (client: Client) => client.kv.put('', 'value'), 1],
+    ['the loss', (_: Client, signal: AbortSignal) => signal.throwIfAborted(), 0],
+  ])('is a warning after a lost lock only if it is not the usual way to stop: %s', async (_, act, count) => {
+    const { cluster, client, warnings } = await start();
+    const running = client.locks.request('l', async ({ signal }) => {
+      await aborted(signal);
+      await act(client, signal);
+    });
+    running.catch(() => undefined);
+    await cluster.advance(100);
+    cluster.isolate(client);
+    await cluster.advance(15_000);
+    cluster.heal();
+    expect(warnings.filter((text) => text.includes('a former holder'))).toHaveLength(count);
+  });
+
   it('is shown as JSON if it is a plain object', async () => {
     const { cluster, client, warnings } = await start();
     await addJob(client);

@@ -1,11 +1,13 @@
 /** Reports the error of a callback whose lock, term, job or partition has ended, so that no caller receives the error. */
+import { isLockLost } from '../../core/lock-loss.js';
 import { isQuorateError, messageOf, propertyOf } from '../../core/quorate-error.js';
 import { reportCaught } from '../../lib/callback-observer.js';
 import type { Logger } from '../../lib/logger.js';
 
-/** An error of the SDK or of an aborted signal is the usual way to stop, and gets the level `debug`. */
+/** A lost lock, a closed client and an aborted signal are the usual ways to stop, and get the level `debug`. */
 export function logLateError(logger: Logger, source: string, error: unknown): void {
-  const isStop = isQuorateError(error) || propertyOf(error, 'name') === 'AbortError';
+  const isAborted = isQuorateError(error, 'CANCELED') || propertyOf(error, 'name') === 'AbortError';
+  const isStop = isAborted || isLockLost(error) || isQuorateError(error, 'CLOSED');
   logger[isStop ? 'debug' : 'warn'](`${source} failed: ${messageOf(error)}`, error);
 }
 
