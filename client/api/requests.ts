@@ -220,6 +220,11 @@ export function checkBytes(name: string, value: unknown): void {
   throw invalidArgument(`${name} must be a string or a Uint8Array, but its type is ${type}${hint}`);
 }
 
+/** Like `checkBytes`, but also accepts a Uint8Array of another realm, as in Jest. */
+export function checkBytesOfAnyRealm(name: string, value: unknown): void {
+  if (!ArrayBuffer.isView(value)) checkBytes(name, value);
+}
+
 /** Rejects unknown sort options. The member would use another order, which with a `limit` returns different keys. */
 function checkSort(sort: RangeFields['sort']): void {
   if (sort === undefined) return;

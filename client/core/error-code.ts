@@ -129,7 +129,7 @@ const table = {
   SESSION_WINDOW_FULL: transient('The session has too many unacknowledged writes. The client retries by itself.'),
 
   // Errors about the outcome of a write or the delivery of its reply.
-  OUTCOME_UNKNOWN: ambiguous('The member cannot tell whether the write was applied. Read to find out.'),
+  OUTCOME_UNKNOWN: ambiguous('The member cannot determine whether the write was applied. Read the key to check.'),
   SESSION_EXPIRED: ambiguous('The session expired with this write in flight. Read to see if it was applied.', false),
   SEQUENCE_SETTLED: permanent('The write was canceled or rejected in an earlier attempt. Make a new call.'),
   RESPONSE_TOO_LARGE: applied('The response is above the size limit. Use `limit` or `scan`.'),

@@ -27,7 +27,7 @@ export const isRepeatedOnGrpcJs = process.env['QUORATE_GRPC_SERVER'] === 'grpc-j
 
 /** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
-/** Node.js flags that make a member cheaper to start. Benchmarks, drills and exploration run it as it is published. */
+/** Node.js flags that make a member cheaper to start. Benchmarks, drills and the nightly search run it as published. */
 export const quickStartArgs: readonly string[] =
   process.env['VITEST'] === 'true' && !isNightly
     ? ['--require', join(import.meta.dirname, 'short-lived-member.cjs')]

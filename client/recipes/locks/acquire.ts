@@ -4,7 +4,7 @@
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
 import type { Lease } from '../../api/lease.js';
-import { checkBytes } from '../../api/requests.js';
+import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import type { ClientState } from '../../calls/caller.js';
 import { isDropError } from '../../calls/dropped-calls.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
@@ -132,7 +132,7 @@ export function tryGrant(
   if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
-  if (options.metadata !== undefined && !ArrayBuffer.isView(options.metadata)) checkBytes('metadata', options.metadata);
+  if (options.metadata !== undefined) checkBytesOfAnyRealm('metadata', options.metadata);
   const keys = keysToRead(options.read);
   const refusal = deps.admission.refusal(options);
   if (refusal !== undefined) {

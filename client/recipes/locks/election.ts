@@ -10,7 +10,7 @@ import { checkOptions } from '../../core/option-names.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
 import { onAbort } from '../../lib/on-abort.js';
-import { checkBytes } from '../../api/requests.js';
+import { checkBytesOfAnyRealm } from '../../api/requests.js';
 import { warnIfSeconds } from '../../core/durations.js';
 import { reportLateError } from '../runtime/late-errors.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
@@ -326,8 +326,7 @@ function toLeader({ value, attempt }: Leader): Leader {
   return withJson({ value, attempt }, () => ({ value: printedBytes(value), attempt }));
 }
 
-/** Also accepts a Uint8Array of another realm, as in Jest. */
 function valueFrom(value: Bytes): Buffer {
-  if (!ArrayBuffer.isView(value)) checkBytes('value', value);
+  checkBytesOfAnyRealm('value', value);
   return bufferFrom(value);
 }

@@ -65,7 +65,7 @@ export class Load {
     await Promise.race([reached, Promise.all(this.#work)]);
   }
 
-  /** Slows the workload down while `work` runs, so that starting processes get the CPU. Exploration keeps the full speed. */
+  /** Slows the workload down while `work` runs, so that starting processes get the CPU, except in the nightly search. */
   async throttledDuring<Result>(work: () => Promise<Result>): Promise<Result> {
     this.#isThrottled = !isNightly;
     try {

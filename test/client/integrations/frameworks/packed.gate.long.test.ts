@@ -122,11 +122,11 @@ describe.runIf(requirePeer('quorate'))('the package from `npm pack`', () => {
     const random = seededRandom(firstSeed());
     const terminated: RunningProcess[] = [];
     for (let kills = 0; ; kills += 1) {
-      // Only exploration replaces the killed instances, because a start costs a second of CPU time.
+      // Only the nightly search replaces the killed instances, because a start costs a second of CPU time.
       while (instances[isNightly ? 'running' : 'all'].length < 3)
         instances.all.push(await startOne(instances.all.length));
       await Promise.all(instances.running.map((program) => untilPrinted(program, /has started/)));
-      // CI kills the leader. Exploration also kills the instance that runs the ticks, at any moment of a tick.
+      // The gate kills the leader. The nightly search also kills the instance that runs the ticks, at any moment.
       const victim = (await instances.untilWorking())[isNightly ? random.below(2) : 0];
       await afterKill?.(instances);
       if (kills === KILLS || victim === undefined) break;
