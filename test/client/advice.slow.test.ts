@@ -135,7 +135,7 @@ describe("the error of an application's callback", () => {
 
   it.each([
     ['a mistake', (client: Client) => client.kv.put('', 'value'), 1],
-    ['the loss', (_: Client, signal: AbortSignal) => signal.throwIfAborted(), 0],
+    ['the loss', (_: Client, signal: AbortSignal) => Promise.reject(signal.reason), 0],
   ])('is a warning after a lost lock only if it is not the usual way to stop: %s', async (_, act, count) => {
     const { cluster, client, warnings } = await start();
     const running = client.locks.request('l', async ({ signal }) => {
