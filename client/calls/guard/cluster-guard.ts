@@ -240,9 +240,10 @@ export class ClusterGuard {
     const startedAt = clock.now();
     this.#updateMembers();
     let addresses = [...new Set([trigger, ...endpoints, ...discovered.addresses])];
+    let probed = addresses;
     for (let round = 1; ; round += 1) {
       await pause(clock, ROUND_PAUSE_MS, undefined);
-      await Promise.all(addresses.map((address) => this.#probe(address)));
+      await Promise.all(probed.map((address) => this.#probe(address)));
       if (this.#respondedAt > startedAt) return own;
       const sightings = addresses
         .flatMap((address) => this.#sightings.get(address) ?? [])
@@ -251,7 +252,9 @@ export class ClusterGuard {
       const next = nextCluster({ clusterId: own, endpoints, memberAddresses: [...this.#members.keys()] }, sightings);
       if (next === own || round === SURVEY_ROUNDS) return next;
       addresses = sightings.map(({ address }) => address);
-      for (const address of addresses) connectionTo(address).pooled?.retire();
+      // An advertised address leads to one member, which is slow to accept connections while it starts.
+      probed = addresses.filter((address) => address === trigger || endpoints.includes(address));
+      for (const address of probed) connectionTo(address).pooled?.retire();
     }
   }
 }

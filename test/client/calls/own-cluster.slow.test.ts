@@ -147,6 +147,27 @@ describe('a client with an endpoint of another cluster', () => {
     expect(errors).toEqual([]);
   });
 
+  it('probes a slow member of a restored cluster once before it follows that cluster', async () => {
+    const { clock, own, other, routes, options, run, open, crash } = await start(restored);
+    const transport: Transport = {
+      connect(address) {
+        const inner = options.transport.connect(address);
+        const unary: typeof inner.unary = (method, request, call, done) =>
+          inner.unary(method, request, call, (...result) => {
+            clock.setTimer(() => done(...result), address === 'm2:1' && routes.has(address) ? 900 : 0);
+          });
+        return { ...inner, unary };
+      },
+    };
+    routes.set(EXTRA, [own]);
+    const client = await open([EXTRA], { transport });
+    crash();
+    for (const address of [EXTRA, 'm2:1']) routes.set(address, [other]);
+    const startedAt = clock.now();
+    expect((await run(client.kv.get('name', { timeout: 20_000 })))?.text()).toBe('other');
+    expect(clock.now() - startedAt).toBeLessThan(2_500);
+  });
+
   it('does not count the address of a removed member among those of its cluster', async () => {
     const { clock, other, routes, run, open, crash } = await start();
     const client = await open(MEMBERS);
