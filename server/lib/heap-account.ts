@@ -127,6 +127,11 @@ export class HeapAccount implements HeapLoad {
     return this.#state().deletableKeys * DELETING_KEY_BYTES;
   }
 
+  /** What clients keep open, such as watchers. It is part of `retainedBytes`. */
+  get clientBytes(): number {
+    return this.#clientBytes;
+  }
+
   get reservedBytes(): number {
     return this.#reservedBytes;
   }

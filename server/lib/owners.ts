@@ -9,7 +9,7 @@ const RESERVE_SHARE = 1 / 16;
 /** An owner uses little up to this share of a limit, so one owner cannot exhaust the reserve. */
 const LITTLE_SHARE = RESERVE_SHARE / 2;
 /** An owner with this share of the heap is a cause of a full heap. Locks take about twice their counted bytes. */
-const FILLING_SHARE = 1 / 16;
+export const FILLING_SHARE = 1 / 16;
 /** These amounts are little under any limit. */
 const LITTLE_COUNT = 64;
 const LITTLE_BYTES = 256 * 1024;

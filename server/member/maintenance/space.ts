@@ -4,6 +4,7 @@
  */
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { shareOf } from '../../lib/memory-budget.js';
+import { FILLING_SHARE } from '../../lib/owners.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { NO_SIZE, type Size } from '../../state/mvcc/store-size.js';
 import type { MemberStore } from '../../storage/member-store.js';
@@ -18,6 +19,8 @@ const RECOVERED_SHARE = 0.9;
  * full garbage collection, and none may occur while writes are rejected, so the last figure may be outdated.
  */
 const FULL_CHECKS_MAX = 150;
+/** Up to this heap limit, a forced measurement is short, and the garbage in an ordinary one can be 5 % of the heap. */
+const SMALL_HEAP_BYTES = 256 * 1024 * 1024;
 /** The least free disk space that a member needs. Startup waits for half of this amount. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 /** The minimum free disk space as a fraction of the disk's size. It applies where it is less than FREE_BYTES_MIN. */
@@ -158,6 +161,7 @@ export class Space {
   /** Measures heap and disk usage. If free disk space is low, starts reclaiming space without awaiting it. */
   async check(): Promise<void> {
     const { disk } = this.#deps;
+    if (this.#fullChecks === 0 && this.#isFullHeapInDoubt) this.#deps.measureHeap?.();
     this.#fullChecks = this.share('memory') >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
     if (this.#fullChecks === FULL_CHECKS_MAX) this.#deps.measureHeap?.();
     this.#isDiskFull = this.share('disk') >= (this.#isDiskFull ? DISK_ENOUGH : 1);
@@ -169,6 +173,18 @@ export class Space {
     this.#isChecking = false;
     const isTight = this.pressure('disk') >= (this.#isDiskFull ? DISK_ENOUGH : DISK_TIGHT);
     if (this.#disk !== undefined && (isTight || this.#unreclaimedBytes > 0)) void this.#reclaim(this.#disk);
+  }
+
+  /**
+   * Whether the heap may only seem full. An owner that leaks is stopped at 75 %, where garbage in a measurement can reach
+   * the level of the alarm. That alarm would last, because it clears only below 72 %.
+   */
+  get #isFullHeapInDoubt(): boolean {
+    const { node, heap } = this.#deps;
+    if (heap === undefined || heap.limitBytes > SMALL_HEAP_BYTES || this.share('memory') < 1) return false;
+    const ownedBytes =
+      node.machine.heapBytesOf('coordination') + node.machine.heapBytesOf('session') + heap.clientBytes;
+    return ownedBytes > heap.limitBytes * FILLING_SHARE;
   }
 
   async #reclaim(disk: DiskUsage): Promise<void> {

@@ -59,3 +59,27 @@ it('the free-space check measures the heap again when a stale measurement has lo
   for (let checks = 0; checks < 400; checks += 1) await space.check();
   expect([measured, space.hasEnough]).toEqual([1, true]);
 });
+
+it.each([
+  { limit: 64, locks: 8, kept: 48, forced: 1, isFull: false },
+  { limit: 64, locks: 8, kept: 53, forced: 1, isFull: true },
+  { limit: 64, locks: 1, kept: 48, forced: 0, isFull: true },
+  { limit: 1_024, locks: 128, kept: 768, forced: 0, isFull: true },
+])('a full heap is confirmed before the alarm only if it is small and owners fill it: %o', async (row) => {
+  const heapBytesOf = (use: string): number => (use === 'coordination' ? row.locks * MIB : 0);
+  const machine = { heapBytes: (row.limit / 4) * MIB, heapBytesOf, deletableKeys: 0, stuckHistory: NO_SIZE };
+  const heap = new HeapAccount(row.limit * MIB);
+  heap.track(() => machine);
+  heap.measured(0.85 * row.limit * MIB);
+  let forced = 0;
+  const measureHeap = (): void => {
+    forced += 1;
+    heap.measured(row.kept * MIB);
+  };
+  const store = { reclaim: async () => undefined };
+  const space = new Space({ node: { machine } as never, quotaBytes: 0, heap, measureHeap, store });
+  for (let checks = 0; checks < 10; checks += 1) {
+    await space.check();
+    expect([forced, space.share('memory') >= 1]).toEqual([row.forced, row.isFull]);
+  }
+});
