@@ -5,6 +5,7 @@
  *   slow      `*.slow.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
  *   long      `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
  *             QUORATE_GATE=1 limits the project to `*.gate.long.test.ts`.
+ *   soak      The long test that saturates the machine and must lose no lease. It runs alone, after all others.
  *   grpc-js   The conformance suite again, on members that run with `--grpc-server=grpc-js`.
  */
 import { availableParallelism } from 'node:os';
@@ -15,6 +16,8 @@ import { isNightly } from './test/harness/seed.js';
 const longTests = 'test/**/*.long.test.ts';
 const slowTests = 'test/**/*.slow.test.ts';
 const gateTests = 'test/**/*.gate.long.test.ts';
+/** The nightly search runs every long test alone, so it needs no project for this one. */
+const soakTests = isNightly ? [] : ['test/verification/soak/soak.long.test.ts'];
 const isGate = process.env['QUORATE_GATE'] === '1';
 
 /** Nightly runs search for races and measure latency, so each file gets the whole machine. */
@@ -55,7 +58,11 @@ export default defineConfig({
     projects: [
       { extends: true, test: { name: 'unit', include: ['test/**/*.test.ts'], exclude: [slowTests, longTests] } },
       { extends: true, test: { name: 'slow', include: [slowTests] } },
-      { extends: true, test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests] } },
+      {
+        extends: true,
+        test: { ...longOptions, name: 'long', include: [isGate ? gateTests : longTests], exclude: soakTests },
+      },
+      { extends: true, test: { ...longOptions, name: 'soak', include: soakTests, sequence: { groupOrder: 1 } } },
       {
         extends: true,
         test: {
