@@ -127,7 +127,7 @@ export class HeapAccount implements HeapLoad {
     return this.#state().deletableKeys * DELETING_KEY_BYTES;
   }
 
-  /** What clients keep open, such as watchers. It is part of `retainedBytes`. */
+  /** The heap that clients' watchers, streams and connections use. It is part of `retainedBytes`. */
   get clientBytes(): number {
     return this.#clientBytes;
   }

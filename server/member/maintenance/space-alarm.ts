@@ -111,7 +111,9 @@ export class SpaceAlarm {
   /** Whether a resource is full, and a compaction either cannot free it or has had its time. */
   #isFull(): boolean {
     const now = this.#deps.clock.now();
-    const full = this.uses().filter(({ usedRatio }) => usedRatio >= 1);
+    const full = this.uses().filter(
+      ({ resource, usedRatio }) => usedRatio >= 1 && !(resource === 'memory' && this.#space.isFullHeapInDoubt),
+    );
     this.#fullSince = full.length === 0 ? undefined : (this.#fullSince ?? now);
     const isLate = now - (this.#fullSince ?? now) >= COMPACTION_GRACE_MS;
     return isLate || full.some((use) => lastingShare(use) >= 1 - GAIN_MIN);

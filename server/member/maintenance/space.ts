@@ -21,6 +21,8 @@ const RECOVERED_SHARE = 0.9;
 const FULL_CHECKS_MAX = 150;
 /** Up to this heap limit, a forced measurement is short, and the garbage in an ordinary one can be 5 % of the heap. */
 const SMALL_HEAP_BYTES = 256 * 1024 * 1024;
+/** At most one in this many checks (1 s) forces a measurement to confirm a full heap. The alarm waits for that check. */
+const CHECKS_PER_CONFIRMATION = 5;
 /** The least free disk space that a member needs. Startup waits for half of this amount. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 /** The minimum free disk space as a fraction of the disk's size. It applies where it is less than FREE_BYTES_MIN. */
@@ -67,6 +69,7 @@ export class Space {
   readonly #deps: SpaceDeps;
   /** Consecutive checks that found the heap full. */
   #fullChecks = 0;
+  #checksSinceConfirmation = Infinity;
   /** The disk usage at the last check. */
   #disk: DiskUsage | undefined;
   #hasChecked = false;
@@ -161,9 +164,7 @@ export class Space {
   /** Measures heap and disk usage. If free disk space is low, starts reclaiming space without awaiting it. */
   async check(): Promise<void> {
     const { disk } = this.#deps;
-    if (this.#fullChecks === 0 && this.#isFullHeapInDoubt) this.#deps.measureHeap?.();
-    this.#fullChecks = this.share('memory') >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
-    if (this.#fullChecks === FULL_CHECKS_MAX) this.#deps.measureHeap?.();
+    this.#checkHeap();
     this.#isDiskFull = this.share('disk') >= (this.#isDiskFull ? DISK_ENOUGH : 1);
     if (disk === undefined || this.#isChecking) return;
     this.#isChecking = true;
@@ -175,13 +176,25 @@ export class Space {
     if (this.#disk !== undefined && (isTight || this.#unreclaimedBytes > 0)) void this.#reclaim(this.#disk);
   }
 
+  #checkHeap(): void {
+    this.#checksSinceConfirmation += 1;
+    if (this.isFullHeapInDoubt) {
+      if (this.#checksSinceConfirmation < CHECKS_PER_CONFIRMATION) return;
+      this.#checksSinceConfirmation = 0;
+      this.#deps.measureHeap?.();
+    }
+    this.#fullChecks = this.share('memory') >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
+    if (this.#fullChecks === FULL_CHECKS_MAX) this.#deps.measureHeap?.();
+  }
+
   /**
    * Whether the heap may only seem full. An owner that leaks is stopped at 75 %, where garbage in a measurement can reach
    * the level of the alarm. That alarm would last, because it clears only below 72 %.
    */
-  get #isFullHeapInDoubt(): boolean {
+  get isFullHeapInDoubt(): boolean {
     const { node, heap } = this.#deps;
-    if (heap === undefined || heap.limitBytes > SMALL_HEAP_BYTES || this.share('memory') < 1) return false;
+    if (heap === undefined || heap.limitBytes > SMALL_HEAP_BYTES) return false;
+    if (this.#fullChecks > 0 || this.share('memory') < 1) return false;
     const ownedBytes =
       node.machine.heapBytesOf('coordination') + node.machine.heapBytesOf('session') + heap.clientBytes;
     return ownedBytes > heap.limitBytes * FILLING_SHARE;

@@ -2,6 +2,7 @@
 import { afterEach, expect, it } from 'vitest';
 import { connect } from '../../../../client/index.js';
 import { createConfig, startServer } from '../../../../server/index.js';
+import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import type { Logger } from '../../../../server/lib/logger.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
@@ -12,6 +13,7 @@ import { compact, del, get, getAll, put } from '../../node/requests.js';
 
 const QUOTA = 10_000;
 const SECOND = 1_000;
+const MIB = 1024 * 1024;
 
 let cluster: NodeCluster;
 afterEach(() => expect(cluster.fatals).toEqual([]));
@@ -92,6 +94,38 @@ it('the NOSPACE alarm stays raised while usage is only slightly below the quota'
   await cluster.clock.advance(SECOND);
   expect(leader.node.machine.bytes).toBeLessThan(QUOTA);
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
+});
+
+it('a small heap that keeps seeming full is collected once per second, and raises the alarm only if it is full', async () => {
+  const { node, store, kv, process: clock } = await start(1);
+  const heap = new HeapAccount(64 * MIB);
+  expect(heap.tryRetain(20 * MIB)).toBe(true);
+  let [collections, keptBytes] = [0, 48 * MIB];
+  const measureHeap = (): void => {
+    collections += 1;
+    heap.measured(keptBytes);
+  };
+  new SpaceAlarm({
+    node,
+    store,
+    member: kv.admin,
+    clock,
+    logger: silentLogger,
+    quotaBytes: 0,
+    heap,
+    measureHeap,
+  }).start();
+  const measureWithGarbage = async (durationMs: number): Promise<void> => {
+    for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 50) {
+      heap.measured(55 * MIB);
+      await cluster.clock.advance(50);
+    }
+  };
+  await measureWithGarbage(10 * SECOND);
+  expect([collections, node.machine.alarms.all()]).toEqual([10, []]);
+  keptBytes = 53 * MIB;
+  await measureWithGarbage(SECOND);
+  expect(await codeOf(kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
 it('a follower that exceeds its own quota raises the NOSPACE alarm for the whole cluster', async () => {

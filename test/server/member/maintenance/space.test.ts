@@ -61,15 +61,18 @@ it('the free-space check measures the heap again when a stale measurement has lo
 });
 
 it.each([
-  { limit: 64, locks: 8, kept: 48, forced: 1, isFull: false },
-  { limit: 64, locks: 8, kept: 53, forced: 1, isFull: true },
-  { limit: 64, locks: 1, kept: 48, forced: 0, isFull: true },
-  { limit: 1_024, locks: 128, kept: 768, forced: 0, isFull: true },
+  { limit: 64, use: 'coordination', owned: 8, kept: 48, forced: 1, isFull: false },
+  { limit: 64, use: 'session', owned: 8, kept: 48, forced: 1, isFull: false },
+  { limit: 64, use: 'watchers', owned: 8, kept: 48, forced: 1, isFull: false },
+  { limit: 64, use: 'coordination', owned: 8, kept: 53, forced: 1, isFull: true },
+  { limit: 64, use: 'coordination', owned: 1, kept: 48, forced: 0, isFull: true },
+  { limit: 1_024, use: 'coordination', owned: 128, kept: 768, forced: 0, isFull: true },
 ])('a full heap is confirmed before the alarm only if it is small and owners fill it: %o', async (row) => {
-  const heapBytesOf = (use: string): number => (use === 'coordination' ? row.locks * MIB : 0);
+  const heapBytesOf = (use: string): number => (use === row.use ? row.owned * MIB : 0);
   const machine = { heapBytes: (row.limit / 4) * MIB, heapBytesOf, deletableKeys: 0, stuckHistory: NO_SIZE };
   const heap = new HeapAccount(row.limit * MIB);
   heap.track(() => machine);
+  if (row.use === 'watchers') heap.tryRetain(row.owned * MIB);
   heap.measured(0.85 * row.limit * MIB);
   let forced = 0;
   const measureHeap = (): void => {
