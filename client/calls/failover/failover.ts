@@ -88,6 +88,8 @@ export interface FailoverHooks<Owner> {
 
 interface OpenOptions {
   readonly isWanted?: boolean;
+  /** Whether the link repeats an earlier attempt. Such a link does not postpone the next step of the search. */
+  readonly isRetry?: boolean;
   /** An established connection to use instead of the pool's current one. */
   readonly connection?: MemberConnection | undefined;
 }
@@ -175,7 +177,10 @@ export class Failover<Owner extends LinkOwner> {
     this.#refusals = 0;
   }
 
-  #open(member = this.#options.rotation.current, { isWanted = false, connection }: OpenOptions = {}): void {
+  #open(
+    member = this.#options.rotation.current,
+    { isWanted = false, isRetry = false, connection }: OpenOptions = {},
+  ): void {
     const { rotation, connectionTo, tokens, clock } = this.#options;
     const { method, metadata } = this.#hooks;
     this.#cancelReconnect();
@@ -198,7 +203,7 @@ export class Failover<Owner extends LinkOwner> {
     link.reader = owner;
     this.#all = [...this.#all, owner];
     if (isWanted) this.#wanted = owner;
-    if (this.#waitingSince !== undefined && connection === undefined) this.#waitingSince = openedAt;
+    if (this.#waitingSince !== undefined && !isRetry) this.#waitingSince = openedAt;
     this.#hooks.onOpened?.(owner);
     this.#update();
   }
@@ -253,7 +258,7 @@ export class Failover<Owner extends LinkOwner> {
   /** Keeps one link to each member without a leader, which reports the end of the election at once, despite the backoff. */
   #awaitElection(link: Link): void {
     if (!this.#isDuplicate(link) && !this.#all.some(isServing))
-      this.#open(link.member, { connection: link.connection });
+      this.#open(link.member, { isRetry: true, connection: link.connection });
   }
 
   /** Logs in on the connection that has rejected `token`, because any other may lead to the bad member. */
@@ -339,16 +344,16 @@ export class Failover<Owner extends LinkOwner> {
 
   /**
    * A stale advertised address is silent for seconds, and the search backs off meanwhile. A refusal costs the members
-   * nothing, so the sole endpoint is retried at a fixed pace. Naming the connection leaves the search's delay running.
+   * nothing, so the sole endpoint is retried at a fixed pace while links wait. Without a link, the rotation retries it.
    */
   #retryRefusingEndpoint(): void {
-    const { rotation, clock, connectionTo } = this.#options;
+    const { rotation, clock } = this.#options;
     const member = rotation.refusingEndpoint;
     if (member === undefined || this.#retryTimer !== undefined) return;
     this.#retryTimer = clock.setTimer(() => {
       this.#retryTimer = undefined;
       const isWaiting = this.#all.length > 0 && this.#all.every(({ link }) => link.member !== member);
-      if (isWaiting && rotation.refusingEndpoint === member) this.#open(member, { connection: connectionTo(member) });
+      if (isWaiting && rotation.refusingEndpoint === member) this.#open(member, { isRetry: true });
     }, REFUSED_RETRY_MS);
   }
 
