@@ -8,6 +8,8 @@ import type { Random } from '../lib/random.js';
 /** The member addresses that the cluster advertised, shared by all of a client's member selectors (rotations). */
 export interface DiscoveredMembers {
   addresses: readonly string[];
+  /** The addresses that several members advertise, which therefore belong to load balancers. */
+  balancers?: readonly string[];
   /** The advertised member that currently serves requests because no configured endpoint is reachable. */
   fallbackMember?: string | undefined;
 }
@@ -137,7 +139,9 @@ export class MemberRotation {
   learn(addresses: readonly (string | undefined)[]): void {
     // Remove duplicates: behind a proxy, all members may advertise the same address.
     const known = new Set(addresses.filter((address) => address !== undefined));
-    if (known.size > 0) this.#discovered.addresses = [...known];
+    if (known.size === 0) return;
+    this.#discovered.addresses = [...known];
+    this.#discovered.balancers = [...known].filter((one) => addresses.indexOf(one) !== addresses.lastIndexOf(one));
   }
 
   get #isCutOff(): boolean {

@@ -241,6 +241,7 @@ export class ClusterGuard {
     this.#updateMembers();
     let addresses = [...new Set([trigger, ...endpoints, ...discovered.addresses])];
     let probed = addresses;
+    const possibleBalancers = new Set([trigger, ...endpoints, ...(discovered.balancers ?? [])]);
     for (let round = 1; ; round += 1) {
       await pause(clock, ROUND_PAUSE_MS, undefined);
       await Promise.all(probed.map((address) => this.#probe(address)));
@@ -252,8 +253,8 @@ export class ClusterGuard {
       const next = nextCluster({ clusterId: own, endpoints, memberAddresses: [...this.#members.keys()] }, sightings);
       if (next === own || round === SURVEY_ROUNDS) return next;
       addresses = sightings.map(({ address }) => address);
-      // An advertised address leads to one member, which is slow to accept connections while it starts.
-      probed = addresses.filter((address) => address === trigger || endpoints.includes(address));
+      // Any other address leads to one member, which is slow to accept connections while it starts.
+      probed = addresses.filter((address) => possibleBalancers.has(address));
       for (const address of probed) connectionTo(address).pooled?.retire();
     }
   }

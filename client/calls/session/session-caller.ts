@@ -267,9 +267,8 @@ export class SessionCaller implements Caller {
   #onWelcome(link: Link, welcome: Welcome): void {
     // Two clusters can give this client the same session ID, but their sequence numbers and cached replies differ.
     if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) {
-      this.#options.rotation.select(link.member);
       this.#failover.resetBackoff();
-      return this.#leaveSession();
+      return this.#leaveSession(link);
     }
     // Each stream that was opened before the first Welcome registers a session of its own.
     if (this.#sessionId !== 0n && welcome.sessionId !== this.#sessionId)
@@ -317,11 +316,7 @@ export class SessionCaller implements Caller {
     if (wasCurrent) this.#streamLost();
     if (this.#detectProtocol(end)) return this.#failover.stop();
     warnOfRefusedLink(this.#options, end);
-    if (codeOfEnd(end) === 'SESSION_EXPIRED') {
-      // A member that reports an expired session is healthy, so the new session starts there.
-      this.#options.rotation.select(link.member);
-      this.#leaveSession();
-    }
+    if (codeOfEnd(end) === 'SESSION_EXPIRED') this.#leaveSession(link);
     // If the main stream remains, a move to another member has failed. Try again later.
     if (this.#current !== undefined) this.#leaderMove.missed();
     else this.#reportLoss(link.member, describeEnd(end), wasCurrent);
@@ -469,8 +464,12 @@ export class SessionCaller implements Caller {
     return verdict === 'expired';
   }
 
-  /** Replaces an expired session. Writes with an unknown outcome fail; other requests continue. */
-  #leaveSession(): void {
+  /**
+   * Replaces an expired session. Writes with an unknown outcome fail; other requests continue. If a handshake has
+   * revealed the expiry, the new session starts at the member of that `link`, which is known to respond.
+   */
+  #leaveSession(link?: Link): void {
+    if (link !== undefined) this.#options.rotation.select(link.member);
     this.#failover.restart();
     this.#endDrain();
     this.#sessionId = 0n;

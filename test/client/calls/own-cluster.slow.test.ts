@@ -168,6 +168,17 @@ describe('a client with an endpoint of another cluster', () => {
     expect(clock.now() - startedAt).toBeLessThan(2_500);
   });
 
+  it('stays with its cluster while a load balancer that the members advertise still leads to it', async () => {
+    const { clock, own, other, routes, run, open } = await start(restored);
+    for (const { node, kv } of own.nodes.running) await run(kv.admin.publish(`m${node.id}`, [`http://${EXTRA}`]));
+    const client = await open(['m1:1']);
+    routes.set('m1:1', [other]);
+    routes.set(EXTRA, [own, ...Array.from({ length: 7 }, () => other)]);
+    own.network.cut('m1:1');
+    await clock.advance(10_000);
+    expect((await run(client.kv.get('name')))?.text()).toBe('own');
+  });
+
   it('does not count the address of a removed member among those of its cluster', async () => {
     const { clock, other, routes, run, open, crash } = await start();
     const client = await open(MEMBERS);
@@ -256,7 +267,7 @@ describe('a client whose sole endpoint refuses connections while the advertised 
       await fixture.run(client.kv.get('name', { timeout: 50_000 }));
       return clock.now() - startedAt;
     };
-    return { ...fixture, msUntilRead };
+    return { ...fixture, client, msUntilRead };
   }
   const OUTAGES_MS = [10_000, 20_700, 31_400, 42_100];
 
@@ -270,6 +281,18 @@ describe('a client whose sole endpoint refuses connections while the advertised 
     const { other, routes, msUntilRead } = await startOutage(outageMs);
     routes.set(SERVICE, [other]);
     expect(await msUntilRead()).toBeLessThan(4_500);
+  });
+
+  it.each(OUTAGES_MS)('replaces at once a session whose ID a restored cluster knows after %i ms', async (outageMs) => {
+    const { other, routes, client, run, msUntilRead } = await startOutage(outageMs);
+    // Session IDs are sequential, so this session gets the client's ID. Any client can resume a session without a name.
+    await run(other.nodes.member(1n).sessions.register(''));
+    routes.set(SERVICE, [other]);
+    const untilExpired = async () => {
+      for await (const { kind } of client.status()) if (kind === 'sessionExpired') return;
+    };
+    await run(untilExpired());
+    expect(await msUntilRead()).toBeLessThan(50);
   });
 });
 
