@@ -3,6 +3,7 @@
 import { isatty } from 'node:tty';
 import { containerWarning, heapLimitBytes, tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
+import { limitYoungGeneration } from './host/young-generation.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
 import { systemClock } from './lib/clock.js';
 import { openLogger } from './host/pino-logger.js';
@@ -54,8 +55,10 @@ async function runCommand(): Promise<ExitReason> {
 
 async function serve(memberHost: HostProcess): Promise<ExitReason> {
   return run(memberHost, async (config, deps) => {
+    const heapBytes = heapLimitBytes();
+    limitYoungGeneration(heapBytes);
     const { startServer } = await import('./server.js');
-    const warning = containerWarning(heapLimitBytes(), process.constrainedMemory() || 0);
+    const warning = containerWarning(heapBytes, process.constrainedMemory() || 0);
     if (warning !== undefined) deps.logger.warn(warning);
     prioritizeMainThread();
     const server = await startServer(config, deps);

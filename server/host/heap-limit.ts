@@ -5,7 +5,7 @@ import { resourceLimits } from 'node:worker_threads';
 
 const MIB = 1024 * 1024;
 /** The young generation takes three times the size of a semi-space. */
-const SEMI_SPACES = 3;
+export const SEMI_SPACES = 3;
 /** What a busy member needs beside a full heap, mostly for the storage engine. The chart's NOTES.txt repeats the figure. */
 export const OFF_HEAP_MIB = 190;
 /** The smallest recommended memory limit of a container. */
