@@ -5,6 +5,7 @@
 import type { LeaseId } from '../core/ids.js';
 import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
+import { markAsKeyLease } from '../core/lock-loss.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { BoundedMap } from '../lib/bounded-map.js';
 import type { Clock } from '../lib/clock.js';
@@ -87,6 +88,7 @@ export class ExpiringWrites {
         if (isQuorateError(error, 'PERMISSION_DENIED')) retire(leases.filter(({ isUsed }) => isUsed));
         if (!isQuorateError(error) || !UNUSABLE.includes(error.code) || error.outcome !== 'notApplied') throw error;
         retire(leases);
+        if (leases.some(({ id }) => error.detail.includes(id))) markAsKeyLease(error);
         await withTimeout(clock, left(), allGranted(leases));
         // A retry would be applied after the later writes of this client, and could overwrite them.
         if (isRetry || caller.writes.begun !== begun) throw notApplied(error, !isRetry);

@@ -11,6 +11,8 @@ const LOSS_CODES: ReadonlySet<ErrorCode> = new Set([
 ]);
 /** A global symbol, so that `isLockLost` works across copies of this package. */
 const EVICTED = Symbol.for('@quorate/client/evicted');
+/** Marks the cause of a LEASE_NOT_FOUND whose lease the client had granted for keys with a `ttl`. */
+const KEY_LEASE = Symbol.for('@quorate/client/key-lease');
 /** The most causes that are followed, because they can form a cycle. */
 const CAUSES_MAX = 8;
 
@@ -18,7 +20,7 @@ const CAUSES_MAX = 8;
  * Returns whether `error` shows that the caller has lost its lock, leadership or lease, so that another process may be
  * doing its work. That is GRANT_LOST, LEASE_LOST, LEASE_NOT_FOUND, FENCED, TERM_OVERRUN, the AbortError of a stolen lock,
  * and any error with one of those as its `cause`, such as that of a call that `lock.signal` has aborted. Any other
- * AbortError is no loss.
+ * AbortError is no loss, and neither is LEASE_NOT_FOUND for the lease that the client grants for a key's `ttl`.
  *
  * @example
  * await client.locks.request('export', runExport).catch((error) => {
@@ -27,9 +29,15 @@ const CAUSES_MAX = 8;
  */
 export function isLockLost(error: unknown): boolean {
   for (let depth = 0, next = error; depth <= CAUSES_MAX; depth += 1, next = propertyOf(next, 'cause')) {
+    if (KEY_LEASE in Object(propertyOf(next, 'cause'))) return false;
     if (isQuorateError(next) ? LOSS_CODES.has(next.code) : EVICTED in Object(next)) return true;
   }
   return false;
+}
+
+/** Makes `isLockLost` return false for an error that has `cause`, which is about the lease of expiring keys. */
+export function markAsKeyLease(cause: Error): void {
+  Object.defineProperty(cause, KEY_LEASE, {});
 }
 
 /** Returns the error that the Web Locks API prescribes for a stolen lock. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { Requests } from '../../../client/api/requests.js';
 import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
-import { type Client, leaseId, put, QuorateError } from '../../../client/index.js';
+import { type Client, isLockLost, leaseId, put, QuorateError } from '../../../client/index.js';
 import { systemRandom } from '../../../client/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { asEtcd } from '../etcd-transport.js';
@@ -101,6 +101,31 @@ describe('writing a key with the `ttl` option', () => {
     const [first] = await Promise.allSettled([client.kv.put('k', '3', { ttl: 3_600_000 }), client.kv.put('k', '4')]);
     expect(first).toMatchObject({ reason: { code: 'LEASE_NOT_FOUND', outcome: 'notApplied', retryable: true } });
     expect((await client.kv.get('k'))?.text()).toBe('4');
+  });
+
+  it('does not report a lost lock if only the shared lease of expiring keys has ended', async () => {
+    const { cluster, client, other } = await startWithClients();
+    await client.kv.put('k', '1', { ttl: 3_600_000 });
+    await other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
+    const write = () => Promise.all([client.kv.put('k', '2', { ttl: 3_600_000 }), client.kv.put('k', '3')]);
+    const error = await errorOf(cluster, client.locks.request('m', write));
+    expect(error).toMatchObject({ code: 'LEASE_NOT_FOUND' });
+    expect(isLockLost(error)).toBe(false);
+  });
+
+  it("reports a loss if the application's own lease in the same transaction has ended", async () => {
+    const { cluster, client } = await startWithClients();
+    const { id } = await client.lease.grant({ ttl: 60_000 });
+    await client.lease.revoke(id);
+    const error = await errorOf(
+      cluster,
+      client
+        .txn()
+        .then(put('a', '', { ttl: 60_000 }), put('b', '', { lease: id }))
+        .commit(),
+    );
+    expect(error).toMatchObject({ code: 'LEASE_NOT_FOUND' });
+    expect(isLockLost(error)).toBe(true);
   });
 
   it('starts a new TTL each time the same transaction object is committed', async () => {
