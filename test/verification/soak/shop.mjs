@@ -47,6 +47,18 @@ function fail(name, error) {
   if (failures[kind] === 1) console.error(kind, error);
 }
 
+/** Repeats a write that took longer than the TTL of its keys. A lease that ends sooner is a failure. */
+async function writeExpiring(write) {
+  for (;;) {
+    const startedAt = performance.now();
+    try {
+      return await write();
+    } catch (error) {
+      if (error.code !== 'LEASE_NOT_FOUND' || performance.now() - startedAt < TTL_MS) throw error;
+    }
+  }
+}
+
 async function checkout() {
   if (isBehind) return delay(50);
   const id = randomUUID();
@@ -54,11 +66,11 @@ async function checkout() {
   await client.mutex(`orders/${id}`).run(async (lock) => {
     const reserve = () =>
       put(`reservations/${id}/warehouses/${randomUUID()}/items/${randomUUID()}`, '1', { ttl: TTL_MS });
-    await client
+    const txn = client
       .txn()
       .require(lock)
-      .then(...Array.from({ length: ITEMS }, reserve), append('outbox/', id), await shipments.addOp(id, { id }))
-      .commit();
+      .then(...Array.from({ length: ITEMS }, reserve), append('outbox/', id), await shipments.addOp(id, { id }));
+    await writeExpiring(() => txn.commit());
   });
   await registry.pick(id);
   const orders = count('orders');
@@ -70,7 +82,7 @@ async function checkout() {
 async function visit(id) {
   const visitor = await connect(undefined, options);
   try {
-    await visitor.kv.put(`visits/${id}`, '1', { ttl: TTL_MS });
+    await writeExpiring(() => visitor.kv.put(`visits/${id}`, '1', { ttl: TTL_MS }));
     count('visits');
   } finally {
     await visitor.close();
