@@ -46,6 +46,11 @@ export class Requests {
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly #clusterId: bigint;
+  /**
+   * For each session with writes that wait for a permission check, resolves when the last one is proposed or rejected.
+   * A write that overtook them would fail with SEQUENCE_GAP. The limit on requests in flight bounds this map.
+   */
+  readonly #delayedWrites = new Map<number, Promise<void>>();
 
   constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
@@ -89,19 +94,29 @@ export class Requests {
   }
 
   #submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
-    const { command, options } = write;
-    if (!this.#needsFreshState(command, options)) return this.#propose(write, answer);
+    const { command, options, stamp } = write;
+    const earlier = stamp && this.#delayedWrites.get(stamp.session);
+    if (earlier === undefined && !this.#needsFreshState(command, options)) return this.#propose(write, answer);
     let isAbandoned = false;
     let abandon = (): void => {
       isAbandoned = true;
     };
-    const allowed = this.allow(command, options).then(() => {
+    const proposed = Promise.all([this.allow(command, options), earlier]).then(() => {
       if (isAbandoned) throw new QuorateError('CANCELED');
       const pending = this.#propose(write, answer);
       ({ abandon } = pending);
-      return pending.answer;
+      return pending;
     });
-    return { answer: allowed.catch(asOfWrite), abandon: () => abandon() };
+    if (stamp !== undefined) this.#delayLaterWrites(stamp.session, proposed);
+    return { answer: proposed.then((pending) => pending.answer).catch(asOfWrite), abandon: () => abandon() };
+  }
+
+  #delayLaterWrites(session: number, proposed: Promise<unknown>): void {
+    const end = (): void => {
+      if (this.#delayedWrites.get(session) === ended) this.#delayedWrites.delete(session);
+    };
+    const ended = proposed.then(end, end);
+    this.#delayedWrites.set(session, ended);
   }
 
   #propose<T>({ command, stamp, options }: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
