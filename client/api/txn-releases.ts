@@ -102,8 +102,8 @@ export class TxnReleases {
     return {
       ...this.#noting(true, encode(txn)),
       fallback: {
-        codes: this.#isSupported ? ['UNIMPLEMENTED'] : REJECTIONS,
-        isBarrier: !this.#isSupported,
+        codes: () => (this.#isSupported ? ['UNIMPLEMENTED'] : REJECTIONS),
+        isBarrier: () => !this.#isSupported,
         build: () => this.#noting(false, split(txn, locks, encode)),
       },
     };

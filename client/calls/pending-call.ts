@@ -65,10 +65,13 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.traceparent = request.traceparent;
     this.#trace = request.trace;
     this.#fallback = request.fallback;
-    this.isBarrier = request.fallback?.isBarrier === true;
     this.frameBytesMax = framedLengthMax(this);
     this.#resolve = resolve;
     this.#reject = reject;
+  }
+
+  override get isBarrier(): boolean {
+    return this.#fallback?.isBarrier() === true;
   }
 
   override becomeVoid(): void {
@@ -79,7 +82,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
 
   /** Replaces a write that was rejected with `code` by its fallback. Returns false if no fallback applies. */
   fallBack(code: ErrorCode): boolean {
-    if (this.outcome !== 'notApplied' || this.#fallback?.codes.includes(code) !== true) return false;
+    if (this.outcome !== 'notApplied' || this.#fallback?.codes().includes(code) !== true) return false;
     const { kind, body, decode } = this.#fallback.build();
     this.#fallback = undefined;
     this.field = requestFields[kind];

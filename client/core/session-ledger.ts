@@ -30,8 +30,6 @@ export abstract class LedgerEntry extends WheelEntry {
   /** Marks a long poll that blocks no caller, such as for the loss of a lock. It is sent after all other requests. */
   readonly isLowPriority: boolean = false;
   startedAt = 0;
-  /** Whether later writes stay queued until this write has finished, because it may be resubmitted. */
-  isBarrier = false;
   /** The write's sequence number in the session. 0 for reads and for writes that were never sent. */
   sequence = 0;
   /** The request number of the latest attempt. Replies are matched to requests by this number. */
@@ -49,6 +47,11 @@ export abstract class LedgerEntry extends WheelEntry {
    * number proves that no earlier attempt was applied. Undefined if the caller gave up on the write.
    */
   refusal: Refusal | undefined;
+
+  /** Whether later writes stay queued until this write has finished, because it may be resubmitted. */
+  get isBarrier(): boolean {
+    return false;
+  }
 
   /** Turns this write into a no-op (a "void") that keeps its sequence number. */
   becomeVoid(): void {
@@ -163,7 +166,6 @@ export class SessionLedger<Entry extends LedgerEntry> {
     entry.place = 'fresh';
     entry.sequence = 0;
     entry.replacedNumber = 0;
-    entry.isBarrier = false;
     entry.isVoid = false;
     entry.refusal = undefined;
     this.#freshWrites.unshift([entry]);

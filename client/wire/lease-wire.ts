@@ -61,7 +61,7 @@ export function leaseRevoke(id: LeaseId, onNoDelay?: () => void): Request<{ read
     isWrite: true,
     body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id), forced }).finish()),
     decode: readPut,
-    ...(forced && { fallback: { codes: ['UNIMPLEMENTED'], isBarrier: false, build } }),
+    ...(forced && { fallback: { codes: () => ['UNIMPLEMENTED'], isBarrier: () => false, build } }),
   };
 }
 

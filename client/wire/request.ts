@@ -75,9 +75,12 @@ export interface Request<Result> {
 
 /** A write that a session sends in place of another write, if the cluster rejects that write without applying it. */
 export interface Fallback<Result> {
-  /** The errors that trigger the fallback. */
-  readonly codes: readonly ErrorCode[];
-  /** Whether later writes wait for the response to the original write, so that they cannot overtake the fallback. */
-  readonly isBarrier: boolean;
+  /** Returns the errors that trigger the fallback. */
+  readonly codes: () => readonly ErrorCode[];
+  /**
+   * Returns whether later writes wait for the response to the original write, so that they cannot overtake the fallback.
+   * The result can change while the write is queued.
+   */
+  readonly isBarrier: () => boolean;
   readonly build: () => Request<Result>;
 }
