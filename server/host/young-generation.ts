@@ -7,7 +7,7 @@ import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { SEMI_SPACES } from './heap-limit.js';
 
-/** The largest semi-space as a fraction of the heap limit. It is less than half of what a full member leaves free. */
+/** The largest semi-space as a fraction of the heap limit. A member at its alarm level has a fifth of the heap free. */
 const SEMI_SPACE_SHARE_MAX = 1 / 16;
 /** V8's default for `--semi-space-growth-factor`. */
 const GROWTH_FACTOR = 2;
@@ -18,6 +18,7 @@ const GROWTH_FACTOR = 2;
  */
 export function limitYoungGeneration(heapBytes: number): void {
   const semiBytesMax = heapBytes * SEMI_SPACE_SHARE_MAX;
+  // V8's own limit is small enough for a large heap.
   if (getHeapStatistics().heap_size_limit - heapBytes <= SEMI_SPACES * semiBytesMax) return;
   // An operator's own setting takes precedence.
   if (/semi[-_]space/.test([process.env['NODE_OPTIONS'], ...process.execArgv].join())) return;

@@ -15,6 +15,7 @@ import type { Command, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
+import { DelayedWrites, type PendingWrite } from './delayed-writes.js';
 import { markForReserve } from './maintenance/reserve-writes.js';
 import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import { LIMITS } from '../node/limits.js';
@@ -29,12 +30,6 @@ export interface Write extends Pick<Origin, 'stamp'> {
   readonly options: RequestOptions | undefined;
 }
 
-export interface PendingWrite<T> {
-  readonly answer: Promise<T>;
-  /** Stops waiting for the write. If it has not been given to a leader yet, it is never proposed. */
-  readonly abandon: () => void;
-}
-
 /** The parts that every service of a member needs. */
 export interface MemberDeps {
   readonly node: RaftNode;
@@ -46,11 +41,7 @@ export class Requests {
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly #clusterId: bigint;
-  /**
-   * For each session with writes that wait for a permission check, resolves when the last one is proposed or rejected.
-   * A write that overtook them would fail with SEQUENCE_GAP. The limit on requests in flight bounds this map.
-   */
-  readonly #delayedWrites = new Map<number, Promise<void>>();
+  readonly #delayed = new DelayedWrites();
 
   constructor({ node, clock, clusterId }: MemberDeps) {
     this.#node = node;
@@ -95,28 +86,10 @@ export class Requests {
 
   #submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { command, options, stamp } = write;
-    const earlier = stamp && this.#delayedWrites.get(stamp.session);
-    if (earlier === undefined && !this.#needsFreshState(command, options)) return this.#propose(write, answer);
-    let isAbandoned = false;
-    let abandon = (): void => {
-      isAbandoned = true;
-    };
-    const proposed = Promise.all([this.allow(command, options), earlier]).then(() => {
-      if (isAbandoned) throw new QuorateError('CANCELED');
-      const pending = this.#propose(write, answer);
-      ({ abandon } = pending);
-      return pending;
-    });
-    if (stamp !== undefined) this.#delayLaterWrites(stamp.session, proposed);
-    return { answer: proposed.then((pending) => pending.answer).catch(asOfWrite), abandon: () => abandon() };
-  }
-
-  #delayLaterWrites(session: number, proposed: Promise<unknown>): void {
-    const end = (): void => {
-      if (this.#delayedWrites.get(session) === ended) this.#delayedWrites.delete(session);
-    };
-    const ended = proposed.then(end, end);
-    this.#delayedWrites.set(session, ended);
+    if (!this.#delayed.has(stamp?.session) && !this.#needsFreshState(command, options))
+      return this.#propose(write, answer);
+    const allowed = this.allow(command, options).catch(asOfWrite);
+    return this.#delayed.add(stamp?.session, allowed, () => this.#propose(write, answer));
   }
 
   #propose<T>({ command, stamp, options }: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {

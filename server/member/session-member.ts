@@ -16,6 +16,7 @@ import {
   WINDOW_REPLIES,
 } from '../state/session/session-limits.js';
 import { map } from './replies.js';
+import type { PendingWrite } from './delayed-writes.js';
 import type { AcquireReply } from './grant-member.js';
 import type { KvMember } from './kv-member.js';
 import { type LeaseGrantReply, type NodeLeaseMember, seconds } from './lease-member.js';
@@ -29,12 +30,12 @@ import {
   type RequestOptions,
   type TxnReply,
 } from './member.js';
-import { outcomeToError, type Maybe, type MemberDeps, type PendingWrite, Requests, unwrapResult } from './requests.js';
+import { outcomeToError, type Maybe, type MemberDeps, Requests, unwrapResult } from './requests.js';
 import type { ClockReading } from '../node/quorum-clock.js';
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
-export type { PendingWrite } from './requests.js';
+export type { PendingWrite };
 export type { ClockReading } from '../node/quorum-clock.js';
 export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';

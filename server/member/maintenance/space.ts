@@ -21,7 +21,7 @@ const RECOVERED_SHARE = 0.9;
 const FULL_CHECKS_MAX = 150;
 /** Up to this heap limit, a forced measurement is short, and the garbage in an ordinary one can be 5 % of the heap. */
 const SMALL_HEAP_BYTES = 256 * 1024 * 1024;
-/** At most one in this many checks (1 s) forces a measurement to confirm a full heap. The alarm waits for that check. */
+/** The checks from one forced confirmation of a full heap to the next, which take 1 s together. The alarm waits meanwhile. */
 const CHECKS_PER_CONFIRMATION = 5;
 /** The least free disk space that a member needs. Startup waits for half of this amount. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
