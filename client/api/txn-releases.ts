@@ -99,11 +99,14 @@ export class TxnReleases {
   #request(txn: Branches<TxnOp>, locks: readonly Releasable[], encode: EncodeTxn): Request<TxnResponse> {
     const splits = this.#deps.clock.now() < this.#splitsUntil || locks.some(({ isCacheable }) => isCacheable);
     if (splits) return split(txn, locks, encode);
+    // A write never becomes a barrier again, because later writes may already have followed it.
+    let isTrial = !this.#isSupported;
+    const isBarrier = (): boolean => (isTrial &&= !this.#isSupported);
     return {
       ...this.#noting(true, encode(txn)),
       fallback: {
-        codes: () => (this.#isSupported ? ['UNIMPLEMENTED'] : REJECTIONS),
-        isBarrier: () => !this.#isSupported,
+        codes: () => (isBarrier() ? REJECTIONS : ['UNIMPLEMENTED']),
+        isBarrier,
         build: () => this.#noting(false, split(txn, locks, encode)),
       },
     };

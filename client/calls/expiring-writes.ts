@@ -88,7 +88,8 @@ export class ExpiringWrites {
         if (isQuorateError(error, 'PERMISSION_DENIED')) retire(leases.filter(({ isUsed }) => isUsed));
         if (!isQuorateError(error) || !UNUSABLE.includes(error.code) || error.outcome !== 'notApplied') throw error;
         retire(leases);
-        if (leases.some(({ id }) => error.detail.includes(id))) markAsKeyLease(error);
+        // etcd does not name the lease. A retry has new shared leases, so its error is about a lease of the application.
+        if (error.detail === '' ? !isRetry : leases.some(({ id }) => error.detail.includes(id))) markAsKeyLease(error);
         await withTimeout(clock, left(), allGranted(leases));
         // A retry would be applied after the later writes of this client, and could overwrite them.
         if (isRetry || caller.writes.begun !== begun) throw notApplied(error, !isRetry);

@@ -35,7 +35,7 @@ export function isLockLost(error: unknown): boolean {
   return false;
 }
 
-/** Makes `isLockLost` return false for an error that has `cause`, which is about the lease of expiring keys. */
+/** Marks an error about the lease of expiring keys. `isLockLost` returns false for the errors that wrap it. */
 export function markAsKeyLease(cause: Error): void {
   Object.defineProperty(cause, KEY_LEASE, {});
 }

@@ -79,7 +79,7 @@ export interface Fallback<Result> {
   readonly codes: () => readonly ErrorCode[];
   /**
    * Returns whether later writes wait for the response to the original write, so that they cannot overtake the fallback.
-   * The result can change while the write is queued.
+   * The result, and with it `codes`, changes once the cluster has accepted another write of this kind.
    */
   readonly isBarrier: () => boolean;
   readonly build: () => Request<Result>;

@@ -151,8 +151,9 @@ describe('the table of round trips', () => {
 
 describe('pipelined writes', () => {
   it('a new client waits only for its first `releaseOp` before it sends the others', async () => {
-    const { cluster, connect } = await startSlowNetwork(false);
-    const client = await cluster.advanceUntil(connect([cluster.leader.address]));
+    const network = await startSlowNetwork(false);
+    const { cluster } = network;
+    const client = await cluster.advanceUntil(network.connect([cluster.leader.address]));
     const acquiring = Array.from({ length: 20 }, (_, index) => client.mutex(`m${index}`).acquire());
     const locks = await cluster.advanceUntil(Promise.all(acquiring));
     const startedAt = cluster.now;
@@ -161,11 +162,14 @@ describe('pipelined writes', () => {
   });
 
   it.each(['leader', 'follower'])('no write is resent while the %s checks the owner of a new lease', async (role) => {
-    const { cluster, admin, connect } = await startSlowNetwork(true);
+    const network = await startSlowNetwork(true);
+    const { cluster, admin } = network;
     await cluster.advanceUntil(enableAuth(admin));
     const members = cluster.members.filter((member) => (member === cluster.leader) === (role === 'leader'));
     const endpoints = members.slice(0, 1).map(({ address }) => address);
-    const client = await cluster.advanceUntil(connect(endpoints, { auth: { user: 'app', password: 'secret' } }));
+    const client = await cluster.advanceUntil(
+      network.connect(endpoints, { auth: { user: 'app', password: 'secret' } }),
+    );
     const options = [{ ttl: 5_000 }, {}, { ttl: 60_000 }, {}];
     await cluster.advanceUntil(Promise.all(options.map((one, index) => client.kv.put('mutex/k', `${index}`, one))));
     expect(client.stats().retries).toBe(0);

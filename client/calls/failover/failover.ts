@@ -344,7 +344,7 @@ export class Failover<Owner extends LinkOwner> {
 
   /**
    * A stale advertised address is silent for seconds, and the search backs off meanwhile. A refusal costs the members
-   * nothing, so the sole endpoint is retried at a fixed pace while links wait. Without a link, the rotation retries it.
+   * nothing, so the sole endpoint is retried at a fixed pace while other links wait for a response.
    */
   #retryRefusingEndpoint(): void {
     const { rotation, clock } = this.#options;

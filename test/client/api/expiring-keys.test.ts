@@ -113,6 +113,23 @@ describe('writing a key with the `ttl` option', () => {
     expect(isLockLost(error)).toBe(false);
   });
 
+  it('does not report a lost lock for a missing lease that the server does not name, like etcd', async () => {
+    const caller = {
+      writes: { begun: 0 },
+      async call({ kind }: { kind: string }) {
+        if (kind !== 'put') return;
+        await Promise.resolve();
+        caller.writes.begun += 1;
+        throw new QuorateError('LEASE_NOT_FOUND');
+      },
+    };
+    const deps = { clock: new VirtualClock(), random: systemRandom, timeoutMs: 1_000, isExactlyOnce: () => false };
+    const writes = new ExpiringWrites({ ...deps, caller: caller as never });
+    const write = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});
+    await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: true });
+    expect(await write.catch(isLockLost)).toBe(false);
+  });
+
   it("reports a loss if the application's own lease in the same transaction has ended", async () => {
     const { cluster, client } = await startWithClients();
     const { id } = await client.lease.grant({ ttl: 60_000 });
