@@ -30,7 +30,8 @@ const installations = [
   ...(isNightly ? [{ from: 'Git with npm 10', PATH: older, install: fromGit }] : []),
 ];
 
-afterAll(() => rm(scratch, { recursive: true, force: true }));
+// On a busy disk, deleting the installations can take as long as creating them.
+afterAll(() => rm(scratch, { recursive: true, force: true }), installTimeoutMs);
 
 /** Returns the lines of the README's shell block that install the package, without the one that starts a member. */
 const gitScript = /```sh\n(echo allow-git[^`]*)npx quorate dev\n```/.exec(readme)?.[1] ?? 'false';

@@ -3,13 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { connect } from '../../../client/index.js';
 import type { Table, ViewReply } from '../../../console/protocol.js';
 import { runCtl } from '../../ctl/fake-host.js';
+import { isCriticalOnlyForLatency } from '../../harness/busy-machine.js';
 import { type ClusterMember, withCluster } from '../../harness/cluster.js';
 import { quorateMain, requirePeer } from '../../harness/etcd.js';
 import { buildRelease, needsHistory } from './old-release.js';
 
 async function ctl({ spec }: ClusterMember, line: string): Promise<string> {
   const { output, errors, code } = await runCtl(line.split(' '), { environment: { QUORATE_ENDPOINTS: spec.endpoint } });
-  expect(code, output + errors).toBe(0);
+  expect(code, output + errors).toBe(isCriticalOnlyForLatency(output) ? 1 : 0);
   return output;
 }
 

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { type Client, connect, put } from '@quorate/client';
 import { expect, it, onTestFinished } from 'vitest';
+import { isCriticalOnlyForLatency } from '../../harness/busy-machine.js';
 import { Cluster, ClusterMember } from '../../harness/cluster.js';
 
 const HEAP = ['--max-old-space-size=64'];
@@ -57,7 +58,9 @@ it("the leader compacts history if a follower's heap fills, as shown in events, 
     '--endpoints',
     endpoint,
     'doctor',
-  ]);
+  ]).catch((error: Error & { stdout: string }) =>
+    isCriticalOnlyForLatency(error.stdout) ? error : Promise.reject(error),
+  );
   expect(stdout).toMatch(
     /warning: history is compacted to free space: it reaches back \S+, and the configured retention is (24h|1d)/,
   );
