@@ -40,6 +40,7 @@ it('a denied write is not proposed, and its successor still waits for earlier wr
 it('an abandoned write releases its successor at once, and is never proposed', async () => {
   const { writes, events, add, check } = start();
   const [first, second] = [add('first', 1, check.promise), add('second', 1)];
+  await settled();
   first.abandon();
   await expect(first.answer).rejects.toMatchObject({ code: 'CANCELED' });
   await second.answer;
