@@ -10,7 +10,7 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { BoundedMap } from '../lib/bounded-map.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import { leaseGrant, randomLeaseId } from '../wire/lease-wire.js';
+import { leaseGrant, leaseTimeToLive, randomLeaseId } from '../wire/lease-wire.js';
 import type { Request } from '../wire/request.js';
 import type { Caller, CallOptions } from './caller.js';
 import { timeLeft, withTimeout } from './waiting.js';
@@ -88,13 +88,23 @@ export class ExpiringWrites {
         if (isQuorateError(error, 'PERMISSION_DENIED')) retire(leases.filter(({ isUsed }) => isUsed));
         if (!isQuorateError(error) || !UNUSABLE.includes(error.code) || error.outcome !== 'notApplied') throw error;
         retire(leases);
-        // etcd does not name the lease. A retry has new shared leases, so its error is about a lease of the application.
-        if (error.detail === '' ? !isRetry : leases.some(({ id }) => error.detail.includes(id))) markAsKeyLease(error);
         await withTimeout(clock, left(), allGranted(leases));
         // A retry would be applied after the later writes of this client, and could overwrite them.
-        if (isRetry || caller.writes.begun !== begun) throw notApplied(error, !isRetry);
+        if (!isRetry && caller.writes.begun === begun) continue;
+        if (await this.#mayConcern(error, leases, left())) markAsKeyLease(error);
+        throw notApplied(error, !isRetry);
       }
     }
+  }
+
+  /** Returns whether one of `leases` may have caused `error`. etcd does not name the lease, so each one is checked. */
+  async #mayConcern(error: QuorateError, leases: readonly SharedLease[], options: CallOptions): Promise<boolean> {
+    if (error.detail !== '') return leases.some(({ id }) => error.detail.includes(id));
+    const checks = [...new Set(leases)].map(({ id }) =>
+      this.#deps.caller.call(leaseTimeToLive(undefined, id, false), options),
+    );
+    const results = await Promise.allSettled(checks);
+    return results.some((result) => result.status === 'rejected' || result.value.remainingMs === undefined);
   }
 
   /** Returns a lease that lasts `ttl` and at most the slack and one second longer, and adds it to `taken`. */

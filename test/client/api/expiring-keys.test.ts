@@ -113,22 +113,31 @@ describe('writing a key with the `ttl` option', () => {
     expect(isLockLost(error)).toBe(false);
   });
 
-  it('does not report a lost lock for a missing lease that the server does not name, like etcd', async () => {
-    const caller = {
-      writes: { begun: 0 },
-      async call({ kind }: { kind: string }) {
-        if (kind !== 'put') return;
-        await Promise.resolve();
-        caller.writes.begun += 1;
-        throw new QuorateError('LEASE_NOT_FOUND');
-      },
-    };
-    const deps = { clock: new VirtualClock(), random: systemRandom, timeoutMs: 1_000, isExactlyOnce: () => false };
-    const writes = new ExpiringWrites({ ...deps, caller: caller as never });
-    const write = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});
-    await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: true });
-    expect(await write.catch(isLockLost)).toBe(false);
-  });
+  describe.each([true, false])(
+    'if the server does not name the missing lease, like etcd (later write: %s)',
+    (hasLaterWrite) => {
+      it.each([
+        ['has ended', false, async () => ({ remainingMs: undefined })],
+        ['exists', true, async () => ({ remainingMs: 0 })],
+        ['cannot be checked', false, () => Promise.reject(new QuorateError('TIMEOUT'))],
+      ])('and the shared lease %s, isLockLost returns %s', async (_, isLost, timeToLive) => {
+        const caller = {
+          writes: { begun: 0 },
+          async call({ kind }: { kind: string }) {
+            if (kind !== 'put') return kind === 'leaseTimeToLive' ? timeToLive() : undefined;
+            await Promise.resolve();
+            if (hasLaterWrite) caller.writes.begun += 1;
+            throw new QuorateError('LEASE_NOT_FOUND');
+          },
+        };
+        const deps = { clock: new VirtualClock(), random: systemRandom, timeoutMs: 1_000, isExactlyOnce: () => false };
+        const writes = new ExpiringWrites({ ...deps, caller: caller as never });
+        const write = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});
+        await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: hasLaterWrite });
+        expect(await write.catch(isLockLost)).toBe(isLost);
+      });
+    },
+  );
 
   it("reports a loss if the application's own lease in the same transaction has ended", async () => {
     const { cluster, client } = await startWithClients();
