@@ -14,12 +14,15 @@ const CONTAINER_MIB_MIN = 512;
 export interface HeapSettings {
   /** V8's limit for both generations. */
   readonly totalBytes: number;
-  /** NODE_OPTIONS, followed by the options of the `node` command. */
+  /** See `nodeOptions`. */
   readonly options: string;
   /** The memory of the machine, or of the container if that is less. */
   readonly memoryBytes: number;
   readonly nodeMajor: number;
 }
+
+/** Returns NODE_OPTIONS, followed by the options of the `node` command. */
+export const nodeOptions = (): string => [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ');
 
 export function heapLimitBytes(): number {
   const { maxOldGenerationSizeMb } = resourceLimits;
@@ -27,7 +30,7 @@ export function heapLimitBytes(): number {
     maxOldGenerationSizeMb === undefined ? '' : `--max-old-space-size=${Math.floor(maxOldGenerationSizeMb)}`;
   return heapLimitOf({
     totalBytes: getHeapStatistics().heap_size_limit,
-    options: [workerOption, process.env['NODE_OPTIONS'], ...process.execArgv].join(' '),
+    options: `${workerOption} ${nodeOptions()}`,
     memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
     nodeMajor: Number.parseInt(process.versions.node, 10),
   });

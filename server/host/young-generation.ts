@@ -5,7 +5,7 @@
  */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { SEMI_SPACES } from './heap-limit.js';
+import { nodeOptions, SEMI_SPACES } from './heap-limit.js';
 
 /** The largest semi-space as a fraction of the heap limit. A member at its alarm level has a fifth of the heap free. */
 const SEMI_SPACE_SHARE_MAX = 1 / 16;
@@ -21,7 +21,7 @@ export function limitYoungGeneration(heapBytes: number): void {
   // V8's own limit is small enough for a large heap.
   if (getHeapStatistics().heap_size_limit - heapBytes <= SEMI_SPACES * semiBytesMax) return;
   // An operator's own setting takes precedence.
-  if (/semi[-_]space/.test([process.env['NODE_OPTIONS'], ...process.execArgv].join())) return;
+  if (/--(m(in|ax)[-_])?semi[-_]space/.test(nodeOptions())) return;
   let factor = GROWTH_FACTOR;
   new PerformanceObserver(() => {
     const next = GROWTH_FACTOR * semiSpaceBytes() > semiBytesMax ? 1 : GROWTH_FACTOR;

@@ -1,6 +1,8 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { withCluster } from '../../harness/cluster.js';
+import { needsNightly } from '../../harness/requirements.js';
 
 /** Allocates objects that survive a collection, which makes V8 grow the young generation, and prints its peak size. */
 const PROGRAM = `
@@ -25,12 +27,30 @@ async function peakSemiSpaceMib(options: string): Promise<number> {
 }
 
 it('a semi-space grows to at most a sixteenth of a small heap', async () => {
-  const peak = await peakSemiSpaceMib('--max-old-space-size=160');
-  expect(peak).toBeGreaterThan(5);
-  expect(peak).toBeLessThan(11);
+  expect(await peakSemiSpaceMib('--max-old-space-size=160')).toBeLessThan(11);
 });
 
-it.each(['--max-old-space-size=2048', '--max-old-space-size=160 --max-semi-space-size=16'])(
-  "a semi-space grows to V8's own limit with %s",
-  async (options) => expect(await peakSemiSpaceMib(options)).toBeGreaterThan(15),
-);
+it('a member stops the growth of its semi-space at the limit, and allows it again after the semi-space has shrunk', () => {
+  const nodeArgs = [
+    '--max-old-space-size=160',
+    '--expose-gc',
+    '--require',
+    `${import.meta.dirname}/scripted-semi-space.cjs`,
+  ];
+  return withCluster({ program: 'quorate', size: 1, nodeArgs }, async ({ members }) => {
+    await expect
+      .poll(() => members[0]?.logTail(100).match(/factor=.*/g))
+      .toEqual(['factor=1 at 8 MiB', 'factor=2 at 4 MiB']);
+  });
+});
+
+// V8 decides on growth by heuristics that depend on timing.
+describe.runIf(needsNightly())('a semi-space', () => {
+  it.each([
+    [5, '--max-old-space-size=160'],
+    [15, '--max-old-space-size=2048'],
+    [15, '--max-old-space-size=160 --max-semi-space-size=16'],
+  ])('grows beyond %i MiB with %s', async (mib, options) =>
+    expect(await peakSemiSpaceMib(options)).toBeGreaterThan(mib),
+  );
+});
