@@ -12,6 +12,7 @@ const ITEMS = Number(process.env.SHOP_ITEMS);
 const CHECKOUTS = Number(process.env.SHOP_CHECKOUTS);
 const ORDER_MS_MIN = Number(process.env.SHOP_ORDER_MS_MIN);
 const TTL_MS = 3_000;
+const WRITE_ATTEMPTS_MAX = 10;
 const ORDERS_PER_VISIT = 50;
 const ORDERS_PER_HANDOVER = 500;
 /** Checkouts pause above this backlog of jobs or messages, as they would for any slow dependency. */
@@ -49,12 +50,13 @@ function fail(name, error) {
 
 /** Repeats a write that took longer than the TTL of its keys. A lease that ends sooner is a failure. */
 async function writeExpiring(write) {
-  for (;;) {
+  for (let attempt = 1; ; attempt += 1) {
     const startedAt = performance.now();
     try {
       return await write();
     } catch (error) {
-      if (error.code !== 'LEASE_NOT_FOUND' || performance.now() - startedAt < TTL_MS) throw error;
+      const hasExpired = error.code === 'LEASE_NOT_FOUND' && performance.now() - startedAt >= TTL_MS;
+      if (!hasExpired || attempt === WRITE_ATTEMPTS_MAX) throw error;
     }
   }
 }
