@@ -76,11 +76,10 @@ export class ExpiringWrites {
       const request = build((ttl) => this.#take(ttl, leases));
       // The grant does not use `signal`, because other writes may share the lease.
       for (const lease of leases) lease.granted ??= this.#grant(lease, Math.max(timeout, timeoutMs));
+      const position = caller.writes.begun + 1;
       if (!isExactlyOnce()) await withTimeout(clock, left(), allGranted(leases));
-      const response = caller.call(request, left());
-      const { begun } = caller.writes;
       try {
-        const result = await response;
+        const result = await caller.call(request, left());
         for (const lease of leases) lease.isUsed = true;
         return result;
       } catch (error) {
@@ -90,9 +89,10 @@ export class ExpiringWrites {
         retire(leases);
         await withTimeout(clock, left(), allGranted(leases));
         // A retry would be applied after the later writes of this client, and could overwrite them.
-        if (!isRetry && caller.writes.begun === begun) continue;
-        if (await this.#mayConcern(error, leases, left())) markAsKeyLease(error);
-        throw notApplied(error, !isRetry);
+        if (!isRetry && caller.writes.begun === position) continue;
+        const isKeyLease = await this.#mayConcern(error, leases, left());
+        if (isKeyLease) markAsKeyLease(error);
+        throw notApplied(error, isKeyLease && !isRetry);
       }
     }
   }

@@ -90,18 +90,26 @@ describe('writing a key with the `ttl` option', () => {
     expect((await client.kv.get('k'))?.text()).toBe('second');
   });
 
-  it('replaces a revoked lease and retries, unless the client has since sent another write to the key', async () => {
-    const { client, other } = await startWithClients();
-    const revoke = async (): Promise<void> =>
-      other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
-    await client.kv.put('k', '1', { ttl: 3_600_000 });
-    await revoke();
-    await client.kv.put('k', '2', { ttl: 3_600_000 });
-    await revoke();
-    const [first] = await Promise.allSettled([client.kv.put('k', '3', { ttl: 3_600_000 }), client.kv.put('k', '4')]);
-    expect(first).toMatchObject({ reason: { code: 'LEASE_NOT_FOUND', outcome: 'notApplied', retryable: true } });
-    expect((await client.kv.get('k'))?.text()).toBe('4');
-  });
+  it.each(['Quorate', 'etcd'])(
+    'replaces a revoked lease and retries, unless a later write exists (%s)',
+    async (server) => {
+      const { cluster, other } = await startWithClients();
+      const client = await connectCustom(cluster, 'writer', {
+        namespace: 'app/',
+        ...(server === 'etcd' && { wrapTransport: asEtcd }),
+      });
+      const revoke = async (): Promise<void> =>
+        other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
+      await cluster.advanceUntil(client.kv.put('k', '1', { ttl: 3_600_000 }));
+      await revoke();
+      await cluster.advanceUntil(client.kv.put('k', '2', { ttl: 3_600_000 }));
+      await revoke();
+      const both = [client.kv.put('k', '3', { ttl: 3_600_000 }), client.kv.put('k', '4')];
+      const [first] = await cluster.advanceUntil(Promise.allSettled(both));
+      expect(first).toMatchObject({ reason: { code: 'LEASE_NOT_FOUND', outcome: 'notApplied', retryable: true } });
+      expect((await other.kv.get('k'))?.text()).toBe('4');
+    },
+  );
 
   it('does not report a lost lock if only the shared lease of expiring keys has ended', async () => {
     const { cluster, client, other } = await startWithClients();
@@ -125,6 +133,7 @@ describe('writing a key with the `ttl` option', () => {
           writes: { begun: 0 },
           async call({ kind }: { kind: string }) {
             if (kind !== 'put') return kind === 'leaseTimeToLive' ? timeToLive() : undefined;
+            caller.writes.begun += 1;
             await Promise.resolve();
             if (hasLaterWrite) caller.writes.begun += 1;
             throw new QuorateError('LEASE_NOT_FOUND');
@@ -133,7 +142,7 @@ describe('writing a key with the `ttl` option', () => {
         const deps = { clock: new VirtualClock(), random: systemRandom, timeoutMs: 1_000, isExactlyOnce: () => false };
         const writes = new ExpiringWrites({ ...deps, caller: caller as never });
         const write = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});
-        await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: hasLaterWrite });
+        await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: hasLaterWrite && !isLost });
         expect(await write.catch(isLockLost)).toBe(isLost);
       });
     },
