@@ -2,6 +2,7 @@
 import { createDeferred } from '#common/deferred.js';
 import type { ExitReason } from '../host/exit-codes.js';
 import type { RunningServer } from '../host/running-server.js';
+import { systemClock, waitAtMost } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Fatal } from '../node/fatal.js';
 import type { IdentityFile } from '../storage/data-dir/identity.js';
@@ -24,17 +25,20 @@ export function supervise(
   const done = createDeferred<ExitReason>();
   probes.serve(page.measured(health));
   if (probes.urls.length + clients.addresses.length > 0) health.start();
+  // A test's clock may never advance, so a shutdown must not wait for its timers.
+  const isRealTime = clock === systemClock;
   let stopping: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
     for (const task of [guard, missing, ...tasks, scrubber]) task.stop();
     health.stop();
     gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    const drained = Promise.all([node.handOver(), clients.stop(graceMs), tasksEnded()]);
+    const transferred = isRealTime ? node.handOver() : waitAtMost(systemClock, graceMs, node.handOver());
+    const drained = Promise.all([transferred, clients.stop(graceMs), tasksEnded()]);
     // The guard writes the identity file too, so it must end first.
     await Promise.all([drained, guard.ended().then(() => recordIfRemoved(removed, drained, identityFile, logger))]);
     try {
-      await node.stop();
+      await node.stop({ isGraceful: isRealTime });
     } finally {
       certificates.close();
       page.stop();
@@ -58,11 +62,7 @@ export function supervise(
     logger.error('stopping after a fatal error', { reason, error: fatal.error });
     return end(reason);
   };
-  const corrupted = Promise.race([scrubber.corruption, corruption]).then(
-    (error): Fatal => ({ cause: 'storage', error }),
-  );
-  // Report only the first fatal error: one corruption can be detected by a read and also stop the Raft node.
-  void Promise.race([corrupted, node.fatal]).then(fail);
+  void firstFatal([scrubber.corruption, corruption], node.fatal).then(fail);
   scrubber.start();
   void guard.conflict.then(({ reason, message }) => {
     logger.error(message);
@@ -89,6 +89,11 @@ export function supervise(
       done.resolve('stopped');
     },
   };
+}
+
+/** Resolves with the first fatal error only, because one corruption can fail a read and also stop the Raft node. */
+function firstFatal(corruptions: readonly Promise<Fatal['error']>[], ofNode: Promise<Fatal>): Promise<Fatal> {
+  return Promise.race([Promise.race(corruptions).then((error): Fatal => ({ cause: 'storage', error })), ofNode]);
 }
 
 /** Records a removal that is known already, or becomes known before `drained` settles. */

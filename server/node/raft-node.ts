@@ -298,14 +298,14 @@ export class RaftNode implements PeerReceiver {
     });
   }
 
-  /** Transfers leadership, gives pending requests an election timeout to finish, and closes the store. Idempotent. */
-  stop(): Promise<void> {
-    this.#stopping ??= this.#stop();
+  /** Closes the store. A graceful stop first transfers leadership and gives requests an election timeout. Idempotent. */
+  stop({ isGraceful = true }: { readonly isGraceful?: boolean } = {}): Promise<void> {
+    this.#stopping ??= this.#stop(isGraceful);
     return this.#stopping;
   }
 
-  async #stop(): Promise<void> {
-    if (!this.#isStopped) {
+  async #stop(isGraceful: boolean): Promise<void> {
+    if (isGraceful && !this.#isStopped) {
       await this.handOver();
       await this.#until(() => this.#proposals.size === 0 && this.#reads.size === 0, this.#deps.options.electionMs);
     }
