@@ -2,12 +2,32 @@ import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { Requests } from '../../../client/api/requests.js';
 import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
-import { type Client, isLockLost, leaseId, put, QuorateError } from '../../../client/index.js';
+import { type Client, isLockLost, type LeaseId, leaseId, put, QuorateError } from '../../../client/index.js';
 import { systemRandom } from '../../../client/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { asEtcd } from '../etcd-transport.js';
 import { errorOf, startWithClients } from '../fixture.js';
 import { connectCustom } from '../fixture-internals.js';
+
+/** Sends a put with a TTL to a server that rejects it with LEASE_NOT_FOUND. */
+function putOnMissingLease(hasLaterWrite: boolean, detailOf: (lease: LeaseId) => string, timeToLive?: () => unknown) {
+  let lease: LeaseId;
+  const caller = {
+    writes: { begun: 0 },
+    async call({ kind }: { kind: string }) {
+      if (kind !== 'put') return kind === 'leaseTimeToLive' ? timeToLive?.() : undefined;
+      caller.writes.begun += 1;
+      await Promise.resolve();
+      if (hasLaterWrite) caller.writes.begun += 1;
+      throw new QuorateError('LEASE_NOT_FOUND', { detail: detailOf(lease) });
+    },
+  };
+  const deps = { clock: new VirtualClock(), random: systemRandom, timeoutMs: 1_000, isExactlyOnce: () => false };
+  return new ExpiringWrites({ ...deps, caller: caller as never }).call((leaseFor) => {
+    lease = leaseFor(60_000);
+    return new Requests(undefined).put('k', '', { lease });
+  }, {});
+}
 
 describe('writing a key with the `ttl` option', () => {
   const writes: Record<string, (client: Client, ttl: number) => Promise<unknown>> = {
@@ -129,24 +149,18 @@ describe('writing a key with the `ttl` option', () => {
         ['exists', true, async () => ({ remainingMs: 0 })],
         ['cannot be checked', false, () => Promise.reject(new QuorateError('TIMEOUT'))],
       ])('and the shared lease %s, isLockLost returns %s', async (_, isLost, timeToLive) => {
-        const caller = {
-          writes: { begun: 0 },
-          async call({ kind }: { kind: string }) {
-            if (kind !== 'put') return kind === 'leaseTimeToLive' ? timeToLive() : undefined;
-            caller.writes.begun += 1;
-            await Promise.resolve();
-            if (hasLaterWrite) caller.writes.begun += 1;
-            throw new QuorateError('LEASE_NOT_FOUND');
-          },
-        };
-        const deps = { clock: new VirtualClock(), random: systemRandom, timeoutMs: 1_000, isExactlyOnce: () => false };
-        const writes = new ExpiringWrites({ ...deps, caller: caller as never });
-        const write = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});
+        const write = putOnMissingLease(hasLaterWrite, () => '', timeToLive);
         await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: hasLaterWrite && !isLost });
         expect(await write.catch(isLockLost)).toBe(isLost);
       });
     },
   );
+
+  it('recognizes its shared lease by the decimal ID that a member of 0.1.0+ab26b6b reports', async () => {
+    const write = putOnMissingLease(true, (lease) => `lease ${BigInt(`0x${lease}`)}`);
+    await expect(write).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', retryable: true });
+    expect(await write.catch(isLockLost)).toBe(false);
+  });
 
   it("reports a loss if the application's own lease in the same transaction has ended", async () => {
     const { cluster, client } = await startWithClients();
