@@ -80,12 +80,13 @@ function maskRecentTimestamp(instant: string): string {
 }
 
 // Hashes are masked before durations, because a hash such as `1234567d` also matches the duration pattern.
-function maskMeasurements(text: string): string {
+// Numbers and durations have a maximum length, because a random ID can look like either.
+export function maskMeasurements(text: string): string {
   return text
     .replace(/("\w+": )-?\d+(\.\d+)?/g, '$1N')
-    .replace(/^\d+$/gm, 'N')
+    .replace(/^\d{1,12}$/gm, 'N')
     .replace(/\b[0-9a-f]{8}\b/g, 'HASH')
-    .replace(/<?\b\d+(\.\d+)?(ms|[smhd])(\d+[smhd])?\b/g, 'TIME')
+    .replace(/<?\b\d{1,11}(\.\d+)?(ms|[smhd])(\d+[smhd])?\b/g, 'TIME')
     .replace(/\b\d+(\.\d+)? [KMG]?i?B\b/g, 'SIZE')
     .replace(/\b[0-9a-f]{64}\b/g, 'SHA-256')
     .replace(/(\S) {2,}/g, '$1  ');
