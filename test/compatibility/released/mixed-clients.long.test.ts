@@ -1,4 +1,4 @@
-/** A client of 0.3.0 or 0.4.0 and a current client share locks, barriers and schedules, on members of either release. */
+/** A client of 0.3.0 or later and a current client share locks, barriers and schedules, on members of either release. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Client, connect, type CronRun, put } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -9,7 +9,7 @@ import { Cluster, type ClusterOptions } from '../../harness/cluster.js';
 import { requirePeer } from '../../harness/etcd.js';
 import { buildRelease, needsHistory, releasedSdk } from './old-release.js';
 
-const COMMITS = { '0.3.0': '4933b45a', '0.4.0': 'bbed14d6' } as const;
+const COMMITS = { '0.3.0': '4933b45a', '0.4.0': 'bbed14d6', '0.5.0': '260883ee' } as const;
 type Old = keyof typeof COMMITS;
 type Version = Old | 'current';
 

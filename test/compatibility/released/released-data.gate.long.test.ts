@@ -104,8 +104,10 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
   (release) => {
     // The gate runs every case only for the last release, so that its running time grows little with each release.
     const isAbridged = process.env['QUORATE_GATE'] === '1' && release !== RELEASES.at(-1);
+    // Release 260883ee changed no format, so it has only one sample of a single member.
+    const backedUp = release === '260883ee' ? 'one-rocksdb' : 'one-classic';
 
-    /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
+    /** Replaces `untilServing`, which reads without logging in, because most of these stores have authentication enabled. */
     const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
       const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
       await until('a leader', timeoutMs, isKnown);
@@ -136,7 +138,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
 
     it.for([
       { archive: 'one-rocksdb', members: 1 },
-      ...(isAbridged ? [] : [{ archive: 'one-classic', members: 1 }]),
+      ...(isAbridged || backedUp !== 'one-classic' ? [] : [{ archive: 'one-classic', members: 1 }]),
       { archive: 'three-classic', members: 3 },
     ])(
       "the data directory $archive opens with all data, and that release's client program reads it",
@@ -155,7 +157,7 @@ describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
         const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
         await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
         await start(spec, untilLeaderKnown);
-        const [content, { keys, kvsSha256, revision }] = [await contentOf(spec), await recorded('one-classic')];
+        const [content, { keys, kvsSha256, revision }] = [await contentOf(spec), await recorded(backedUp)];
         expect(content).toMatchObject({ keys, kvsSha256 });
         expect(content.revision).toBeGreaterThanOrEqual(revision);
       }

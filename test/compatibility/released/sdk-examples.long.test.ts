@@ -12,6 +12,7 @@ const EXAMPLES_MIN: Readonly<Record<Release, number>> = {
   '66fa5c96': 41,
   '4933b45a': 7,
   bbed14d6: 11,
+  '260883ee': 6,
 };
 
 async function examplesOf(release: Release): Promise<readonly DocBlock[]> {

@@ -30,6 +30,7 @@ it.each([
   ['v0.2.0', 5],
   ['0.3', 6],
   ['0.4', 7],
+  ['0.5', 7],
 ])(
   'Maintenance.Downgrade rejects a release that cannot read the data format (%s reads up to version %i)',
   async (release, level) => {
