@@ -13,6 +13,7 @@ import {
   TxnRequest,
   TxnResponse,
 } from '@quorate/proto/etcd/kv.js';
+import { LeaseLeasesRequest, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
 import { HashKVRequest, HashKVResponse, StatusRequest, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
 import type { OpAnswer, RangeAnswer as RangeContents, Txn } from '../verification/checkers/operation.js';
 import { CallError, outcomeOf } from './cluster-outcome.js';
@@ -81,6 +82,11 @@ const txn: Codec<TxnRequest, TxnResponse> = {
   request: TxnRequest,
   response: TxnResponse,
 };
+const leases: Codec<LeaseLeasesRequest, LeaseLeasesResponse> = {
+  path: '/etcdserverpb.Lease/LeaseLeases',
+  request: LeaseLeasesRequest,
+  response: LeaseLeasesResponse,
+};
 const status: Codec<StatusRequest, StatusResponse> = {
   path: '/etcdserverpb.Maintenance/Status',
   request: StatusRequest,
@@ -128,6 +134,10 @@ export class MemberClient {
     const response = await this.#call(txn, txnRequestFrom(call), timeoutMs);
     const { succeeded, responses } = response;
     return { ...answerOf(response), succeeded, results: responses.map(opAnswerFrom) };
+  }
+
+  async leaseCount(): Promise<number> {
+    return (await this.#call(leases, LeaseLeasesRequest.fromPartial({}))).leases.length;
   }
 
   async status(timeoutMs?: number): Promise<StatusAnswer> {

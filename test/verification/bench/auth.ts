@@ -8,14 +8,16 @@ import { startCluster } from './lineup.js';
 
 /** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
 const ROLES = 20;
+export const USER = { user: 'alice', password: 'alice' } as const;
 
 export async function startWithAuth(nodeArgs: readonly string[]): Promise<Contender> {
   const contender = await startCluster('authentication', true, { program: 'quorate', nodeArgs });
   await addUsers(contender.target.endpoint);
-  return { ...contender, target: { ...contender.target, auth: { user: 'alice', password: 'alice' } } };
+  return { ...contender, target: { ...contender.target, auth: USER } };
 }
 
-async function addUsers(endpoint: string): Promise<void> {
+/** Adds `root` and USER, whose passwords are their names, and enables authentication. */
+export async function addUsers(endpoint: string): Promise<void> {
   const client = new Client(endpoint, credentials.createInsecure());
   const { userAdd, userGrantRole, roleAdd, roleGrantPermission, authEnable } = AuthDefinition.methods;
   const options = { noPassword: false };

@@ -10,7 +10,9 @@
  * npm run bench -- failures [--rounds 1] [--seconds 12] [--only quorate|etcd] [--baseline CHECKOUT]
  *                           [--member leader|follower] [--route list,address,haproxy,nginx, also haproxy-tcp]
  *                           [--fault killed,frozen,vanished,cut,cut-inbound,cut-outbound,slow-disk,hung-disk,vanished-tls]
- * npm run bench -- idle [--clients 2000] [--seconds 30] [--member leader|follower] [--route list] [--baseline CHECKOUT]
+ * npm run bench -- fleet|idle [--clients 1000] [--only quorate|etcd] [--login off,on] [--route list, also address]
+ *                             [--part start,idle,kill,rolling,restart,proxy, also freeze-leader,freeze-follower]
+ *                             [--seconds 10, for idle] [--baseline CHECKOUT]
  * npm run bench -- disconnect [--rounds 5] [--grace MS] [--clients 50] [--member leader|follower] [--route list,address]
  *                             [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
@@ -57,9 +59,9 @@ import { holderReport, leaderReport } from './failover.js';
 import { runDisconnect } from './failures/disconnect.js';
 import { FAULT_NAMES } from './failures/faults.js';
 import { runGaps } from './failures/gaps.js';
-import { runIdle } from './failures/idle.js';
 import { enterNamespaces } from './failures/network.js';
 import { ROUTE_NAMES, type Selection, subjectsOf } from './failures/selection.js';
+import { FLEET_PARTS, runFleet } from './fleet/run.js';
 import { handoverReport } from './handover.js';
 import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
@@ -103,6 +105,7 @@ const { positionals, values } = parseArgs({
     fault: { type: 'string' },
     route: { type: 'string' },
     clients: { type: 'string' },
+    login: { type: 'string' },
     grace: { type: 'string' },
     baseline: { type: 'string' },
     beside: { type: 'string' },
@@ -167,11 +170,8 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     await enterNamespaces();
     await runGaps(selected, chosen('fault', values.fault, FAULT_NAMES), schedule(12, 1));
   },
-  async idle() {
-    const selected = selection(['quorate'], 'list');
-    await enterNamespaces();
-    await runIdle(selected, positive('clients', values.clients ?? '2000'), positive('seconds', values.seconds ?? '30'));
-  },
+  fleet,
+  idle: fleet,
   async disconnect() {
     const selected = selection(['quorate'], 'list,address');
     const grace = values.grace === undefined ? undefined : positive('grace', values.grace);
@@ -250,6 +250,19 @@ if (profileFolder !== undefined) await mkdir(profileFolder, { recursive: true })
 if (getPriority() === 0) setPriority(1);
 process.env['PATH'] = `${newerEtcdFolder}${delimiter}${process.env['PATH']}`;
 await benchmark();
+
+async function fleet(): Promise<void> {
+  const subjects = subjectsOf(programs(), baseline);
+  const options = {
+    clients: positive('clients', values.clients ?? '1000'),
+    parts: chosen('part', values.part ?? 'start,idle,kill,rolling,restart,proxy', FLEET_PARTS),
+    idleSeconds: positive('seconds', values.seconds ?? '10'),
+    nodeArgs,
+  };
+  for (const route of chosen('route', values.route ?? 'list', ['list', 'address']))
+    for (const login of chosen('login', values.login, ['off', 'on']))
+      await runFleet(subjects, { ...options, hasProxy: route === 'address', hasLogin: login === 'on' });
+}
 
 function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
   return withSystems(chosen('only', values.only, known), (contenders) => compare(contenders, loads, times));

@@ -74,7 +74,7 @@ export const PARTS: readonly Part[] = [
   {
     name: 'failures',
     share: 10,
-    steps: () => [benchStep('failures', '1'), benchStep('disconnect', '3'), benchStep('idle', '1')],
+    steps: () => [benchStep('failures', '1'), benchStep('disconnect', '3'), benchStep('fleet', '1')],
   },
 ];
 

@@ -1,0 +1,55 @@
+/** The `fleet` benchmark: what many TLS clients cost, and how they recover when they reconnect together. */
+import type { Subject } from '../failures/selection.js';
+import { measureIdle, measureStart, usageOf } from './cost.js';
+import { type Fault, FAULTS } from './faults.js';
+import { Fleet, type FleetSettings } from './fleet.js';
+import { measureRecovery } from './recovery.js';
+import { costText, recoveryText, type Results, verdictsOf } from './report.js';
+
+type Part = keyof Results;
+
+export const FLEET_PARTS: readonly Part[] = ['start', 'idle', ...(Object.keys(FAULTS) as Fault[])];
+
+export interface FleetOptions extends Omit<FleetSettings, 'subject'> {
+  readonly parts: readonly Part[];
+  readonly idleSeconds: number;
+}
+
+export async function runFleet(subjects: readonly Subject[], options: FleetOptions): Promise<void> {
+  const { clients, hasLogin, hasProxy } = options;
+  const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? ', one address' : ''}`;
+  console.log(`\n${title}`);
+  const results: Partial<Record<Subject['name'], Results>> = {};
+  for (const subject of subjects) results[subject.name] = await measure(subject, options);
+  for (const line of verdictsOf(title, results.quorate ?? {}, results.etcd ?? {})) console.log(line);
+}
+
+/** Consecutive parts share a fleet while it has all its locks and watches, because a start takes long. */
+async function measure(subject: Subject, options: FleetOptions): Promise<Results> {
+  const results: Results = {};
+  const next = (): Part | undefined => FLEET_PARTS.find((part) => options.parts.includes(part) && !(part in results));
+  const needsProxy = (): boolean => options.hasProxy || next() === 'proxy';
+  while (next() !== undefined) {
+    await Fleet.run({ ...options, subject, hasProxy: needsProxy() }, async (fleet) => {
+      const empty = await usageOf(fleet);
+      const start = await measureStart(fleet, empty);
+      for (let part = next(); part !== undefined && needsProxy() === fleet.settings.hasProxy; part = next()) {
+        const label = `${subject.name.padEnd(8)} ${part.padEnd(7)}`;
+        if (part === 'start' || part === 'idle') {
+          const cost = part === 'start' ? start : await measureIdle(fleet, empty, options.idleSeconds);
+          results[part] = cost;
+          console.log(label, costText(cost, part === 'start' ? 'ms' : 'ms/s'));
+          if (cost.lost > 0) return;
+        } else {
+          if (start.lost > 0) console.log(label, `includes ${start.lost} locks that were lost during the start`);
+          const recovery = await measureRecovery(fleet, part);
+          results[part] = recovery;
+          console.log(label, recoveryText(recovery));
+          if (recovery.lost > 0 || recovery.watchesMs === Infinity) return;
+          await fleet.cluster.untilSettled();
+        }
+      }
+    });
+  }
+  return results;
+}
