@@ -5,19 +5,20 @@
  */
 import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
-import type { Clock } from '../../lib/clock.js';
+import { type Clock, systemClock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import { type Certificates, useCertificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
 import { addressOn } from '../call/credentials.js';
+import { HandshakeQueue } from './handshake-queue.js';
 import { rejectConnection } from './reject.js';
 import { inheritUnixName } from './unix-socket.js';
 
-/** The time allowed from accepting a connection to its first HTTP bytes, including the TLS handshake. */
+/** The time allowed for a connection's first bytes, and again from the start of its TLS handshake to its HTTP bytes. */
 export const arrivalMs = 10_000;
-/** Maximum connections that have not sent HTTP bytes yet: about as many handshakes as a member completes in 10 s. */
-const PENDING_MAX = 4_096;
+/** Maximum connections whose first bytes or TLS handshake the member is waiting for. One more closes the oldest. */
+export const PENDING_MAX = 4_096;
 /** Minimum time between two warnings about the same host and reason. */
 const LOG_INTERVAL_MS = 60_000;
 /** The first byte of a TLS handshake record. Neither HTTP/1.1 nor HTTP/2 starts with it. */
@@ -44,6 +45,8 @@ export interface AcceptorDeps {
    * routes and drops the slower connection. If the dialing member rejects our certificate, that member logs the reason.
    */
   readonly isPeerPort?: boolean;
+  /** Receives the time for which each TLS connection waited for its handshake to start. */
+  readonly onHandshakeWait?: ((ms: number) => void) | undefined;
 }
 
 interface PendingConnection {
@@ -61,6 +64,7 @@ export class Acceptor {
   readonly #deps: AcceptorDeps;
   readonly #log: LogThrottle;
   readonly #tls: TlsServer | undefined;
+  readonly #handshakes: HandshakeQueue;
   /**
    * Connections that have not sent their first HTTP bytes, oldest first. Keyed by client address, client port and local
    * port, which a TLS socket shares with its TCP socket: Node.js does not expose the TCP socket of a TLS socket.
@@ -70,20 +74,17 @@ export class Acceptor {
   constructor(deps: AcceptorDeps) {
     this.#deps = deps;
     this.#log = new LogThrottle(deps.clock, LOG_INTERVAL_MS);
+    // The queue paces real I/O, so it uses the system clock even if a test has frozen the member's clock.
+    this.#handshakes = new HandshakeQueue(systemClock, deps.onHandshakeWait);
     this.#tls = deps.certificates === undefined ? undefined : this.#createTls(deps.certificates);
   }
 
   receive(socket: Socket, isSecure: boolean): void {
-    if (this.#pending.size >= PENDING_MAX && !this.#evictOldestSilent()) {
-      this.#logRejection(addressOn(socket), `${PENDING_MAX} other connections are still in their handshake`);
-      socket.destroy();
-      return;
-    }
+    if (isSecure) this.#handshakes.noteAccepted();
     const pending = this.#track(socket);
     onFirstBytes(socket, (bytes) => {
-      pending.hasSentData = true;
       const isTls = bytes[0] === HANDSHAKE_RECORD;
-      if (isSecure && isTls) this.#tls?.emit('connection', socket);
+      if (isSecure && isTls) this.#queueHandshake(pending);
       else if (isSecure) this.#refuse(pending, socket, bytes, 'this port requires TLS: use https://');
       else if (isTls) this.#refuse(pending, socket, bytes, 'this port does not use TLS: use http://');
       else this.#ready(pending, socket, bytes);
@@ -95,7 +96,23 @@ export class Acceptor {
     for (const pending of this.#pending.values()) pending.untrack();
   }
 
+  /** Closes the connections that wait for their handshake to start. */
+  closeQueued(): void {
+    this.#handshakes.clear();
+  }
+
+  /** A queued connection waits for the member, so neither `arrivalMs` nor PENDING_MAX applies until its turn. */
+  #queueHandshake(pending: PendingConnection): void {
+    const { socket } = pending;
+    pending.untrack();
+    this.#handshakes.add(socket, () => {
+      this.#track(socket).hasSentData = true;
+      this.#tls?.emit('connection', socket);
+    });
+  }
+
   #track(socket: Socket): PendingConnection {
+    if (this.#pending.size >= PENDING_MAX) this.#evictOldest();
     const key = connectionKey(socket);
     const isPending = (): boolean => this.#pending.get(key) === pending;
     const timer = this.#deps.clock.setTimer(() => {
@@ -123,16 +140,12 @@ export class Acceptor {
     return pending;
   }
 
-  /** Closes the oldest pending connection that has sent nothing. Returns false if there is none. */
-  #evictOldestSilent(): boolean {
-    for (const pending of this.#pending.values()) {
-      if (pending.hasSentData) continue;
-      this.#logRejection(pending.caller, `the oldest of ${PENDING_MAX} connections that have not sent a request yet`);
-      pending.untrack();
-      pending.socket.destroy();
-      return true;
-    }
-    return false;
+  #evictOldest(): void {
+    const [oldest] = this.#pending.values();
+    if (oldest === undefined) return;
+    this.#logRejection(oldest.caller, `the oldest of ${PENDING_MAX} connections that have not sent a request yet`);
+    oldest.untrack();
+    oldest.socket.destroy();
   }
 
   #createTls(certificates: Certificates): TlsServer {

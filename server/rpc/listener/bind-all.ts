@@ -7,6 +7,12 @@ import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import { listenOnSocket } from './unix-socket.js';
 
+/**
+ * The kernel lowers this to its own maximum, `net.core.somaxconn` on Linux. Beyond Node.js's default of 511, the kernel
+ * would drop the packets of a fleet that connects at once, and each client would retransmit after seconds.
+ */
+const LISTEN_BACKLOG = 65_535;
+
 /** A listen address could not be bound. `cause` is the system error. */
 export class ListenError extends Error {
   override readonly name = 'ListenError';
@@ -102,7 +108,7 @@ async function bindIp<S extends Server>(
   host = address.host,
 ): Promise<number> {
   const server = deps.create(endpoint);
-  await once(server.listen(address), 'listening');
+  await once(server.listen({ ...address, backlog: LISTEN_BACKLOG }), 'listening');
   const { port } = server.address() as AddressInfo;
   deps.onBound(server, endpoint, { host, port });
   return port;

@@ -62,6 +62,7 @@ export class Listeners {
   /** Stops accepting connections. Established connections stay open. */
   stopListening(): void {
     for (const server of this.#servers.splice(0)) server.close();
+    this.#acceptor.closeQueued();
   }
 
   /** Resolves once listening has stopped and the last connection has ended. */
