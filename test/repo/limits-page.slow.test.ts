@@ -123,6 +123,8 @@ const expected: Record<string, () => number[]> = {
     constant('rpc/listener/accept', 'arrivalMs'),
     constant('rpc/grpc/connections', 'unusedMs'),
   ],
+  'Silent connections and unfinished handshakes': () => [constant('rpc/listener/accept', 'PENDING_MAX')],
+  'Password checks': () => ['CONCURRENT_MAX', 'WAITING_MAX'].map((name) => constant('member/auth/logins', name)),
   'Canceled calls (stream resets)': () =>
     ['RESET_BURST_MAX', 'RESETS_PER_SECOND'].map((name) => constant('rpc/http2/reset-limit', name)),
   'Names in use at one time': () => [grants.GRANT_NAMES_MAX],

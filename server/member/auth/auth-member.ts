@@ -11,7 +11,7 @@ import type { RoleRecord, UserRecord } from '../../state/model/auth-records.js';
 import type { AuthView } from '../../state/auth/auth-table.js';
 import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
-import { type Login, Logins } from './logins.js';
+import { type Login, Logins, type LoginsDeps } from './logins.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
 import { outcomeToError, type MemberDeps, Requests } from '../requests.js';
 import type { Secrets } from './secrets.js';
@@ -44,7 +44,7 @@ export type PasswordChange = {
   readonly password: string | { readonly hash: string } | undefined;
 };
 
-export interface AuthMemberDeps extends MemberDeps {
+export interface AuthMemberDeps extends MemberDeps, Pick<LoginsDeps, 'onLoginWait'> {
   readonly secrets: Secrets;
   readonly tokens: TokenScheme;
   readonly logger: Logger;
@@ -68,13 +68,13 @@ export class NodeAuthMember {
   readonly #tokens: TokenScheme;
   readonly #logins: Logins;
 
-  constructor({ node, clock, clusterId, secrets, tokens, logger }: AuthMemberDeps) {
+  constructor({ node, clock, clusterId, secrets, tokens, logger, onLoginWait }: AuthMemberDeps) {
     this.#node = node;
     this.#clock = clock;
     this.#requests = new Requests({ node, clock, clusterId });
     this.#secrets = secrets;
     this.#tokens = tokens;
-    this.#logins = new Logins({ secrets, clock, logger });
+    this.#logins = new Logins({ secrets, clock, logger, onLoginWait });
   }
 
   /** Identifies the caller: NOBODY while authentication is disabled. Throws INVALID_AUTH_TOKEN or AUTH_OLD_REVISION. */

@@ -15,12 +15,22 @@ export interface LoginsDeps {
   readonly secrets: Secrets;
   readonly clock: Pick<Clock, 'now'>;
   readonly logger: Pick<Logger, 'warn'>;
+  /** Receives the time for which each password waited for a hashing slot. */
+  readonly onLoginWait?: ((ms: number) => void) | undefined;
 }
 
 export interface Login {
   readonly name: string;
   readonly password: string;
   readonly address: string;
+  /** Returns true once the client has canceled the login or disconnected. Default: the client stays. */
+  readonly isGone?: () => boolean;
+}
+
+interface SharedCheck {
+  readonly isValid: Promise<boolean>;
+  /** The identical logins that wait for the result. */
+  readonly logins: Login[];
 }
 
 const CONCURRENT_MAX = 2;
@@ -40,7 +50,7 @@ export class Logins {
   /** Recent failed logins. Repeating a wrong password is not guessing, so it counts once toward the rate limit. */
   readonly #invalid = new LruMap<string, number>(CACHED_MAX);
   /** Password checks in progress, by the signature of (user, hash, password). */
-  readonly #checks = new Map<string, Promise<boolean>>();
+  readonly #checks = new Map<string, SharedCheck>();
   /** A dummy hash for unknown users, so that response time does not reveal which user names exist. */
   #dummyHash: Promise<string> | undefined;
   #running = 0;
@@ -54,8 +64,8 @@ export class Logins {
   }
 
   /**
-   * Verifies a login; `user` is undefined if no such user exists. Rejects with AUTHENTICATION_FAILED, NO_PASSWORD_USER
-   * or TOO_MANY_REQUESTS.
+   * Verifies a login; `user` is undefined if no such user exists. Rejects with AUTHENTICATION_FAILED, NO_PASSWORD_USER,
+   * TOO_MANY_REQUESTS or CANCELED.
    */
   async check(login: Login, user: UserRecord | undefined): Promise<void> {
     const { secrets } = this.#deps;
@@ -77,12 +87,15 @@ export class Logins {
     for (let theirs = this.#checks.get(signature); theirs !== undefined; theirs = this.#checks.get(signature)) {
       // Wait for the password check of the identical login. It rejects if that login's host is rate-limited, and one of
       // the waiting logins then runs a check of its own.
-      const isValid = await theirs.catch(() => undefined);
+      theirs.logins.push(login);
+      const isValid = await theirs.isValid.catch(() => undefined);
       if (isValid !== undefined) return isValid;
+      assertAwaited([login]);
     }
-    const own = this.#compare(login, user, signature).finally(() => this.#checks.delete(signature));
-    this.#checks.set(signature, own);
-    return own;
+    const logins = [login];
+    const isValid = this.#compare(login, user, signature, logins).finally(() => this.#checks.delete(signature));
+    this.#checks.set(signature, { isValid, logins });
+    return isValid;
   }
 
   /** Computes the dummy hash once. After a failure, the next login tries again. */
@@ -98,11 +111,13 @@ export class Logins {
     { name, password, address }: Login,
     user: UserRecord | undefined,
     signature: string,
+    logins: readonly Login[],
   ): Promise<boolean> {
     const { secrets, clock } = this.#deps;
     this.#limits.check(name, address);
     const hash = user?.password ?? (await this.#dummy());
     return this.run(async () => {
+      assertAwaited(logins);
       // Check the failed-login limit again: other logins may have reached it while this one was queued.
       this.#limits.check(name, address);
       const isValid = (await secrets.matches(password, hash)) && user !== undefined;
@@ -126,9 +141,12 @@ export class Logins {
 
   /** Runs `work` when one of the hashing slots is free. Throws TOO_MANY_REQUESTS if the queue is full. */
   async run<T>(work: () => Promise<T>): Promise<T> {
+    const { clock, onLoginWait } = this.#deps;
+    const queuedAt = clock.now();
     if (this.#running < CONCURRENT_MAX) this.#running += 1;
     else if (this.#waiting.length < WAITING_MAX) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     else throw new QuorateError('TOO_MANY_REQUESTS', `${WAITING_MAX} password checks are already queued`);
+    onLoginWait?.(clock.now() - queuedAt);
     try {
       return await work();
     } finally {
@@ -138,4 +156,9 @@ export class Logins {
       else next();
     }
   }
+}
+
+/** Throws CANCELED if the clients of all `logins` have gone. */
+function assertAwaited(logins: readonly Login[]): void {
+  if (logins.every(({ isGone }) => isGone?.() === true)) throw new QuorateError('CANCELED');
 }

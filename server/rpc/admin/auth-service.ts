@@ -19,8 +19,9 @@ import { encodeMessage } from '../framing/codec.js';
 
 export function serveAuth(calls: UnaryCalls, auth: AuthMember): void {
   const { authEnable, authDisable, authStatus, authenticate } = AuthDefinition.methods;
-  calls.serve(AuthDefinition, authenticate, async ({ name, password }, { credentials, options }) => {
-    const { header, token } = await auth.authenticate({ name, password, address: credentials.address() }, options);
+  calls.serve(AuthDefinition, authenticate, async ({ name, password }, context) => {
+    const login = { name, password, address: context.credentials.address(), isGone: () => context.isGone };
+    const { header, token } = await auth.authenticate(login, context.options);
     return { header: headerToWire(header), token };
   });
   calls.serve(AuthDefinition, authStatus, async (_, { options }) => {

@@ -111,3 +111,42 @@ it('at most two password hashes run concurrently, even if one is requested just 
   await Promise.all(runs);
   expect(started).toEqual(['first', 'second', 'queued', 'late']);
 });
+
+describe('a queued password check', () => {
+  /** Queues a login for each password, while both hashing slots are busy. Returns the passwords that were hashed. */
+  async function hashedOf(queued: readonly (readonly [password: string, leaves: boolean])[]): Promise<string[]> {
+    const hashed: string[] = [];
+    const matches = (password: string): Promise<boolean> => Promise.resolve(hashed.push(password) > 0);
+    logins = new Logins({ secrets: { ...plainSecrets, matches }, clock: { now: () => now }, logger: silentLogger });
+    const busy = createDeferred<void>();
+    const slots = [logins.run(() => busy.promise), logins.run(() => busy.promise)];
+    const checks = queued.map(([password, leaves]) =>
+      logins.check({ name: 'alice', password, address: 'h:1', isGone: () => leaves && now > 0 }, alice),
+    );
+    now = 1;
+    busy.resolve();
+    await Promise.allSettled([...slots, ...checks]);
+    return hashed;
+  }
+
+  it('is skipped if all of its clients have gone', async () => {
+    expect(
+      await hashedOf([
+        ['a', true],
+        ['a', true],
+        ['b', false],
+      ]),
+    ).toEqual(['b']);
+  });
+
+  it('keeps its place for the retry of a client that has gone', async () => {
+    expect(
+      await hashedOf([
+        ['a', true],
+        ['b', false],
+        ['c', false],
+        ['a', false],
+      ]),
+    ).toEqual(['a', 'b', 'c']);
+  });
+});
