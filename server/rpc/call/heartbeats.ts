@@ -5,6 +5,7 @@
 import { HeartbeatFrame, ServingState } from '@quorate/proto/quorate/v1/heartbeat.js';
 import { HEARTBEAT_MS } from '#common/heartbeats.js';
 import type { Clock, Timer } from '../../lib/clock.js';
+import { CRC32, crcOver } from '../../lib/crc.js';
 import type { Member } from '../../member/member.js';
 import { encodeMessage } from '../framing/codec.js';
 import type { MessageStream, ServeStream, StreamReader } from './message-stream.js';
@@ -31,9 +32,12 @@ export interface HeartbeatsDeps {
 
 interface Subscriber {
   readonly stream: MessageStream;
-  /** The interval that the last heartbeat announced. */
-  intervalMs: number;
-  dueAt: number;
+  /** The interval that the last heartbeat announced, in ticks of HEARTBEAT_MS. */
+  intervalTicks: number;
+  /** Selects the tick within each interval. The streams of a connection share it, and so share one socket write. */
+  readonly phase: number;
+  /** True if the stream has been sent nothing since its last request. */
+  awaitsResponse: boolean;
   /** The total size of the complete request messages. */
   receivedBytes: number;
   /** True while the client does not read. Heartbeats are skipped, so that they cannot pile up. */
@@ -48,7 +52,7 @@ export class Heartbeats {
   /** The functions that start the streams that wait for a leader. */
   readonly #waiting = new Set<() => void>();
   #timer: Timer | undefined;
-  #tickedAt = 0;
+  #tick = 0;
   #isStopped = false;
 
   constructor(deps: HeartbeatsDeps) {
@@ -65,10 +69,12 @@ export class Heartbeats {
   /** Serves `stream` with `serve`, and adds heartbeats if its client requests them. `stream` must be a plain object. */
   serve(stream: MessageStream, serve: ServeStream): StreamReader {
     if (stream.credentials.wantsHeartbeats !== true || this.#isStopped) return serve(stream);
+    const address = Buffer.from(stream.credentials.address());
     const subscriber: Subscriber = {
       stream,
-      intervalMs: 0,
-      dueAt: 0,
+      intervalTicks: 1,
+      phase: crcOver(CRC32, 0, address, 0, address.length) >>> 0,
+      awaitsResponse: false,
       receivedBytes: 0,
       isFull: false,
       isOutdated: true,
@@ -78,7 +84,7 @@ export class Heartbeats {
     const observed: MessageStream = {
       ...stream,
       write: (message) => {
-        subscriber.dueAt = this.#tickedAt + subscriber.intervalMs;
+        subscriber.awaitsResponse = false;
         const hasRoom = stream.write(message);
         subscriber.isFull = !hasRoom;
         return hasRoom;
@@ -94,7 +100,7 @@ export class Heartbeats {
     if (this.#subscribers.has(subscriber)) this.#send([subscriber]);
     return {
       message(bytes) {
-        subscriber.dueAt = -Infinity;
+        subscriber.awaitsResponse = true;
         subscriber.receivedBytes += bytes.length;
         reader.message(bytes);
       },
@@ -154,16 +160,16 @@ export class Heartbeats {
   }
 
   #scheduleTick(): void {
-    const { clock } = this.#deps;
-    this.#tickedAt = clock.now();
-    this.#timer = clock.setTimer(() => {
+    this.#timer = this.#deps.clock.setTimer(() => {
       this.#timer = undefined;
       if (this.#subscribers.size === 0) return;
       this.#scheduleTick();
       // A short election does not change the serving state.
       this.#startWaiting();
-      const horizon = this.#tickedAt + HEARTBEAT_MS / 2;
-      this.#send([...this.#subscribers].filter(({ dueAt }) => dueAt <= horizon));
+      this.#tick += 1;
+      const isDue = ({ awaitsResponse, phase, intervalTicks }: Subscriber): boolean =>
+        awaitsResponse || (this.#tick + phase) % intervalTicks === 0;
+      this.#send([...this.#subscribers].filter(isDue));
     }, HEARTBEAT_MS);
   }
 
@@ -177,8 +183,8 @@ export class Heartbeats {
       const frame = encodeMessage(HeartbeatFrame, {
         heartbeat: { memberId, state: WIRE_STATES[member.servingState], intervalMs, receivedBytes },
       });
-      subscriber.intervalMs = intervalMs;
-      subscriber.dueAt = this.#tickedAt + intervalMs;
+      subscriber.intervalTicks = ticks;
+      subscriber.awaitsResponse = false;
       subscriber.isOutdated = false;
       subscriber.isFull = !subscriber.stream.write(frame);
     }

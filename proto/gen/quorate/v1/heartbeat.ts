@@ -12,8 +12,8 @@ export const protobufFileName = "quorate/v1/heartbeat.proto";
  * Heartbeats show a client whether the member behind one of its streams is alive and serving.
  *
  * A client requests them with the header `quorate-heartbeats: true` on a streaming call. The member then sends
- * HeartbeatFrame messages between the method's own responses: when the stream opens, when its state changes, and when
- * it has had nothing else to send. etcd and members before 0.4.0 ignore the header.
+ * HeartbeatFrame messages between the method's own responses: when the stream opens, when its state changes, and
+ * once per interval. etcd and members before 0.4.0 ignore the header.
  */
 
 /** Whether a member has a leader and applies entries. */

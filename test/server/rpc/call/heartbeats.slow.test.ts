@@ -19,14 +19,19 @@ function start() {
     Object.assign(member, { servingState, expectsLeader: servingState !== 'leaderless' });
     for (const listener of listeners) listener();
   };
-  const open = ({ wantsHeartbeats = true, hasRoom = true, serve = (() => IGNORING_READER) as ServeStream } = {}) => {
+  const open = ({
+    wantsHeartbeats = true,
+    hasRoom = true,
+    address = '',
+    serve = (() => IGNORING_READER) as ServeStream,
+  } = {}) => {
     const sent: { at: number; state: string; intervalMs: number }[] = [];
     const ignore = () => undefined;
     const write = (bytes: unknown) => {
       sent.push({ at: clock.now(), ...(readHeartbeat(bytes as Buffer) ?? expect.unreachable()) });
       return hasRoom;
     };
-    const credentials = { ...noCredentials, wantsHeartbeats };
+    const credentials = { ...noCredentials, wantsHeartbeats, address: () => address };
     const stream = {
       credentials,
       requiresLeader: true,
@@ -78,6 +83,19 @@ describe('Heartbeats', () => {
       sent.some((one, n) => (sent[n + 1]?.at ?? 24_000) > one.at + one.intervalMs),
     );
     expect(late).toEqual([]);
+  });
+
+  it('sends the heartbeats of a connection together, and spreads the connections over the interval', async () => {
+    const { clock, open } = start();
+    const streams = [];
+    for (let round = 0; round < 3; round += 1) {
+      streams.push(Array.from({ length: 600 }, (_, n) => open({ address: `10.0.0.1:${40_000 + 2 * n}` })));
+      await clock.advance(250);
+    }
+    await clock.advance(5_250);
+    const [first = [], ...others] = streams.map((round) => round.map(({ sent }) => sent.at(-1)?.at));
+    expect(others).toEqual([first, first]);
+    expect(new Set(first).size).toBe(8);
   });
 
   it('follows a request with one heartbeat, although the interval is long', async () => {
