@@ -8,7 +8,7 @@ import { byLabel, type MetricSet } from './metric-set.js';
 import type { Sources } from './sources.js';
 
 export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
-  const { node, cluster, build } = sources;
+  const { node, cluster, build, stats } = sources;
   metrics.gauges('quorate_build_info', 'Quorate version, Node.js version and storage engine.', () => [[build, 1]]);
   addGrants(metrics, sources);
   metrics.counters(
@@ -55,6 +55,11 @@ export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
     'quorate_session_repeats_total',
     'Retried writes that had already been applied.',
     () => cluster.repeats,
+  );
+  metrics.histograms(
+    'quorate_connect_wait_seconds',
+    'Time that new clients were queued for a TLS handshake or a password check.',
+    () => byLabel('kind', { handshake: stats.handshakeWaits.lifetime, login: stats.loginWaits.lifetime }),
   );
 }
 

@@ -61,6 +61,8 @@ export interface ClientServerOptions extends ClientServicesOptions {
   readonly backlog?: () => number;
   /** Counts the bytes that client connections carry. Default: they are not counted. */
   readonly traffic?: Traffic;
+  /** Receives the time for which each TLS connection waited for its handshake to start. */
+  readonly onHandshakeWait?: (ms: number) => void;
 }
 
 export interface ClientServer {
@@ -166,6 +168,7 @@ function createPort(options: ClientServerOptions, plainHttp: PlainHttp | undefin
     heap,
     onConnection,
     onHttp1: plainHttp?.takeConnection,
+    onHandshakeWait: options.onHandshakeWait,
   });
   return { listeners, server };
 }

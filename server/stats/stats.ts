@@ -9,6 +9,8 @@ import { Traffic } from './traffic.js';
 
 /** Buckets from 1 ms to 8 s, as in etcd. */
 const DISK_SECONDS = exponentialBounds(0.001, 2, 14);
+/** Buckets from 1 ms to 16 s. */
+const WAIT_SECONDS = exponentialBounds(0.001, 4, 8);
 
 export class Stats {
   /** Latency of disk writes with fsync. */
@@ -18,6 +20,10 @@ export class Stats {
   /** Time in seconds to read a snapshot for a peer or a backup. */
   readonly snapshots = new Histogram(exponentialBounds(0.01, 2, 17));
   readonly loopDelays: LoopDelays;
+  /** How long client connections waited for their TLS handshake to start. */
+  readonly handshakeWaits: Timings;
+  /** How long passwords waited for a hashing slot. */
+  readonly loginWaits: Timings;
   readonly peers: PeerStatsTable;
   readonly calls = new CallStats();
   /** Bytes sent and received on client connections. */
@@ -29,6 +35,8 @@ export class Stats {
     this.syncs = new Timings(clock, DISK_SECONDS);
     this.writes = new Timings(clock, DISK_SECONDS);
     this.loopDelays = new LoopDelays(clock);
+    this.handshakeWaits = new Timings(clock, WAIT_SECONDS);
+    this.loginWaits = new Timings(clock, WAIT_SECONDS);
     this.peers = new PeerStatsTable(clock);
   }
 

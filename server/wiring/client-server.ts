@@ -32,6 +32,7 @@ export function openClientPort(
     electionMs,
     secrets: nodeSecrets,
     tokens,
+    onLoginWait: (ms) => stats.loginWaits.add(ms),
     clock,
     // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
     random: { below: (bound) => randomInt(bound) },
@@ -100,6 +101,7 @@ export function openClientPort(
       return proposals + reads;
     },
     traffic: stats.traffic,
+    onHandshakeWait: (ms) => stats.handshakeWaits.add(ms),
   });
 }
 

@@ -250,5 +250,10 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
       },
     },
   }).slice(0, 2),
+  'a backlog of new clients': three({
+    a: { look: { handshakeWaits: { count: 3_000n, p50Ms: 1_500, p99Ms: 2_900, maxMs: 3_000 } } },
+    b: { look: { loginWaits: { count: 100n, p50Ms: 1_500, p99Ms: 2_900, maxMs: 3_000 } } },
+    c: { look: { handshakeWaits: { count: 500n, p50Ms: 250, p99Ms: 490, maxMs: 500 } } },
+  }),
   'members of etcd': three({ a: { isEtcd: true }, b: { isEtcd: true }, c: { isEtcd: true } }),
 };

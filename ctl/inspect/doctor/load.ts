@@ -11,6 +11,8 @@ export const SYNC_MS = 10;
 const DELAY_MS = 50;
 /** The default election timeout. */
 export const ELECTION_MS = 1_000;
+/** The longest acceptable wait of a new client for its TLS handshake or its password check. */
+const CONNECT_WAIT_MS = 1_000;
 const ELECTIONS_MAX = 3;
 const HOUR_MS = 3_600_000;
 /** How many log entries a follower may lag. A busy cluster writes a few thousand per second. */
@@ -22,6 +24,7 @@ export function loadFindings({ members, collectedAt }: ClusterView): readonly Fi
   return [
     ...members.map(slowDisk),
     ...members.map(busyProcess),
+    ...members.map(connectBacklog),
     ...peers.map((peer) => slowLink(peer, leader)),
     ...peers.map((peer) => lagging(peer, leader)),
     ...members.map((member) => slowLeader(member, collectedAt)),
@@ -71,6 +74,24 @@ function busyProcess({ name, report }: MemberView): Finding | undefined {
     what: `the event loop of ${name} is repeatedly blocked: delay in the last minute: ${timesText(report.loopDelays)}`,
     effect: 'heartbeats are delayed, which can trigger a leader election',
     advice: 'give the member more CPU. If it is embedded in an application, find the code that blocks the event loop',
+  };
+}
+
+function connectBacklog({ name, report }: MemberView): Finding | undefined {
+  const waits: (MemberView['report'] & Partial<Record<'handshakeWaits' | 'loginWaits', Timings>>) | undefined = report;
+  const queues = Object.entries({ 'TLS handshakes': waits?.handshakeWaits, 'password checks': waits?.loginWaits });
+  const slow = queues.flatMap(([kind, times]) =>
+    isSlow(times, CONNECT_WAIT_MS) ? [`${times.count} ${kind} waited ${timesText(times)}`] : [],
+  );
+  if (slow.length === 0) return undefined;
+  return {
+    level: 'warning',
+    code: 'connect-backlog',
+    headline: `new clients queue up at ${shortName(name)}`,
+    subjects: memberSubjects(name),
+    what: `clients connected faster than ${name} could admit them: in the last minute, ${slow.join('; ')}`,
+    effect: 'a client that reconnects can lose its locks while it waits',
+    advice: 'give the member more CPU. If this persists, find the clients that keep reconnecting',
   };
 }
 

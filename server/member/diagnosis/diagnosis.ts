@@ -67,6 +67,8 @@ export interface MemberReport extends MemberIdentity, SpaceReport {
   readonly peers: readonly PeerView[];
   readonly syncs: LastMinute;
   readonly loopDelays: LastMinute;
+  readonly handshakeWaits: LastMinute;
+  readonly loginWaits: LastMinute;
   /** The slowest recent requests. Their `caller` is empty unless the requester is an administrator. */
   readonly slowRequests: readonly SlowRequest[];
   readonly dataBytes: number;

@@ -176,6 +176,8 @@ export class NodeDiagnosis implements Diagnosis {
       peers: this.#peers(),
       syncs: stats.syncs.lastMinute(),
       loopDelays: stats.loopDelays.timings.lastMinute(),
+      handshakeWaits: stats.handshakeWaits.lastMinute(),
+      loginWaits: stats.loginWaits.lastMinute(),
       slowRequests: this.#slow.slowest().map((request) => (isRoot ? request : { ...request, caller: '' })),
       dataBytes,
       disk: this.#deps.disk(),

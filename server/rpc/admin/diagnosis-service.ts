@@ -150,6 +150,8 @@ function reportToWire({ disk, header, usedBytes, warnings, ...report }: MemberRe
     peers: report.peers.map(peerToWire),
     syncs: timingsToWire(report.syncs),
     loopDelays: timingsToWire(report.loopDelays),
+    handshakeWaits: timingsToWire(report.handshakeWaits),
+    loginWaits: timingsToWire(report.loginWaits),
     slowRequests: report.slowRequests.map((request) => ({ ...request, wallTimeMs: wholeMs(request.wallTimeMs) })),
     dataBytes: BigInt(report.dataBytes),
     diskFreeBytes: BigInt(disk?.free ?? 0),

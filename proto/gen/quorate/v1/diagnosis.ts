@@ -149,6 +149,15 @@ export interface LookResponse {
   failedChecks: FailedCheck[];
   /** How long the oldest disk operation in progress has been pending. 0 if there is none, and from releases up to 0.4.0. */
   diskWaitMs: bigint;
+  /**
+   * How long client connections waited for their TLS handshake to start, in the last minute. Absent from releases up to
+   * 0.5.0, as is `login_waits`.
+   */
+  handshakeWaits:
+    | Timings
+    | undefined;
+  /** How long password checks were queued, in the last minute. */
+  loginWaits: Timings | undefined;
 }
 
 /** A readiness check that fails. */
@@ -573,6 +582,8 @@ function createBaseLookResponse(): LookResponse {
     clients: [],
     failedChecks: [],
     diskWaitMs: 0n,
+    handshakeWaits: undefined,
+    loginWaits: undefined,
   };
 }
 
@@ -757,6 +768,12 @@ export const LookResponse: MessageFns<LookResponse> = {
         throw new globalThis.Error("value provided for field message.diskWaitMs of type uint64 too large");
       }
       writer.uint32(344).uint64(message.diskWaitMs);
+    }
+    if (message.handshakeWaits !== undefined) {
+      Timings.encode(message.handshakeWaits, writer.uint32(354).fork()).join();
+    }
+    if (message.loginWaits !== undefined) {
+      Timings.encode(message.loginWaits, writer.uint32(362).fork()).join();
     }
     return writer;
   },
@@ -1094,6 +1111,22 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.diskWaitMs = reader.uint64() as bigint;
             continue;
           }
+          case 44: {
+            if (tag !== 354) {
+              break;
+            }
+
+            message.handshakeWaits = Timings.decode(reader, reader.uint32());
+            continue;
+          }
+          case 45: {
+            if (tag !== 362) {
+              break;
+            }
+
+            message.loginWaits = Timings.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1181,6 +1214,12 @@ export const LookResponse: MessageFns<LookResponse> = {
     message.diskWaitMs = (object.diskWaitMs !== undefined && object.diskWaitMs !== null)
       ? BigInt(object.diskWaitMs)
       : 0n;
+    message.handshakeWaits = (object.handshakeWaits !== undefined && object.handshakeWaits !== null)
+      ? Timings.fromPartial(object.handshakeWaits)
+      : undefined;
+    message.loginWaits = (object.loginWaits !== undefined && object.loginWaits !== null)
+      ? Timings.fromPartial(object.loginWaits)
+      : undefined;
     return message;
   },
 };
