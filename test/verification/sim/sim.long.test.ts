@@ -16,6 +16,7 @@ import {
   TAKEOVER_CYCLE,
   TAKEOVER_SEEDS_FROM,
 } from './plan/draw-lock-drill.js';
+import { FLEET_SEEDS } from './plan/draw-fleet.js';
 import { OVERLOAD_SEEDS } from './plan/draw-overload.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
@@ -52,6 +53,7 @@ const LOCK_RUNS = [
 ];
 /** Every operation once, with all three loads among them. */
 const OVERLOAD_RUNS = Array.from({ length: 8 }, (_, index) => OVERLOAD_SEEDS.from + 9 * index);
+const FLEET_RUNS = Array.from({ length: 16 }, (_, index) => FLEET_SEEDS.from + index);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
@@ -132,6 +134,7 @@ async function runSeeds(): Promise<void> {
         ...FAILOVER_RUNS,
         ...LOCK_RUNS,
         ...OVERLOAD_RUNS,
+        ...FLEET_RUNS,
       ]),
     ].map(drawPlan),
     workers: 1,
@@ -204,6 +207,12 @@ describe('the simulated cluster', () => {
     const counted = OVERLOAD_RUNS.flatMap((seed) => Object.entries(resultOf(seed).counts));
     for (const name of ['overload calls dropped', 'overload stalls'])
       expect(counted.some(([key, count]) => key === name && count > 0)).toBe(true);
+  });
+
+  it('reconnects a fleet through a limited handshake rate, and keeps its locks', () => {
+    expect(failuresOf(FLEET_RUNS)).toBe('');
+    const counted = FLEET_RUNS.flatMap((seed) => Object.keys(resultOf(seed).counts));
+    expect(counted).toContain('fleet drills that must keep their locks');
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

@@ -5,6 +5,7 @@
 import { DISK_SLICE_SEEDS, LEASE_SLICE_SEEDS } from './draw-deletion-slices.js';
 import { ONLY_WRITERS_FROM_SEED } from './draw-disk-loss.js';
 import { FAILOVER_SEEDS, TWO_SLOW_LEADERS_SEEDS_FROM } from './draw-failover.js';
+import { FLEET_SEEDS } from './draw-fleet.js';
 import { FULL_STORE_SEEDS } from './draw-full-store.js';
 import { LOCK_DRILL_SEEDS, TAKEOVER_SEEDS_FROM } from './draw-lock-drill.js';
 import { WRONG_CLOCK_SEEDS } from './draw-member-clocks.js';
@@ -35,7 +36,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'release-ops', from: RELEASE_OP_SEEDS.from, to: GRANT_READ_SEEDS_FROM, share: 2 },
   { name: 'lock-reads', from: GRANT_READ_SEEDS_FROM, to: RELEASE_OP_SEEDS.to, share: 3 },
   { name: 'refusals', ...REFUSAL_SEEDS, share: 6 },
-  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 16 },
+  { name: 'general', from: USERS_FROM_SEED, to: QUOTA_FROM_SEED, share: 13 },
   { name: 'quota', from: QUOTA_FROM_SEED, to: LEASE_SLICE_SEEDS.from, share: 4 },
   { name: 'deletion-slices', ...LEASE_SLICE_SEEDS, share: 2 },
   { name: 'disk-loss', from: ONLY_WRITERS_FROM_SEED, to: DISK_SLICE_SEEDS.from, share: 4 },
@@ -52,6 +53,7 @@ export const PROFILES: readonly Profile[] = [
   { name: 'lock-steps', from: LOCK_DRILL_SEEDS.from, to: TAKEOVER_SEEDS_FROM, share: 8 },
   { name: 'lock-takeovers', from: TAKEOVER_SEEDS_FROM, to: LOCK_DRILL_SEEDS.to, share: 4 },
   { name: 'overload', ...OVERLOAD_SEEDS, share: 4 },
+  { name: 'fleet', ...FLEET_SEEDS, share: 3 },
 ];
 
 /** Yields `count` seeds. The profiles take turns, and each yields consecutive seeds from its `offset`. */

@@ -4,11 +4,13 @@
  */
 import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
 import { FailoverDrill } from '../failover/drill.js';
+import { FleetDrill } from '../fleet/drill.js';
 import { LockDrill } from '../locks/drill.js';
 import { OverloadDrill } from '../overload/drill.js';
 import { isOverloadSeed } from '../plan/draw-overload.js';
 import { isLockDrillSeed } from '../plan/draw-lock-drill.js';
 import { isFailoverSeed } from '../plan/draw-failover.js';
+import { isFleetSeed } from '../plan/draw-fleet.js';
 import { isFullStoreSeed } from '../plan/draw-full-store.js';
 import { drawPlan } from '../plan/draw-plan.js';
 import { streamOf } from '../../../../testing/virtual/draws.js';
@@ -87,6 +89,7 @@ function workloadFor(world: World): MakeWorkload {
   if (isFailoverSeed(world.plan.seed)) return (_, deps) => new FailoverDrill(world, deps);
   if (isLockDrillSeed(world.plan.seed)) return (_, deps) => new LockDrill(world, deps);
   if (isOverloadSeed(world.plan.seed)) return (_, deps) => new OverloadDrill(world, deps);
+  if (isFleetSeed(world.plan.seed)) return (_, deps) => new FleetDrill(world, deps);
   return world.plan.recipeClients === undefined ? makeWorkload : makeRecipeWorkload;
 }
 
@@ -96,8 +99,7 @@ async function simulate(world: World, workload: Workload): Promise<void> {
   for (let spare = 1; spare <= plan.spares; spare += 1) world.addHost(BigInt(plan.voters + spare));
   for (const host of world.hosts.values()) world.start(host);
   if (hasRefusals(plan)) await new Refusals(world).start(workload);
-  if (workload instanceof FailoverDrill || workload instanceof LockDrill || workload instanceof OverloadDrill)
-    await workload.run();
+  if (workload.run !== undefined) await workload.run();
   faults.start();
   new UserChanges(world).start();
   if (isFullStoreSeed(plan.seed)) startLateWrites(world);

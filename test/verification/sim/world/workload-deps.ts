@@ -226,6 +226,8 @@ export interface WorkloadDeps {
 }
 
 export interface Workload {
+  /** Runs a drill, which injects its own faults before the fault phase. */
+  run?(): Promise<void>;
   /** If set, the NOSPACE alarms end only when `proveLive` has drained the store, which may take this long. */
   readonly drainMs?: number;
   start(): void;
