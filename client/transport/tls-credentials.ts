@@ -1,8 +1,10 @@
+import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
 import { identityProblem } from '#common/platform/server-identity.js';
 import { handshake, TlsDialer } from '#common/platform/tls-dialer.js';
+import { BoundedMap } from '../lib/bounded-map.js';
 import type { Logger } from '../lib/logger.js';
 
 /** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
@@ -30,6 +32,17 @@ export class TlsMaterialError extends Error {
   override readonly name = 'TlsMaterialError';
 }
 
+type Part = 'ca' | 'cert' | 'key';
+
+interface Parsed {
+  readonly context: SecureContext;
+  readonly warning: string | undefined;
+}
+
+const PARSED_MAX = 16;
+/** The parsed certificates and keys by the hash of their content. Parsing takes more CPU time than a handshake. */
+const parsedByHash = new BoundedMap<string, Parsed>(PARSED_MAX);
+
 /** Loads the certificates and key that all connections of a client use. Invalid new files do not replace valid ones. */
 export class TlsMaterial {
   readonly tls: TlsOptions;
@@ -47,7 +60,9 @@ export class TlsMaterial {
   /** Reloads the TLS files. If they are invalid, returns the last valid context, or throws if there is none. */
   async read(): Promise<SecureContext> {
     try {
-      this.#last = createSecureContext(await this.#readOptions());
+      const { context, warning } = await load(this.tls);
+      if (warning !== undefined && warning !== this.#caWarning) this.#logger.warn(warning);
+      [this.#last, this.#caWarning] = [context, warning];
       this.#problem = '';
     } catch (error) {
       if (this.#last === undefined) throw error;
@@ -58,18 +73,6 @@ export class TlsMaterial {
       this.#problem = problem;
     }
     return this.#last;
-  }
-
-  async #readOptions(): Promise<SecureContextOptions> {
-    const [ca, cert, key] = await Promise.all([
-      readOption(this.tls, 'ca', readCertificates),
-      readOption(this.tls, 'cert', readCertificates),
-      readOption(this.tls, 'key', readPrivateKey),
-    ]);
-    const warning = ca && trustAnchorWarning(ca);
-    if (warning !== undefined && warning !== this.#caWarning) this.#logger.warn(warning);
-    this.#caWarning = warning;
-    return { ca: ca?.pem, allowPartialTrustChain: ca !== undefined, cert: cert?.pem, key: key?.pem };
   }
 }
 
@@ -87,23 +90,37 @@ export class TlsCredentials extends TlsDialer {
   }
 }
 
-/** Parses the file that the option `${name}File` names, or else the option `name`. */
-async function readOption<T>(
-  tls: TlsOptions,
-  name: 'ca' | 'cert' | 'key',
-  parse: (bytes: Uint8Array) => T,
-): Promise<T | undefined> {
-  const path = tls[`${name}File`];
-  const content =
-    path === undefined
-      ? tls[name]
-      : await readFile(path).catch((error: unknown) => {
-          throw new Error(`cannot read tls.${name}File: ${String(error)}`, { cause: error });
-        });
-  if (content === undefined) return undefined;
+async function load(tls: TlsOptions): Promise<Parsed> {
+  const contents = await Promise.all([readPart(tls, 'ca'), readPart(tls, 'cert'), readPart(tls, 'key')]);
+  const hash = contents.map((content) => content && createHash('sha256').update(content).digest('hex')).join();
+  const known = parsedByHash.get(hash);
+  if (known !== undefined) return known;
+  const [caBytes, certBytes, keyBytes] = contents;
+  const ca = caBytes && checked(tls, 'ca', () => readCertificates(caBytes));
+  const cert = certBytes && checked(tls, 'cert', () => readCertificates(certBytes).pem);
+  const key = keyBytes && checked(tls, 'key', () => readPrivateKey(keyBytes).pem);
+  const context = createSecureContext({ ca: ca?.pem, allowPartialTrustChain: ca !== undefined, cert, key });
+  const parsed = { context, warning: ca && trustAnchorWarning(ca) };
+  // Without files there is nothing to parse, and an application may still replace the default CAs of Node.js.
+  if (contents.some((content) => content !== undefined)) parsedByHash.set(hash, parsed);
+  return parsed;
+}
+
+/** Reads the file that the option `${name}File` names, or else the option `name`. */
+async function readPart(tls: TlsOptions, name: Part): Promise<Buffer | undefined> {
+  const [path, content] = [tls[`${name}File`], tls[name]];
+  if (path === undefined)
+    return content === undefined ? undefined : checked(tls, name, () => Buffer.from(content as Uint8Array));
+  return readFile(path).catch((error: unknown) => {
+    throw new Error(`cannot read tls.${name}File: ${String(error)}`, { cause: error });
+  });
+}
+
+function checked<T>(tls: TlsOptions, name: Part, parse: () => T): T {
   try {
-    return parse(Buffer.from(content as Uint8Array));
+    return parse();
   } catch (error) {
+    const path = tls[`${name}File`];
     const source = path === undefined ? `tls.${name}` : `tls.${name}File ${path}`;
     throw new TlsMaterialError(`${source} ${(error as Error).message}`, { cause: error });
   }

@@ -1,6 +1,6 @@
 /** Certificate, key and CA files as tools and people write them, on a member and in the client. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../client/index.js';
@@ -123,4 +123,13 @@ it.each<[fault: string, file: keyof Files, content: () => string | Buffer, cause
     expect(message).toContain(tls[file]);
     expect(message).toContain(cause);
   }
+});
+
+it('the client parses its TLS files again only when their content has changed', async () => {
+  const tls = { caFile: saved(readFileSync(issuing.certFile)) };
+  const material = new TlsMaterial(tls, silentLogger);
+  const first = await material.read();
+  expect(await new TlsMaterial(tls, silentLogger).read()).toBe(first);
+  writeFileSync(tls.caFile, readFileSync(sibling.certFile));
+  expect(await material.read()).not.toBe(first);
 });
