@@ -31,7 +31,7 @@ export async function register(
   keys: ScheduleKeys,
   { spec, claim, now, parse }: Registration,
   signal: AbortSignal,
-): Promise<void> {
+): Promise<'written' | 'unchanged'> {
   for (;;) {
     const read = deps.txn().then(get(keys.spec), get(keys.last), get(keys.triggered));
     const { results } = await commitWithRetries(deps, { signal }, read);
@@ -40,7 +40,7 @@ export async function register(
     const stored = storedSpecFrom(specEntry?.text() ?? '');
     const last = lastFrom(lastEntry?.text() ?? '');
     const isKnown = stored !== undefined && (isSame(stored, spec) || stored.version > spec.version);
-    if (isKnown && last !== undefined) return;
+    if (isKnown && last !== undefined) return 'unchanged';
     // Call `now` only after the read above: it uses the member's clock, which is unknown until a response arrives.
     const asOf = now();
     // If the cron rule is unchanged, keep its registration time (`since`), so that its pending runs still happen.
@@ -65,7 +65,7 @@ export async function register(
         ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
         ...(isTriggered && !isKnown && !isSameRule ? [put(keys.triggered, slotText(since + 1))] : []),
       );
-    if ((await commitWithRetries(deps, { signal }, txn)).ok) return;
+    if ((await commitWithRetries(deps, { signal }, txn)).ok) return 'written';
   }
 }
 

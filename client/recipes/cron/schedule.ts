@@ -190,10 +190,10 @@ export class Schedule implements AsyncDisposable {
     const { spec, last, triggered, retries, isCatchingUp } = readScheduleState(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
       const memberNow = (): number => deps.memberTime() ?? deps.clock.wallTime();
-      await register(deps, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
+      const result = await register(deps, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
       this.#isRegistered = true;
       this.#registration.resolve();
-      return spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
+      return result === 'written' || spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
     }
     const calendar = this.#calendar(spec).withTriggered(triggered);
     const now = this.#time.now();
