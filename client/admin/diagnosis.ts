@@ -36,6 +36,10 @@ export interface MemberReport {
   readonly syncs?: Timings | undefined;
   /** Event loop delay in the last minute. */
   readonly loopDelays?: Timings | undefined;
+  /** How long new connections waited for their TLS handshake in the last minute. Undefined before release 0.6.0. */
+  readonly handshakeWaits?: Timings | undefined;
+  /** How long logins waited for their password check in the last minute. Undefined before release 0.6.0. */
+  readonly loginWaits?: Timings | undefined;
   /** The 20 slowest requests of the last hour. With authentication enabled, only root sees `caller`. */
   readonly slowRequests: readonly Readonly<
     Record<'method' | 'caller' | 'reason', string> & Record<'ms' | 'wallTimeMs', number>

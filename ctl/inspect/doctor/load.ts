@@ -78,8 +78,7 @@ function busyProcess({ name, report }: MemberView): Finding | undefined {
 }
 
 function connectBacklog({ name, report }: MemberView): Finding | undefined {
-  const waits: (MemberView['report'] & Partial<Record<'handshakeWaits' | 'loginWaits', Timings>>) | undefined = report;
-  const queues = Object.entries({ 'TLS handshakes': waits?.handshakeWaits, 'password checks': waits?.loginWaits });
+  const queues = Object.entries({ 'TLS handshakes': report?.handshakeWaits, 'password checks': report?.loginWaits });
   const slow = queues.flatMap(([kind, times]) =>
     isSlow(times, CONNECT_WAIT_MS) ? [`${times.count} ${kind} waited ${timesText(times)}`] : [],
   );
