@@ -140,8 +140,10 @@ export class Acceptor {
     return pending;
   }
 
+  /** Prefers a connection that has sent nothing, so that silent sockets cannot displace a handshake in progress. */
   #evictOldest(): void {
-    const [oldest] = this.#pending.values();
+    const all = [...this.#pending.values()];
+    const oldest = all.find(({ hasSentData }) => !hasSentData) ?? all[0];
     if (oldest === undefined) return;
     this.#logRejection(oldest.caller, `the oldest of ${PENDING_MAX} connections that have not sent a request yet`);
     oldest.untrack();

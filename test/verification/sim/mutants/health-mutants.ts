@@ -13,7 +13,7 @@ export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
     name: 'health: no periodic heartbeats',
     focus: failoverWith('paused clients'),
     hazard: 'Clients suspect every member whose stream is idle.',
-    replacements: [{ file: HEARTBEATS, find: 'dueAt <= horizon', replace: 'dueAt <= horizon && dueAt < 0' }],
+    replacements: [{ file: HEARTBEATS, find: 'intervalTicks === 0', replace: 'intervalTicks < 0' }],
   },
   {
     name: 'health: heartbeats always report serving',
@@ -120,7 +120,7 @@ export const HEALTH_MUTANTS: readonly FocusedMutant[] = [
     test: { file: HEARTBEATS_TEST, title: 'holds a stream that requires a leader' },
     hazard: 'A watch that opened during an election waits for its timeout.',
     replacements: [
-      { file: HEARTBEATS, find: '      this.#startWaiting();\n      const horizon', replace: '      const horizon' },
+      { file: HEARTBEATS, find: '      this.#startWaiting();\n      this.#tick +=', replace: '      this.#tick +=' },
     ],
   },
   {
