@@ -22,8 +22,6 @@ export interface ClientCounts {
 
 // tsx enables source maps, which would make the clients' errors more expensive than in an application.
 process.setSourceMapsEnabled(false);
-// `etcd3` sends an IP address as the TLS server name, which Node.js warns about.
-process.removeAllListeners('warning');
 // Only a regular exit writes a CPU profile.
 process.once('SIGTERM', () => process.exit());
 

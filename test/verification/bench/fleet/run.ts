@@ -1,4 +1,5 @@
 /** The `fleet` benchmark: what many TLS clients cost, and how they recover when they reconnect together. */
+import { getPriority, setPriority } from 'node:os';
 import type { Subject } from '../failures/selection.js';
 import { measureIdle, measureStart, usageOf } from './cost.js';
 import { type Fault, FAULTS } from './faults.js';
@@ -17,6 +18,8 @@ export interface FleetOptions extends Omit<FleetSettings, 'subject'> {
 
 export async function runFleet(subjects: readonly Subject[], options: FleetOptions): Promise<void> {
   const { clients, hasLogin, hasProxy } = options;
+  // At a nice value of 0, Quorate's members would raise their priority above that of the clients, and etcd's would not.
+  setPriority(Math.max(1, getPriority()));
   const title = `${clients} clients, ${hasLogin ? 'login' : 'no login'}${hasProxy ? ', one address' : ''}`;
   console.log(`\n${title}`);
   const results: Partial<Record<Subject['name'], Results>> = {};
